@@ -9,19 +9,19 @@ package enum BlockingHTTP {
 
     /// Sends a GET request. `path` is percent-encoded and may have a query. `maximum` limits the response, in bytes.
     package static func get(
-        host: String, port: UInt16, path: String, connectMilliseconds: Int = 5_000, timeoutMilliseconds: Int = 10_000,
-        maximum: Int = 64 << 20
+        host: String, port: UInt16, path: String, token: AdminToken? = nil, connectMilliseconds: Int = 5_000,
+        timeoutMilliseconds: Int = 10_000, maximum: Int = 64 << 20
     ) throws(BlockingError) -> Response {
         let connection = try connect(host, port, connectMilliseconds, timeoutMilliseconds)
-        return try ask(connection, "GET", path, body: nil, maximum)
+        return try ask(connection, "GET", path, token, body: nil, maximum)
     }
 
     package static func post(
-        host: String, port: UInt16, path: String, json: String, connectMilliseconds: Int = 5_000,
-        timeoutMilliseconds: Int = 10_000, maximum: Int = 1 << 20
+        host: String, port: UInt16, path: String, json: String, token: AdminToken?,
+        connectMilliseconds: Int = 5_000, timeoutMilliseconds: Int = 10_000, maximum: Int = 1 << 20
     ) throws(BlockingError) -> Response {
         let connection = try connect(host, port, connectMilliseconds, timeoutMilliseconds)
-        return try ask(connection, "POST", path, body: ByteSlice(utf8: json), maximum)
+        return try ask(connection, "POST", path, token, body: ByteSlice(utf8: json), maximum)
     }
 
     private static func connect(
@@ -34,10 +34,12 @@ package enum BlockingHTTP {
     }
 
     private static func ask(
-        _ connection: BlockingConnection, _ method: String, _ path: String, body: ByteSlice?, _ maximum: Int
+        _ connection: BlockingConnection, _ method: String, _ path: String, _ token: AdminToken?, body: ByteSlice?,
+        _ maximum: Int
     ) throws(BlockingError) -> Response {
         guard path.hasPrefix("/") && !path.contains(where: \.isWhitespace) else { fatalError("path \(path)") }
         var head = "\(method) \(path) HTTP/1.1\r\nHost: \(connection.target)\r\nConnection: close\r\n"
+        if let token { head += "Authorization: Bearer \(token.text)\r\n" }
         if let body { head += "Content-Type: application/json\r\nContent-Length: \(body.count)\r\n" }
         try connection.send([ByteSlice(utf8: head + "\r\n")] + (body.map { [$0] } ?? []))
         var bytes: [UInt8] = []

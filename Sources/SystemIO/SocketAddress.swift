@@ -25,6 +25,8 @@ struct SocketAddress: Sendable, CustomStringConvertible {
         }
     }
 
+    var isLoopback: Bool { ["127.", "[::1]", "[::ffff:127."].contains(where: description.hasPrefix) }
+
     var description: String {
         withUnsafeTemporaryAllocation(of: CChar.self, capacity: 96) { buffer in
             guard let base = buffer.baseAddress else { return "unknown address" }
@@ -39,6 +41,11 @@ struct SocketAddress: Sendable, CustomStringConvertible {
 package func isWildcardAddress(_ host: String) -> Bool {
     let text = SocketAddress.literal(host, 1)?.description
     return text == "0.0.0.0:1" || text == "[::]:1" || text == "[::ffff:0.0.0.0]:1"
+}
+
+/// Whether `host` is `localhost` or an address that only this machine can reach.
+package func isLoopbackAddress(_ host: String) -> Bool {
+    host.lowercased() == "localhost" || SocketAddress.literal(host, 1)?.isLoopback == true
 }
 
 /// "host:port", with brackets around an IPv6 address.

@@ -1,3 +1,4 @@
+import Bytes
 import CSystem
 import Ports
 
@@ -10,5 +11,11 @@ package final class SystemEntropy: Entropy {
         let result = holdfast_random(&value, MemoryLayout<UInt64>.size)
         guard result == 0 else { fatalError("getrandom: errno \(-result)") }
         return value
+    }
+
+    func bytes(_ count: Int) -> ByteSlice {
+        var writer = ByteWriter(capacity: count + 8)
+        for _ in stride(from: 0, to: count, by: 8) { writer.uint64(next()) }
+        return writer.finish().slice(0, count)
     }
 }

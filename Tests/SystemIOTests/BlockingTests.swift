@@ -123,7 +123,8 @@ import Testing
         #expect(found.status == 200)
         #expect(found.body.text == page)
         #expect(try BlockingHTTP.get(host: "127.0.0.1", port: port.number, path: "/x").status == 404)
-        let posted = try BlockingHTTP.post(host: "127.0.0.1", port: port.number, path: "/x", json: #"{"node":4}"#)
+        let posted = try BlockingHTTP.post(
+            host: "127.0.0.1", port: port.number, path: "/x", json: #"{"node":4}"#, token: nil)
         #expect(posted.status == 202 && posted.body.text == #"{"node":4}"#)
         let long = #expect(throws: BlockingError.self) {
             try BlockingHTTP.get(host: "127.0.0.1", port: port.number, path: "/metrics", maximum: 1000)

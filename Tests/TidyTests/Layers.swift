@@ -31,7 +31,7 @@ enum Layers {
         ],
         "AMQPGateway": ["AMQPWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node"],
         "RocketMQGateway": ["RocketMQWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node"],
-        "SystemIO": ["CSystem", "COpenSSL", "Bytes", "Ports"],
+        "SystemIO": ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"],
         "Server": cores.union(codecs).union(gateways).union(["GatewayCore", "SystemIO"]),
         "HoldfastClient": codecs.union(["SystemIO", "Digests", "Compression", "Bytes", "Records"]),
         "Simulator": cores.union(codecs).union(gateways).union(["GatewayCore", "Compression"]),

@@ -3,6 +3,7 @@
 Uses only the standard library, so that it runs before .venv/ exists. A cluster has one directory:
 
     cluster.json          cluster id, ports, and which nodes founded it, joined, left and were formatted
+    cluster.key           key of the cluster, see keys.py
     node-N/data           data directory of the node
     node-N/log            standard output and error of all runs of the node
     node-N/pid            "PID START". START is the time at which the kernel started that process: a later process
@@ -23,6 +24,8 @@ import uuid
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
+
+from keys import keyed_environment, link_key
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 POLL_SECONDS = 0.02
@@ -171,7 +174,7 @@ class Node:
             str(self.cluster.binary), "format", "--data", str(self.data), "--cluster-id", shape.cluster_id,
             "--node-id", str(self.number), *role, *self.cluster.format_options,
         ]
-        done = subprocess.run(command, capture_output=True, text=True, env=self.cluster.environment())
+        done = subprocess.run(command, capture_output=True, text=True, env=keyed_environment(self.cluster))
         if done.returncode != 0:
             raise ClusterError(f"formatting node {self.number} failed (exit {done.returncode}): "
                                f"{(done.stderr or done.stdout).strip()}")
@@ -183,6 +186,8 @@ class Node:
         if self.pid is not None:
             return
         self.check_ports()
+        if self.cluster.node_type is Node:  # Other types are not on loopback.
+            link_key(self)
         command = self.serve_command()
         if self.cluster.ephemeral and shutil.which("setpriv"):
             # If the test process is killed, the kernel ends its nodes, too.
@@ -431,7 +436,7 @@ class Cluster:
         admin = ",".join(node.admin for node in asked)
         command = [str(self.binary), "cluster", *map(str, words), "--admin", admin]
         try:
-            done = subprocess.run(command, capture_output=True, text=True, timeout=seconds, env=self.environment())
+            done = subprocess.run(command, capture_output=True, text=True, timeout=seconds, env=keyed_environment(self))
         except subprocess.TimeoutExpired:
             raise ClusterError(f"{' '.join(command)} did not end within {seconds} s") from None
         if done.returncode != 0:

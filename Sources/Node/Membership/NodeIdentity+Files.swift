@@ -50,7 +50,8 @@ extension NodeIdentity {
         return (found, findings)
     }
 
-    private static func read(_ name: String, from disk: any Disk) throws(NodeFault) -> NodeIdentity {
+    /// Reads one of the two files, and changes nothing.
+    package static func read(_ name: String, from disk: any Disk) throws(NodeFault) -> NodeIdentity {
         let bytes: ByteSlice?
         do {
             bytes = try contents(of: name, on: disk)

@@ -10,6 +10,8 @@ struct AdminNodes {
     private static let pauseNanoseconds: UInt64 = 100_000_000
 
     let addresses: [Address]
+    /// Token to send with every request; nil if the user has none.
+    let token: AdminToken?
     /// Longest time to connect to one node: the time limit for unreachable nodes, divided by the number of nodes.
     let connectMilliseconds: Int
     private let choice: ClusterChoice
@@ -21,6 +23,7 @@ struct AdminNodes {
     init(_ arguments: Arguments) throws(CommandFailure) {
         choice = try ClusterChoice(arguments, .admin)
         addresses = try choice.addresses()
+        token = try choice.adminToken()
         let given = try choice.timeoutMilliseconds()
         let reach = given ?? Self.reachMilliseconds
         connectMilliseconds = max(reach / addresses.count, 1)

@@ -1,5 +1,6 @@
 import HoldfastClient
 import Server
+import SystemIO
 
 /// Addresses, TLS and login for the cluster that a command uses. Each value comes from a flag, an environment variable,
 /// a cluster saved with `holdfast context`, or the default, in this order.
@@ -103,6 +104,24 @@ struct ClusterChoice {
 
     /// Error for admin ports that cannot be reached. It also says where their addresses come from.
     func unreachable(_ reason: String) -> CommandFailure { .failed(reason + (origin.map { "\n" + $0 } ?? "")) }
+
+    // MARK: Admin ports
+
+    /// Token for the admin ports; nil if no key and no token is given, and the cluster is not one of `cluster/up`.
+    func adminToken() throws(CommandFailure) -> AdminToken? {
+        if arguments.has("key-file"), arguments.has("token-file") {
+            throw .usage("give --key-file or --token-file, not both")
+        }
+        let flags = (arguments.given("token-file"), arguments.given("key-file"))
+        let variables = (environment[Self.variable("token-file")], environment[Self.variable("key-file")])
+        let saved = (context?.values["token-file"], context?.values["key-file"])
+        for (tokenFile, keyFile) in isContextNamed ? [flags, saved, variables] : [flags, variables, saved] {
+            if let tokenFile { return try KeyFile.readToken(tokenFile) }
+            if let keyFile { return AdminToken(.admin, key: try KeyFile.read(keyFile)) }
+        }
+        guard let file = KeyFile.ofLocalCluster(at: try addresses(), environment: environment) else { return nil }
+        return AdminToken(.admin, key: try KeyFile.read(file))
+    }
 
     // MARK: Kafka clients
 

@@ -17,10 +17,12 @@ extension Flag {
         Flag("timeout", "SECONDS", "give up after this time [30, or 5 if no node can be reached]"),
     ])
 
-    /// Flags for commands that use the admin ports of a cluster. These ports have neither TLS nor logins.
+    /// Flags for commands that use the admin ports of a cluster. These ports have no TLS.
     static let adminCluster = about([
         Flag("admin", "HOST:PORT,...", "admin addresses of the nodes", default: ClusterChoice.Port.admin.local),
         context, adminTimeout, Flag("timeout-ms", "MS", "like --timeout, in milliseconds"),
+        Flag("key-file", "FILE", "the file cluster.key in the data directory of a node; needed for changes"),
+        Flag("token-file", "FILE", "file with the output of 'holdfast token', instead of --key-file"),
     ])
 
     private static let context = Flag("context", "NAME", "a cluster saved with 'holdfast context add'")

@@ -7,7 +7,7 @@ struct Context: Equatable {
     /// Names of the settings that a context can have, in the order in which the file lists them.
     static let settings: [String] = {
         let flags = Flag.kafkaCluster.map(\.name).filter { $0 != "context" && $0 != "timeout" }
-        return flags + ["admin", "password"]
+        return flags + ["admin", "key-file", "token-file", "password"]
     }()
 
     let name: String

@@ -14,7 +14,7 @@ struct ClusterChange {
 
     private var nodes: AdminNodes
 
-    private struct Answer {
+    struct Answer {
         let code: String
         let words: String
     }
@@ -49,7 +49,7 @@ struct ClusterChange {
         for admin in nodes.addresses {
             do throws(BlockingError) {
                 let response = try BlockingHTTP.post(
-                    host: admin.host, port: admin.port, path: "/cluster/\(action)", json: body,
+                    host: admin.host, port: admin.port, path: "/cluster/\(action)", json: body, token: nodes.token,
                     connectMilliseconds: nodes.connectMilliseconds, timeoutMilliseconds: 15_000)
                 if response.status < 300 { return nil }
                 let answer = Self.problem(response)
@@ -63,7 +63,8 @@ struct ClusterChange {
         return last
     }
 
-    private static func problem(_ response: BlockingHTTP.Response) -> Answer {
+    /// Code and text of an error from the admin port.
+    static func problem(_ response: BlockingHTTP.Response) -> Answer {
         let text = response.body.withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
         do throws(JSONError) {
             let document = try JSONValue(parsing: text)
@@ -120,6 +121,6 @@ struct ClusterChange {
     }
 
     private func statuses() -> [JSONValue] {
-        ClusterStatus.ask(nodes.addresses, timeoutMilliseconds: 2_000).compactMap(\.document)
+        ClusterStatus.ask(nodes.addresses, token: nodes.token, timeoutMilliseconds: 2_000).compactMap(\.document)
     }
 }

@@ -14,7 +14,7 @@ extension Command {
         ] + Flag.adminCluster,
         details: """
             Prepare the new node first:
-              1. 'holdfast format --join' prepares an empty data directory.
+              1. 'holdfast format --join --key-file FILE' prepares an empty data directory with the cluster's key.
               2. 'holdfast serve' starts the node. Its --peers lists the existing nodes and the new one.
 
             The node first copies all data (as a learner) and then becomes a voting member. If a node has lost its data,

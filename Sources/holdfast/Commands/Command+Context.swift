@@ -70,7 +70,7 @@ extension Command {
         for port in ["bootstrap", "admin"] where arguments.has(port) { _ = try arguments.addresses(port) }
         var context = Context(name: name, values: [:])
         for flag in addFlags { context.values[flag.name] = arguments.given(flag.name) }
-        for file in ["tls-ca", "client-certificate", "client-key", "password-file"] {
+        for file in ["tls-ca", "client-certificate", "client-key", "password-file", "key-file", "token-file"] {
             context.values[file] = try context.values[file].map(TextFile.absolutePath)
         }
         if let user = context.values["login"], context.values["password-file"] == nil {

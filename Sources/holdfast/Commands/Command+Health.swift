@@ -18,7 +18,11 @@ extension Command {
             do throws(BlockingError) {
                 let response = try BlockingHTTP.get(
                     host: address.host, port: address.port, path: "/health/ready", timeoutMilliseconds: timeout)
-                if response.status != 200 { problems.append("\(address) is not ready") }
+                switch response.status {
+                case 200: break
+                case 503: problems.append("\(address) is not ready")
+                default: problems.append("\(address): \(ClusterChange.problem(response).words)")
+                }
             } catch {
                 problems.append(error.description)
             }

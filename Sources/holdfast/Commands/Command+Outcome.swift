@@ -73,7 +73,8 @@ private struct OutcomeQuestion {
             for admin in nodes.addresses {
                 do throws(BlockingError) {
                     let response = try BlockingHTTP.get(
-                        host: admin.host, port: admin.port, path: path, connectMilliseconds: nodes.connectMilliseconds)
+                        host: admin.host, port: admin.port, path: path, token: nodes.token,
+                        connectMilliseconds: nodes.connectMilliseconds)
                     isReached = true
                     let document = try Self.document(response)
                     if response.status == 200 { return document }

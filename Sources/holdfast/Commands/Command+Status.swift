@@ -21,7 +21,8 @@ extension Command {
         let choice = try ClusterChoice(arguments, .admin)
         let timeout = try choice.timeoutMilliseconds() ?? 2_000
         Progress.show("asking the nodes")
-        let status = ClusterStatus(nodes: ClusterStatus.ask(try choice.addresses(), timeoutMilliseconds: timeout))
+        let status = ClusterStatus(nodes: ClusterStatus.ask(
+            try choice.addresses(), token: try choice.adminToken(), timeoutMilliseconds: timeout))
         Progress.show(nil)
         try Output.printAll(arguments.has("json") ? status.json.encoded + "\n" : status.table)
         if !status.nodes.contains(where: { $0.document != nil }) { throw choice.unreachable("no node answers") }
@@ -37,11 +38,11 @@ extension ClusterStatus {
     }
 
     /// Asks all nodes at the same time. If several are down, the call still takes only one timeout.
-    static func ask(_ addresses: [Address], timeoutMilliseconds: Int) -> [NodeReport] {
+    static func ask(_ addresses: [Address], token: AdminToken?, timeoutMilliseconds: Int) -> [NodeReport] {
         let reports = Reports(addresses)
         let threads = addresses.enumerated().compactMap { place, address -> WorkerThread? in
             let fill: @Sendable () -> Void = {
-                let report = ask(address, timeoutMilliseconds: timeoutMilliseconds)
+                let report = ask(address, token: token, timeoutMilliseconds: timeoutMilliseconds)
                 reports.places.withLock { $0[place] = report }
             }
             do throws(SystemError) {
@@ -55,11 +56,14 @@ extension ClusterStatus {
         return reports.places.withLock { $0 }
     }
 
-    private static func ask(_ address: Address, timeoutMilliseconds: Int) -> NodeReport {
+    private static func ask(_ address: Address, token: AdminToken?, timeoutMilliseconds: Int) -> NodeReport {
         do {
             let response = try BlockingHTTP.get(
-                host: address.host, port: address.port, path: "/status", timeoutMilliseconds: timeoutMilliseconds)
-            guard response.status == 200 else { return .unreachable(address, "HTTP status \(response.status)") }
+                host: address.host, port: address.port, path: "/status", token: token,
+                timeoutMilliseconds: timeoutMilliseconds)
+            guard response.status == 200 else {
+                return .unreachable(address, ClusterChange.problem(response).words.filter { !$0.isNewline })
+            }
             let text = response.body.withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
             return .answered(address, try JSONValue(parsing: text))
         } catch {

@@ -1,0 +1,33 @@
+import Bytes
+import Digests
+
+/// Password for the admin port, derived from the cluster key. It does not reveal the key, so its owner cannot act as a
+/// node. Format: the scope, a hyphen and 64 hexadecimal digits.
+package struct AdminToken: Sendable, Equatable {
+    package enum Scope: String, Sendable {
+        /// Every request.
+        case admin
+        /// Only GET and HEAD requests.
+        case read
+    }
+
+    package let text: String
+
+    package init(_ scope: Scope, key: ClusterKey) {
+        let bytes = key.sign(ByteSlice(utf8: scope.rawValue), as: .token).array
+        text = scope.rawValue + "-" + bytes.map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }.joined()
+    }
+
+    /// Parses a token; nil if `text` has another format.
+    package init?(_ text: String) {
+        let parts = text.split(separator: "-", omittingEmptySubsequences: false)
+        guard parts.count == 2, Scope(rawValue: String(parts[0])) != nil, parts[1].utf8.count == 64,
+            parts[1].allSatisfy(\.isHexDigit)
+        else { return nil }
+        self.text = text
+    }
+
+    package static func == (left: AdminToken, right: AdminToken) -> Bool {
+        ByteSlice(utf8: left.text).isEqualInConstantTime(to: ByteSlice(utf8: right.text))
+    }
+}

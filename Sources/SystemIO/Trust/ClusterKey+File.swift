@@ -1,0 +1,61 @@
+import Bytes
+import CSystem
+import Glibc
+import Ports
+
+/// Reason why a key file cannot be read or written. The text names the file.
+package struct KeyFileError: Error, CustomStringConvertible {
+    package let description: String
+
+    init(_ path: String, _ problem: String) { description = "key file \(path): \(problem)" }
+}
+
+/// A key file holds the 32 bytes of the key and nothing else. All functions block.
+extension ClusterKey {
+    /// Name of the key file in a data directory.
+    package static let fileName = "cluster.key"
+
+    /// Reads a key file, which may be a pipe.
+    package init(file path: String) throws(KeyFileError) {
+        guard let file = fopen(path, "re") else { throw KeyFileError(path, systemErrorText(errno)) }
+        defer { fclose(file) }
+        var content = [UInt8](repeating: 0, count: Self.size + 1)
+        let count = Int(fread(&content, 1, Self.size + 1, file))
+        guard ferror(file) == 0 else { throw KeyFileError(path, systemErrorText(errno)) }
+        let advice = "copy \(Self.fileName) from the data directory of a node"
+        guard count == Self.size else {
+            let found = count > Self.size ? "more" : "\(count)"
+            throw KeyFileError(path, "a cluster key has \(Self.size) bytes, and this file has \(found); \(advice)")
+        }
+        // A damaged file often reads as zeros. Everybody could guess that key.
+        guard content.contains(where: { $0 != 0 }) else { throw KeyFileError(path, "it holds only zeros; \(advice)") }
+        self.init(bytes: ByteSlice(content.prefix(count)))
+    }
+
+    /// Key of a data directory; nil if the directory has no key file. A link to a missing file is an error.
+    package static func read(inDirectory directory: String) throws(KeyFileError) -> ClusterKey? {
+        let path = directory + "/" + fileName
+        var details = stat()
+        if lstat(path, &details) != 0, errno == ENOENT { return nil }
+        return try ClusterKey(file: path)
+    }
+
+    /// Writes the key file of a data directory durably, with mode 0600. Replaces an older file in a single step.
+    package func write(to disk: SystemDisk) throws(KeyFileError) {
+        let draft = Self.fileName + ".new"
+        let path = disk.absolute(draft)
+        guard unlink(path) == 0 || errno == ENOENT else { throw KeyFileError(path, systemErrorText(errno)) }
+        let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        guard descriptor >= 0 else { throw KeyFileError(path, systemErrorText(errno)) }
+        var result = bytes.withUnsafeBytes { holdfast_write_all(descriptor, $0.baseAddress, $0.count) }
+        if result >= 0 { result = holdfast_fsync(descriptor) }
+        holdfast_close(descriptor)
+        if result < 0 { throw KeyFileError(path, systemErrorText(-result)) }
+        do throws(DiskFailure) {
+            try disk.rename(draft, to: Self.fileName)
+            try disk.syncDirectory("")
+        } catch {
+            throw KeyFileError(path, error.description)
+        }
+    }
+}
