@@ -18,6 +18,7 @@ package struct Configuration: Sendable {
     package var peerListen: Address
     package var peers: [NodeID: Address]
     package var adminListen: Address
+    var trust: TrustConfiguration
     package var autoCreateTopics: Bool
     package var defaultPartitions: Int
     package var groupRebalanceDelayMilliseconds: Int
@@ -48,6 +49,7 @@ package struct Configuration: Sendable {
         peerListen = try values.address("peer-listen")
         adminListen = try values.address("admin-listen")
         peers = try values.addresses("peers")
+        trust = try TrustConfiguration(values)
         let advertised = try values.optionalAddress("kafka-advertise")
         kafkaAdvertise = try Self.reachable(advertised ?? kafkaListen)
         rack = try values.optionalText("rack") ?? ""

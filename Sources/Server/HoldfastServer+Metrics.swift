@@ -87,6 +87,8 @@ extension HoldfastServer {
         page.counter("holdfast_snapshots_written_total", "state snapshots written", replica.snapshotsWritten)
         page.counter("holdfast_outcome_queries_total", "queries about a record's outcome", replica.outcomeQueries)
         page.counter("holdfast_role_changes_total", "changes of role or leader", replica.roleChanges)
+        page.counter("holdfast_refused_peers_total", "connections refused at the peer port", links.refusedConnections)
+        page.counter("holdfast_refused_admin_requests_total", "wrong tokens, hosts or origins", adminRefusals.count)
         page.counter("holdfast_rejected_peer_frames_total", "undecodable frames from peers", node.rejectedFrames)
         page.counter("holdfast_lost_log_lines_total", "log lines dropped for a slow reader", logger.lostLines)
         page.gauge("holdfast_connected_peers", "links to other nodes that are up", node.connectedPeers.count)

@@ -20,6 +20,8 @@ package final class HoldfastServer {
     let commitNanoseconds = LogLinearHistogram()
     private(set) var kafkaListeners: KafkaListeners?
     private var adminServer: HTTPServer?
+    let adminGuard: AdminGuard
+    var adminRefusals = RefusalFilter()
     /// Time of the request to stop, in monotonic nanoseconds; nil while the node serves.
     private var stoppingSince: UInt64?
     private var hadLeadership = false
@@ -51,7 +53,14 @@ package final class HoldfastServer {
         }
         queue = try Self.system { () throws(SystemError) in try SystemDiskQueue(loop: parts, disk: disk) }
         let identity = try Self.identity(disk, configuration, logger)
-        links = try Self.openLinks(loop, identity, configuration, logger)
+        let key = try configuration.readKey()
+        if key == nil {
+            logger.warning("no cluster key: every process on this machine can act as a node", [
+                "missing": "\(configuration.data)/\(ClusterKey.fileName)"
+            ])
+        }
+        adminGuard = AdminGuard(key: key, configuration)
+        links = try Self.openLinks(loop, identity, key, configuration, logger)
         let environment = NodeEnvironment(
             settings: configuration.nodeSettings, disk: disk, queue: queue, transport: links, clock: loop,
             entropy: SystemEntropy())
@@ -106,7 +115,7 @@ package final class HoldfastServer {
         kafkaListeners = try KafkaListeners(configuration, loop, files: queue, gateway: kafka, logger: logger)
         let admin = HTTPServerSettings(host: configuration.adminListen.host, port: configuration.adminListen.port)
         adminServer = try Self.system { () throws(SystemError) in
-            try HTTPServer(loop: loop, settings: admin, route: { [unowned self] in self.answerAdmin($0, $1) })
+            try HTTPServer(loop: loop, settings: admin, route: { [unowned self] in self.admitAdmin($0, $1) })
         }
     }
 }
@@ -212,16 +221,20 @@ extension HoldfastServer {
     }
 
     private static func openLinks(
-        _ loop: EventLoop, _ identity: NodeIdentity, _ configuration: Configuration, _ logger: LineLogger
+        _ loop: EventLoop, _ identity: NodeIdentity, _ key: ClusterKey?, _ configuration: Configuration,
+        _ logger: LineLogger
     ) throws(ServerFault) -> PeerLinks {
         var cluster = ByteWriter(capacity: 16)
         cluster.uint64(identity.cluster.high)
         cluster.uint64(identity.cluster.low)
         var settings = PeerLinksSettings(
-            localID: identity.node, clusterID: cluster.finish(), listenHost: configuration.peerListen.host,
+            localID: identity.node, clusterID: cluster.finish(), key: key, listenHost: configuration.peerListen.host,
             listenPort: configuration.peerListen.port)
         settings.maximumFrame = max(settings.maximumFrame, configuration.maximumRequestBytes + (4 << 20))
-        return try system { () throws(SystemError) in try PeerLinks(loop: loop, settings: settings, logger: logger) }
+        let tls = try configuration.startPeerTLS(loop)
+        return try system { () throws(SystemError) in
+            try PeerLinks(loop: loop, settings: settings, tls: tls, logger: logger)
+        }
     }
 
     private static func openNode(

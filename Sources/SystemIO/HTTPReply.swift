@@ -6,6 +6,9 @@ package final class HTTPReply {
 
     init(_ session: HTTPSession) { self.session = session }
 
+    /// Address of the client, without its port.
+    package var clientHost: String { session.map { withoutPort($0.connection.peer) } ?? "unknown" }
+
     deinit {
         if !isUsed { session?.answer(.text("no answer\n", status: 500)) }
     }

@@ -2,7 +2,7 @@ import Bytes
 
 /// Connection of `HTTPServer`. Serves one request at a time; the next ones wait in the buffer. Event-loop thread only.
 final class HTTPSession: ConnectionHandler {
-    private let connection: Connection
+    let connection: Connection
     private let settings: HTTPServerSettings
     private let loop: EventLoop
     private let route: (HTTPRequest, HTTPReply) -> Void

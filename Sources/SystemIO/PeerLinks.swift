@@ -5,7 +5,8 @@ import Ports
 /// TCP connections (links) to the other nodes of a cluster, on a separate port. For the event-loop thread only.
 ///
 /// In each pair of nodes, the one with the lower id connects to the other. The other one connects only after a long
-/// time without a link. A new link replaces an older one, which may be dead after a crash.
+/// time without a link. A new link replaces an older one, which may be dead after a crash. A connection becomes a
+/// link only after both sides have proved the cluster key. Until then it delivers nothing and replaces nothing.
 ///
 /// A node that was removed from the cluster, or is not a member yet, is an outsider. It may connect to this node, and
 /// then learns that it is no member. This node never connects to it.
@@ -19,38 +20,41 @@ package final class PeerLinks: Transport {
     private let logger: LineLogger?
     private let resolver: NameResolver
     private let entropy = SystemEntropy()
-    private var listener: Listener?
+    private let tls: PeerTLS?
+    private let acceptor: Acceptor
+    private var unproven: UnprovenConnections
     private var links: [NodeID: PeerLink] = [:]
-    private var recentRefusals: [(reason: String, at: UInt64)] = []
+    private var refusals = RefusalFilter()
     private var isShutDown = false
 
-    private static let refusalRepeatNanoseconds: UInt64 = 10_000_000_000
     /// Normal number of connections in a row that are refused as duplicates: after a restart, both nodes may connect at
     /// once. If there are more, another process may be running with this node's id.
     private static let expectedDuplicates = 2
 
     /// Starts listening. Call `setPeers` to connect to other nodes.
-    package init(loop: EventLoop, settings: PeerLinksSettings, logger: LineLogger? = nil) throws(SystemError) {
+    package init(
+        loop: EventLoop, settings: PeerLinksSettings, tls: PeerTLS? = nil, logger: LineLogger? = nil
+    ) throws(SystemError) {
         self.loop = loop
         self.settings = settings
         self.logger = logger
         resolver = NameResolver(loop: loop)
-        listener = try Listener(
-            loop: loop,
-            settings: ListenerSettings(
-                host: settings.listenHost, port: settings.listenPort,
-                maximumConnections: settings.maximumIncomingConnections, connection: connectionSettings)
-        ) { [weak self] connection in
-            guard let self else { return nil }
-            watchForDeath(connection)
-            return PeerSession(accepted: connection, self)
+        self.tls = tls
+        unproven = UnprovenConnections(limit: settings.maximumUnproven)
+        acceptor = try Acceptor(loop: loop, host: settings.listenHost, port: settings.listenPort)
+        acceptor.onAccept = { [weak self] descriptor, address in
+            guard let self else { return _ = holdfast_close(descriptor) }
+            accept(descriptor, from: address.description)
         }
-        listener?.onAcceptFailure = { [weak self] error in
+        acceptor.onFailure = { [weak self] error in
             self?.logger?.warning("cannot accept peers", ["reason": error])
         }
     }
 
-    package var port: UInt16 { listener?.port ?? 0 }
+    package var port: UInt16 { acceptor.port }
+
+    /// Number of incoming connections that were refused.
+    package var refusedConnections: UInt64 { refusals.count }
 
     /// Peers whose link is up, in ascending order.
     package var connectedPeers: [NodeID] { links.values.filter { $0.session != nil }.map(\.id).sorted() }
@@ -73,8 +77,8 @@ package final class PeerLinks: Transport {
     package func shutDown() {
         isShutDown = true
         for link in links.values { drop(link) }
-        listener?.close()
-        listener?.closeConnections("shutting down")
+        acceptor.close()
+        unproven.closeAll("shutting down")
     }
 
     // MARK: Transport
@@ -108,7 +112,7 @@ package final class PeerLinks: Transport {
     }
 }
 
-// MARK: - Dialling
+// MARK: - New connections
 
 extension PeerLinks {
     private var connectionSettings: ConnectionSettings {
@@ -119,6 +123,51 @@ extension PeerLinks {
         return connection
     }
 
+    private func accept(_ descriptor: Int32, from address: String) {
+        let id = loop.newConnectionID()
+        if let tls { unproven.add(id, from: address) { tls.cancel(id, $0) } }
+        openSession(id, descriptor, address, to: nil) { [self] result in
+            unproven.remove(id)
+            switch result {
+            case .failure(let reason): tellIncoming(address, "\(reason)")
+            case .success(let session):
+                unproven.add(id, from: address) { session.connection.close(.closedLocally($0)) }
+            }
+        }
+    }
+
+    /// Takes over a connected socket and calls `done` once: immediately, or after the TLS handshake.
+    private func openSession(
+        _ id: UInt64, _ descriptor: Int32, _ address: String, to peer: NodeID?,
+        _ done: @escaping (Result<PeerSession, CloseReason>) -> Void
+    ) {
+        func open(_ descriptor: Int32, certifiedName: String?) {
+            do throws(SystemError) {
+                let connection = try Connection(
+                    loop: loop, descriptor: descriptor, id: id, peer: address, settings: connectionSettings, files: nil)
+                done(.success(PeerSession(connection, to: peer, certifiedName: certifiedName, self)))
+            } catch {
+                done(.failure(.failed(error)))
+            }
+        }
+        watchForDeath(descriptor)
+        guard let tls else { return open(descriptor, certifiedName: nil) }
+        let deadline = loop.schedule(afterNanoseconds: settings.handshakeNanoseconds) {
+            tls.cancel(id, "no handshake in time")
+        }
+        tls.begin(id, descriptor, isDialled: peer != nil) { [loop] outcome in
+            loop.cancel(deadline)
+            switch outcome {
+            case .open(let local, let name): open(local, certifiedName: name)
+            case .failed(let reason): done(.failure(.closedLocally(reason)))
+            }
+        }
+    }
+}
+
+// MARK: - Dialling
+
+extension PeerLinks {
     private func dials(_ link: PeerLink) -> Bool { settings.localID < link.id }
 
     private func dial(_ link: PeerLink) {
@@ -136,6 +185,9 @@ extension PeerLinks {
     }
 
     private func connect(_ link: PeerLink, to address: SocketAddress) throws(SystemError) {
+        guard settings.key != nil || address.isLoopback else {
+            return dialFailed(link, "this node has no cluster key, so it does not connect to \(address)")
+        }
         link.dialer = try Dialer(loop: loop, to: address, within: settings.handshakeNanoseconds) { [weak self] result in
             guard let self else {
                 if case .success(let descriptor) = result { holdfast_close(descriptor) }
@@ -143,27 +195,30 @@ extension PeerLinks {
             }
             link.dialer = nil
             do throws(SystemError) {
-                try greet(link, try result.get(), address)
+                greet(link, try result.get(), address)
             } catch {
                 dialFailed(link, error.description)
             }
         }
     }
 
-    private func greet(_ link: PeerLink, _ descriptor: Int32, _ address: SocketAddress) throws(SystemError) {
-        let connection = try Connection(
-            loop: loop, descriptor: descriptor, id: loop.newConnectionID(), peer: address.description,
-            settings: connectionSettings, files: nil)
-        watchForDeath(connection)
-        let session = PeerSession(dialled: connection, to: link.id, self)
-        connection.handler = session
-        link.handshake = session
+    private func greet(_ link: PeerLink, _ descriptor: Int32, _ address: SocketAddress) {
+        let attempt = link.attempt
+        openSession(loop.newConnectionID(), descriptor, address.description, to: link.id) { [self] result in
+            switch result {
+            case .failure(let reason): if link.attempt == attempt { dialFailed(link, "\(reason)") }
+            case .success(let session):
+                guard link.attempt == attempt else { return session.connection.close() }
+                link.handshake = session
+                session.call(link.id)
+            }
+        }
     }
 
     /// Makes the kernel notice soon that a peer has vanished. By default this takes a quarter of an hour.
-    private func watchForDeath(_ connection: Connection) {
+    private func watchForDeath(_ descriptor: Int32) {
         let result = holdfast_set_dead_peer_detection(
-            connection.descriptor, settings.keepaliveSeconds, settings.unacknowledgedMilliseconds)
+            descriptor, settings.keepaliveSeconds, settings.unacknowledgedMilliseconds)
         if result < 0 {
             logger?.debug("no dead-peer detection", ["reason": systemErrorText(-result)])
         }
@@ -220,18 +275,9 @@ extension PeerLinks {
 // MARK: - Sessions
 
 extension PeerLinks {
-    func identity(to peer: NodeID) -> PeerHandshake.PeerIdentity {
-        PeerHandshake.PeerIdentity(clusterID: settings.clusterID, sender: settings.localID, receiver: peer)
-    }
-
-    /// Reason to refuse a node that has sent `identity` in its handshake; nil if it may connect.
-    func reasonToRefuse(_ identity: PeerHandshake.PeerIdentity) -> String? {
-        if identity.clusterID != settings.clusterID { return "the nodes have different cluster ids" }
-        if identity.receiver != settings.localID {
-            return "this is node \(settings.localID), not node \(identity.receiver)"
-        }
-        if identity.sender == settings.localID { return "this is node \(identity.sender) itself" }
-        guard let link = links[identity.sender], link.address != nil else {
+    /// Reason to refuse a node that has called and proved the key; nil if it may connect.
+    func reasonToRefuse(_ peer: NodeID) -> String? {
+        guard let link = links[peer], link.address != nil else {
             let outsiders = links.values.count { $0.address == nil }
             return outsiders < settings.maximumOutsiders ? nil : "too many nodes that are not peers of this one"
         }
@@ -244,6 +290,7 @@ extension PeerLinks {
 
     func sessionUp(_ session: PeerSession, _ peer: NodeID) {
         guard !isShutDown else { return session.connection.close(.closedLocally("shutting down")) }
+        unproven.remove(session.connection.id)
         let link = links[peer] ?? PeerLink(peer, nil)
         links[peer] = link
         let replaced = link.session
@@ -261,12 +308,15 @@ extension PeerLinks {
     }
 
     func sessionClosed(_ session: PeerSession, _ reason: CloseReason) {
+        unproven.remove(session.connection.id)
         switch session.phase {
         case .over: break
-        case .awaitingHello:
+        case .accepted:
+            // Leave out the other side's port, which the error names: it would make each refusal a new one.
+            if case .failed(let error) = reason { return tellIncoming(session.connection.peer, error.reason) }
             let stranger = reason.foreignProtocol.map { "\($0.name(of: "client")) connected to the peer port" }
             tellIncoming(session.connection.peer, stranger ?? "\(reason)")
-        case .awaitingWelcome(let peer):
+        case .dialled(let peer):
             if let link = links[peer], link.handshake === session {
                 link.handshake = nil
                 let stranger = reason.foreignProtocol.map { "\($0.name(of: "server")) answers at the peer address" }
@@ -286,8 +336,8 @@ extension PeerLinks {
     func handshakeFailed(_ session: PeerSession, _ reason: String) {
         switch session.phase {
         case .up, .over: break
-        case .awaitingHello: tellIncoming(session.connection.peer, reason)
-        case .awaitingWelcome(let peer):
+        case .accepted: tellIncoming(session.connection.peer, reason)
+        case .dialled(let peer):
             guard let link = links[peer], link.handshake === session else { return }
             link.handshake = nil
             dialFailed(link, reason)
@@ -296,7 +346,7 @@ extension PeerLinks {
 
     /// Handles a refusal by the peer. Tries again after a long pause: the cause may disappear, such as a wrong address.
     func refused(_ session: PeerSession, _ reason: String) {
-        guard case .awaitingWelcome(let peer) = session.phase, let link = links[peer], link.handshake === session
+        guard case .dialled(let peer) = session.phase, let link = links[peer], link.handshake === session
         else { return }
         link.handshake = nil
         link.failures = 32
@@ -320,16 +370,14 @@ extension PeerLinks {
         publish(report)
     }
 
-    /// Reports a refused connection. The same reason is reported at most once in ten seconds: a node may retry often.
+    /// Reports a refused connection. The same host and reason are reported only once: a node retries often.
     private func tellIncoming(_ address: String, _ reason: String) {
         if reason == PeerHandshake.duplicate(openedBy: settings.localID) {
             logger?.debug(reason, ["address": address])
             return
         }
-        let now = loop.monotonicNanoseconds
-        recentRefusals.removeAll { now - $0.at >= Self.refusalRepeatNanoseconds }
-        guard recentRefusals.count < 32, !recentRefusals.contains(where: { $0.reason == reason }) else { return }
-        recentRefusals.append((reason, now))
+        guard !isShutDown, refusals.shouldLog("\(withoutPort(address)) \(reason)", now: loop.monotonicNanoseconds)
+        else { return }
         publish(.refusedIncoming(address: address, reason: reason))
     }
 

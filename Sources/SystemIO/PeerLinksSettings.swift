@@ -18,6 +18,8 @@ package struct PeerLinksSettings: Sendable {
     package let localID: NodeID
     /// Identity of the cluster: 16 bytes, equal on all its nodes.
     package let clusterID: ByteSlice
+    /// Key that peers must prove. With nil, this node dials only loopback addresses, and peers must have no key.
+    package let key: ClusterKey?
     package let listenHost: String
     package let listenPort: UInt16
     /// Largest frame after the handshake, in bytes.
@@ -36,14 +38,16 @@ package struct PeerLinksSettings: Sendable {
     package var unacknowledgedMilliseconds: Int32 = 5_000
     /// Idle time before the kernel probes the other side of a link. After three lost probes, the link is closed.
     package var keepaliveSeconds: Int32 = 2
-    package var maximumIncomingConnections = 256
+    /// Largest number of accepted connections that have not proved the key yet.
+    package var maximumUnproven = 128
 
-    package init(localID: NodeID, clusterID: ByteSlice, listenHost: String, listenPort: UInt16) {
+    package init(localID: NodeID, clusterID: ByteSlice, key: ClusterKey?, listenHost: String, listenPort: UInt16) {
         guard clusterID.count == PeerHandshake.clusterIDSize else {
             fatalError("cluster id of \(clusterID.count) bytes")
         }
         self.localID = localID
         self.clusterID = clusterID
+        self.key = key
         self.listenHost = listenHost
         self.listenPort = listenPort
     }

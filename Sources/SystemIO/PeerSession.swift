@@ -5,32 +5,29 @@ import Ports
 final class PeerSession: ConnectionHandler {
     let connection: Connection
     private(set) var phase: Phase
+    private var authentication: PeerAuthentication
     private weak var links: PeerLinks?
     private var deadline: TimerID?
 
     enum Phase: Equatable {
-        /// This node has accepted the connection. The other node has not identified itself yet.
-        case awaitingHello
-        /// This node has opened the connection and sent its hello. The answer has not arrived yet.
-        case awaitingWelcome(NodeID)
+        /// This node has accepted the connection. The other side has not proved the cluster key yet.
+        case accepted
+        /// This node has opened the connection. The other side has not proved the cluster key yet.
+        case dialled(NodeID)
         case up(NodeID)
         /// The handshake was refused or has failed. Further input is ignored.
         case over
     }
 
-    init(accepted connection: Connection, _ links: PeerLinks) {
+    /// `peer` is the node that was dialled; nil for an accepted connection. `certifiedName` is nil without TLS.
+    init(_ connection: Connection, to peer: NodeID?, certifiedName: String?, _ links: PeerLinks) {
         self.connection = connection
         self.links = links
-        phase = .awaitingHello
+        phase = peer.map { .dialled($0) } ?? .accepted
+        authentication = PeerAuthentication(
+            links.settings, nonce: SystemEntropy().bytes(PeerHandshake.nonceSize), certifiedName: certifiedName)
+        connection.handler = self
         startDeadline(links)
-    }
-
-    init(dialled connection: Connection, to peer: NodeID, _ links: PeerLinks) {
-        self.connection = connection
-        self.links = links
-        phase = .awaitingWelcome(peer)
-        startDeadline(links)
-        sendFrame(PeerHandshake.hello(links.identity(to: peer)).encode())
     }
 
     private func startDeadline(_ links: PeerLinks) {
@@ -69,8 +66,7 @@ final class PeerSession: ConnectionHandler {
     func connection(_ connection: Connection, received frame: ByteSlice) {
         switch phase {
         case .up(let peer): links?.received(frame, from: peer)
-        case .awaitingHello: receivedHello(frame)
-        case .awaitingWelcome(let peer): receivedWelcome(frame, from: peer)
+        case .accepted, .dialled: perform(authentication.receive(frame))
         case .over: break
         }
     }
@@ -85,48 +81,24 @@ final class PeerSession: ConnectionHandler {
 
     // MARK: Handshake
 
-    private func receivedHello(_ frame: ByteSlice) {
-        guard let links else { return }
-        do throws(PeerHandshake.Problem) {
-            guard case .hello(let identity) = try PeerHandshake.decode(frame) else {
-                return fail("the handshake did not begin with a hello")
-            }
-            if let reason = links.reasonToRefuse(identity) { return refuse(reason) }
-            sendFrame(PeerHandshake.welcome(links.identity(to: identity.sender)).encode())
-            comeUp(identity.sender)
-        } catch {
-            switch error {
-            case .notOurProtocol: fail(Self.describe(error))
-            case .version, .malformed: refuse(Self.describe(error))
-            }
-        }
-    }
+    /// Sends the first frame on a connection that this node has opened.
+    func call(_ peer: NodeID) { perform(authentication.call(peer)) }
 
-    private func receivedWelcome(_ frame: ByteSlice, from peer: NodeID) {
-        guard let links else { return }
-        do throws(PeerHandshake.Problem) {
-            switch try PeerHandshake.decode(frame) {
-            case .hello: fail("answered the hello with a hello")
-            case .refusal(let reason):
-                links.refused(self, reason)
-                phase = .over
-                connection.close(.closedLocally("refused by the peer"))
-            case .welcome(let identity):
-                guard identity == PeerHandshake.PeerIdentity(
-                    clusterID: links.settings.clusterID, sender: peer, receiver: links.settings.localID)
-                else { return fail("the peer says it is node \(identity.sender), or of another cluster") }
-                comeUp(peer)
+    private func perform(_ step: PeerAuthentication.Step) {
+        switch step {
+        case .send(let frame): sendFrame(frame.encode())
+        case .refuse(let reason): refuse(reason)
+        case .fail(let reason): fail(reason)
+        case .refused(let reason):
+            links?.refused(self, reason)
+            phase = .over
+            connection.close(.closedLocally("refused by the peer"))
+        case .proven(let peer, let welcome):
+            if let welcome {
+                if let reason = links?.reasonToRefuse(peer) { return refuse(reason) }
+                sendFrame(welcome.encode())
             }
-        } catch {
-            fail(Self.describe(error))
-        }
-    }
-
-    private static func describe(_ problem: PeerHandshake.Problem) -> String {
-        switch problem {
-        case .notOurProtocol: "the other side does not speak the protocol between nodes"
-        case .version(let version): "protocol version \(version), this node speaks \(PeerHandshake.version)"
-        case .malformed(let error): "malformed handshake: \(error)"
+            comeUp(peer)
         }
     }
 

@@ -48,6 +48,12 @@ package func isLoopbackAddress(_ host: String) -> Bool {
     host.lowercased() == "localhost" || SocketAddress.literal(host, 1)?.isLoopback == true
 }
 
+/// Whether `host` is an IPv4 or IPv6 address, and not a name.
+package func isAddressLiteral(_ host: String) -> Bool { SocketAddress.literal(host, 1) != nil }
+
+/// Host of "host:port".
+func withoutPort(_ address: String) -> String { String(address[..<(address.lastIndex(of: ":") ?? address.endIndex)]) }
+
 /// "host:port", with brackets around an IPv6 address.
 func hostAndPort(_ host: String, _ port: UInt16) -> String {
     host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"

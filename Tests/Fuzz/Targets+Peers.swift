@@ -4,7 +4,6 @@ import Ports
 import Raft
 
 @testable import Node
-@testable import SystemIO
 
 extension FuzzTarget {
     static let peerFrame = FuzzTarget(
@@ -59,20 +58,4 @@ extension FuzzTarget {
             .repairAnswer(first: 6, .absent(base: LogPoint(index: 9, term: 3, chain: change.chain))),
         ]
     }
-
-    static let peerHandshake = FuzzTarget(
-        "peer-handshake", "the first frames of a link between nodes",
-        seeds: {
-            let identity = PeerHandshake.PeerIdentity(
-                clusterID: ByteSlice([UInt8](repeating: 7, count: PeerHandshake.clusterIDSize)), sender: NodeID(1),
-                receiver: NodeID(2))
-            return [.hello(identity), .welcome(identity), .refusal("no")].map { (frame: PeerHandshake) in
-                frame.encode()
-            }
-        },
-        run: { input in
-            guard let frame = accepted({ try PeerHandshake.decode(input) }) else { return }
-            if case .refusal = frame { return _ = try PeerHandshake.decode(frame.encode()) }
-            require(try PeerHandshake.decode(frame.encode()) == frame, "\(frame) survives encoding")
-        })
 }

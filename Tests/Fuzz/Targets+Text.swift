@@ -5,17 +5,23 @@ import Ports
 @testable import SystemIO
 
 extension FuzzTarget {
+    private static let adminGuard = AdminGuard(
+        key: ClusterKey(bytes: ByteSlice(Array(1...32))), names: ["a"], hasOpenReads: true)
+
     static let httpRequest = FuzzTarget(
         "http-request", "request lines and headers at the admin port",
         seeds: {
             [
                 "GET /status HTTP/1.1\r\nHost: a:1\r\nConnection: close", "HEAD /a%20b?x=1&y=%41+2 HTTP/1.0",
                 "POST /cluster/add HTTP/1.1\r\nContent-Length: 5\r\nConnection: keep-alive",
+                "POST / HTTP/1.1\r\nHost: [::1]:1\r\nOrigin: http://[::1]:1\r\nAuthorization: Bearer admin-00",
             ].map { ByteSlice(utf8: $0) }
         },
         run: { input in
             guard let request = accepted({ try HTTPRequest(head: input.array[...]) }) else { return }
             require(request.path.hasPrefix("/"), "a path starts with a slash")
+            let problem = adminGuard.problem(with: request)
+            require(problem != nil || request.method != "POST", "no change is served without the token")
         })
 
     static let httpResponse = FuzzTarget(

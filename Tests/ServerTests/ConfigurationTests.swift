@@ -84,6 +84,7 @@ import Testing
         (["--kafka-listen", "nowhere"], "kafka-listen 'nowhere' is not HOST:PORT"),
         (["--auto-create-topics", "perhaps"], "neither true nor false"), (["--log-level", "loud"], "log-level 'loud'"),
         (["--election-ms", "100", "--heartbeat-ms", "90"], "heartbeat-ms 90 must be at most a third"),
+        (["--peer-tls-ca", "ca"], "--peer-tls-certificate is required"), (["--admin-hosts", "a,b:1"], "'b:1' is not"),
         (["--group-consumer-session-ms", "5000"], "group-consumer-heartbeat-ms 5000 must be less than"),
         (["--kafka-listen", "0.0.0.0:1"], "0.0.0.0:1: set kafka-advertise"),
         (["--kafka-listen", "[::]:1"], "[::]:1: set kafka-advertise"),

@@ -9,6 +9,8 @@ import Testing
 
 @Suite struct PeerLinksTests {
     private static let cluster = ByteSlice(Array(1...16))
+    private static let key = ClusterKey.random()
+    private static let nonce = ByteSlice(Array(1...32))
 
     /// Links of one node, with their events.
     private final class Peer {
@@ -20,11 +22,12 @@ import Testing
 
         init(
             _ loop: EventLoop, _ id: UInt32, cluster: ByteSlice = PeerLinksTests.cluster, port: UInt16 = 0,
-            logger: LineLogger? = nil, _ change: (inout PeerLinksSettings) -> Void = { _ in }
+            key: ClusterKey? = PeerLinksTests.key, logger: LineLogger? = nil,
+            _ change: (inout PeerLinksSettings) -> Void = { _ in }
         ) throws {
             self.id = NodeID(id)
             var settings = PeerLinksSettings(
-                localID: NodeID(id), clusterID: cluster, listenHost: "127.0.0.1", listenPort: port)
+                localID: NodeID(id), clusterID: cluster, key: key, listenHost: "127.0.0.1", listenPort: port)
             settings.minimumBackoffNanoseconds = 2_000_000
             settings.maximumBackoffNanoseconds = 20_000_000
             change(&settings)
@@ -265,7 +268,7 @@ import Testing
     private func hello(_ sender: UInt32, _ receiver: UInt32, version: UInt16 = PeerHandshake.version) -> [UInt8] {
         let identity = PeerHandshake.PeerIdentity(
             clusterID: Self.cluster, sender: NodeID(sender), receiver: NodeID(receiver))
-        return framed(PeerHandshake.hello(identity).encode(version: version).array)
+        return framed(PeerHandshake.hello(identity, nonce: Self.nonce).encode(version: version).array)
     }
 
     @Test func aWrongVersionIsRefusedAndGarbageIsCut() throws {
@@ -273,7 +276,7 @@ import Testing
         let two = try Peer(loop, 2)
         two.links.setPeers([PeerAddress(id: NodeID(1), host: "127.0.0.1", port: 1)])
         let version = try answer(loop, two, hello(1, 2, version: 9))
-        #expect(version.handshake == .refusal("protocol version 9, this node speaks 6"))
+        #expect(version.handshake == .refusal("protocol version 9, this node speaks 7"))
         let malformed = try answer(loop, two, framed(Array(hello(1, 2)[4...20])))
         guard case .refusal(let reason) = malformed.handshake else {
             Issue.record("\(malformed)")
@@ -295,9 +298,7 @@ import Testing
     }
 
     @Test func everyTruncatedHelloIsRefusedWithoutHarm() throws {
-        let whole = PeerHandshake.hello(
-            PeerHandshake.PeerIdentity(clusterID: Self.cluster, sender: NodeID(1), receiver: NodeID(2))
-        ).encode()
+        let whole = ByteSlice(hello(1, 2)[4...])
         for count in 0..<whole.count {
             #expect(throws: PeerHandshake.Problem.self) { try PeerHandshake.decode(whole.slice(0, count)) }
         }
@@ -352,16 +353,68 @@ import Testing
         server.close()
     }
 
+    /// Says hello to node 2 as node 1, and returns the answer to its challenge.
+    private func proof(_ loop: EventLoop, _ client: RawClient, key: ClusterKey = Self.key) -> [UInt8] {
+        client.send(hello(1, 2), loop)
+        #expect(turn(loop) {
+            client.poll()
+            return client.received.count > PeerHandshake.nonceSize
+        })
+        let transcript = ByteSlice(Array(hello(1, 2).dropFirst(4)) + Array(client.received.dropFirst(4)))
+        return framed(PeerHandshake.proof(key.sign(transcript, as: .dialler)).encode().array)
+    }
+
+    @Test func aStrangerNeitherReplacesALinkNorDeliversAFrame() throws {
+        let loop = try EventLoop()
+        let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
+        #expect(connected(loop, one, two))
+        for count: UInt64 in 1...3 {
+            let stranger = try RawClient(port: two.links.port)
+            stranger.send(proof(loop, stranger, key: .random()) + framed([6]), loop)
+            #expect(turn(loop) { two.links.refusedConnections == count })
+        }
+        #expect(one.links.send([ByteSlice([7])], to: two.id))
+        #expect(turn(loop) { two.frames == [[7]] })
+        #expect(two.events == ["up 1", "frame 1"] && two.refusals.count == 1 && one.reports.isEmpty)
+        shutDown(loop, one, two)
+    }
+
+    @Test func silentStrangersAreBoundedAndLockNoPeerOut() throws {
+        let loop = try EventLoop()
+        let one = try Peer(loop, 1)
+        let two = try Peer(loop, 2) { ($0.maximumUnproven, $0.handshakeNanoseconds) = (4, 600_000_000_000) }
+        var strangers: [RawClient] = []
+        for _ in 1...2 {
+            strangers += try (1...20).map { _ in try RawClient(port: two.links.port) }
+            #expect(turn(loop) {
+                for stranger in strangers { stranger.poll() }
+                return strangers.count { !$0.isAtEnd } == 4
+            })
+            #expect(connected(loop, one, two))
+        }
+        #expect(two.events == ["up 1"] && two.refusals == ["more than 4 connections have not completed the handshake"])
+        shutDown(loop, one, two)
+    }
+
+    @Test func aNodeWithoutAKeyDialsOnlyLoopback() throws {
+        let loop = try EventLoop()
+        let one = try Peer(loop, 1, key: nil)
+        one.links.setPeers([PeerAddress(id: NodeID(2), host: "192.0.2.1", port: 1)])
+        let reason = "this node has no cluster key, so it does not connect to 192.0.2.1:1"
+        #expect(one.reports == [.dialFailed(NodeID(2), reason: reason)])
+        shutDown(loop, one)
+    }
+
     @Test func aNewerLinkOfTheSamePeerReplacesTheOlder() throws {
         let loop = try EventLoop()
         let two = try Peer(loop, 2)
         two.links.setPeers([PeerAddress(id: NodeID(1), host: "127.0.0.1", port: 1)])
         let older = try RawClient(port: two.links.port)
-        older.send(hello(1, 2), loop)
+        older.send(proof(loop, older), loop)
         #expect(turn(loop) { two.events == ["up 1"] })
         let newer = try RawClient(port: two.links.port)
-        // A frame directly behind the hello is delivered, even if it exceeds the limit for handshakes.
-        newer.send(hello(1, 2) + framed([UInt8](repeating: 8, count: 5000)), loop)
+        // A frame directly behind the proof is delivered, even if it exceeds the limit for handshakes.
+        newer.send(proof(loop, newer) + framed([UInt8](repeating: 8, count: 5000)), loop)
         #expect(turn(loop) { two.events == ["up 1", "down 1", "up 1", "frame 1"] })
         #expect(two.frames == [[UInt8](repeating: 8, count: 5000)])
         #expect(turn(loop) {

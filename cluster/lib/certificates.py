@@ -1,4 +1,4 @@
-"""Certificates for tests, made with openssl: one authority, one server and one client."""
+"""Certificates for tests, made with openssl."""
 
 import subprocess
 
@@ -24,6 +24,15 @@ def make_certificates(folder, password=None):
     if password:
         openssl(folder, "rsa", "-aes256", "-in", "client.key", "-out", "locked.key", "-passout", f"pass:{password}")
         (folder / "locked.key").replace(folder / "client.key")
+
+
+def make_node_certificates(folder, nodes):
+    """Makes ca.crt, and node-N.crt and node-N.key for the links between `nodes` nodes."""
+    folder.mkdir(exist_ok=True)
+    signed = ("-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE")
+    for name, options in (("ca", ()), *((f"node-{number}", signed) for number in range(1, nodes + 1))):
+        openssl(folder, "req", "-x509", "-newkey", "ed25519", "-nodes", "-keyout", f"{name}.key", "-out", f"{name}.crt",
+                "-days", "2", "-subj", f"/CN={name}", *options)
 
 
 def secure_options(folder, *, needs_client=True):

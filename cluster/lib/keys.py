@@ -1,5 +1,6 @@
 """The key of a local cluster: .cluster/NAME/cluster.key. `holdfast format` copies it into each data directory."""
 
+import hmac
 import os
 from contextlib import suppress
 
@@ -12,6 +13,11 @@ def key_file(cluster):
         with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
             file.write(copy.read_bytes() if copy else os.urandom(32))
     return path
+
+
+def admin_token(cluster):
+    """Token for the header "Authorization: Bearer", as `holdfast token` prints it."""
+    return "admin-" + hmac.digest(key_file(cluster).read_bytes(), b"holdfast admin token\0admin", "sha256").hex()
 
 
 def keyed_environment(cluster):

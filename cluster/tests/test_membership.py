@@ -10,6 +10,7 @@ import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from history import QUIET, Writer, judge, read_all
+from keys import admin_token, key_file
 from nodes import ClusterError, Node, require_binary, wait_until
 from wire import Connection, create_topic
 
@@ -121,7 +122,8 @@ def test_a_node_without_its_data_runs_only_after_reseeding(growing):
     shape = cluster.shape
     done = subprocess.run(
         [str(require_binary()), "format", "--data", str(node.data), "--cluster-id", shape.cluster_id, "--node-id",
-         str(node.number), "--peers", shape.address_list("peer")], capture_output=True, text=True)
+         str(node.number), "--peers", shape.address_list("peer"), "--key-file", key_file(cluster)],
+        capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
     code, log = run_to_its_end(node)
     assert code == 1 and "another data directory" in log and "format --join" in log, log
@@ -242,7 +244,8 @@ def test_the_admin_port_refuses_requests_of_web_pages(cluster, kind):
 
 
 def post(node: Node, path, body, kind="application/json"):
-    request = urllib.request.Request(f"http://{node.admin}{path}", body.encode(), {"Content-Type": kind})
+    headers = {"Content-Type": kind, "Authorization": "Bearer " + admin_token(node.cluster)}
+    request = urllib.request.Request(f"http://{node.admin}{path}", body.encode(), headers)
     with pytest.raises(urllib.error.HTTPError) as refusal:
         urllib.request.urlopen(request, timeout=30)
     text = refusal.value.read().decode()

@@ -40,6 +40,10 @@ package struct TLSFault: Error, CustomStringConvertible {
         description = "\(setting): \(key) is not the key of the certificate in \(certificate)"
     }
 
+    init(_ setting: String, _ file: String, name: String, insteadOf expected: String) {
+        description = "\(setting): \(file) has the common name '\(name)'; this node needs one with '\(expected)'"
+    }
+
     init(_ error: SystemError) { description = error.description }
 
     private static func obstacle(to file: String) -> String? {
@@ -115,6 +119,27 @@ package final class TLSContext {
         // Without this name, OpenSSL refuses to resume the session of a client that has shown a certificate.
         let name = Array("holdfast".utf8)
         SSL_CTX_set_session_id_context(context, name, UInt32(name.count))
+    }
+
+    /// Creates the settings for both ends of links between nodes. The certificate must have the common name `name`.
+    convenience init(peer files: TLSFiles, name: String) throws(TLSFault) {
+        self.init(TLS_method())
+        try show(files.certificate, key: files.key, settings: ("peer-tls-certificate", "peer-tls-key"))
+        let found = Self.commonName(of: SSL_CTX_get0_certificate(context))
+        if found != name { throw TLSFault("peer-tls-certificate", files.certificate, name: found, insteadOf: name) }
+        let authorities = files.clientAuthorities ?? ""
+        guard SSL_CTX_load_verify_locations(context, authorities, nil) == 1 else {
+            throw TLSFault("peer-tls-ca", authorities, without: "certificate")
+        }
+        SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nil)
+    }
+
+    /// First common name (CN) in the subject of a certificate; empty if there is none.
+    static func commonName(of certificate: OpaquePointer?) -> String {
+        guard let certificate else { return "" }
+        var text = [CChar](repeating: 0, count: 256)
+        let length = X509_NAME_get_text_by_NID(X509_get_subject_name(certificate), NID_commonName, &text, 256)
+        return text.withUnsafeBytes { String(decoding: $0.prefix(max(Int(length), 0)), as: UTF8.self) }
     }
 
     deinit { SSL_CTX_free(context) }

@@ -21,7 +21,7 @@ final class TLSPipe {
 
     private let loop: EventLoop
     private let client: Int32
-    private let session: TLSSession
+    let session: TLSSession
     /// The TLS thread's end of the local socket to the node; -1 until the handshake is complete.
     private var node: Int32 = -1
     private var phase = Phase.handshake
@@ -172,7 +172,7 @@ final class TLSPipe {
         timer = loop.schedule(afterNanoseconds: Self.farewellNanoseconds) { [weak self] in self?.close(nil) }
     }
 
-    private func close(_ reason: String?) {
+    func close(_ reason: String?) {
         guard phase != .closed else { return }
         phase = .closed
         if let timer { loop.cancel(timer) }

@@ -34,6 +34,9 @@ final class TLSSession {
 
     deinit { SSL_free(session) }
 
+    /// Makes a new session begin the handshake. Its owner must check the name in the other side's certificate.
+    func becomeClient() { SSL_set_connect_state(session) }
+
     func shakeHands() -> Progress {
         ERR_clear_error()
         return progress(SSL_do_handshake(session))
@@ -63,6 +66,8 @@ final class TLSSession {
         }
         return length > 0 ? String(decoding: text.prefix(Int(length)), as: UTF8.self) : nil
     }
+
+    var peerCommonName: String { TLSContext.commonName(of: SSL_get0_peer_certificate(session)) }
 
     /// Reason why the other side's certificate is not trusted; nil if it is trusted or was not checked.
     var distrust: String? {

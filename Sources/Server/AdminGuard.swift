@@ -1,0 +1,83 @@
+import SystemIO
+
+/// Decides who may use the admin port. Every request passes it before it is routed, so new routes are protected, too.
+struct AdminGuard {
+    /// Paths for load balancers and container engines, which often cannot send a token.
+    private static let probes = ["/health/live", "/health/ready"]
+
+    /// Accepted tokens; nil if the node has no key.
+    private let tokens: (admin: AdminToken, read: AdminToken)?
+    /// Accepted host names, in lower case.
+    private let names: [String]
+    private let hasOpenReads: Bool
+
+    init(key: ClusterKey?, names: [String], hasOpenReads: Bool) {
+        tokens = key.map { (AdminToken(.admin, key: $0), AdminToken(.read, key: $0)) }
+        self.names = ["localhost"] + names.map { $0.lowercased() }
+        self.hasOpenReads = hasOpenReads
+    }
+
+    init(key: ClusterKey?, _ configuration: Configuration) {
+        let own = [configuration.adminListen, configuration.kafkaAdvertise, configuration.peers[configuration.node]]
+        self.init(
+            key: key, names: own.compactMap { $0?.host } + configuration.trust.adminHosts,
+            hasOpenReads: configuration.trust.hasOpenReads)
+    }
+
+    /// Reason to refuse `request`; nil if it may be served.
+    func problem(with request: HTTPRequest) -> AdminProblem? { browserProblem(request) ?? tokenProblem(request) }
+
+    /// Recognises requests of foreign web pages. A page can point its own name at this port (DNS rebinding), but the
+    /// browser then sends that name as Host. A request without Host does not come from a browser.
+    private func browserProblem(_ request: HTTPRequest) -> AdminProblem? {
+        let host = request.header("host")?.lowercased()
+        if let host, !isOwn(host) {
+            let words = "'\(host.prefix(100))' is not a name of this node; use its address, or set admin-hosts"
+            return AdminProblem(403, "foreign-host", words)
+        }
+        guard let origin = request.header("origin")?.lowercased() else { return nil }
+        if let host, origin == "http://" + host || origin == "https://" + host { return nil }
+        return AdminProblem(403, "foreign-origin", "pages of '\(origin.prefix(100))' may not use the admin port")
+    }
+
+    /// Whether `host`, with or without a port, is an address or a name of this node.
+    private func isOwn(_ host: String) -> Bool {
+        guard let name = (Address(host) ?? Address(host + ":80"))?.host else { return false }
+        return names.contains(name) || isAddressLiteral(name)
+    }
+
+    private func tokenProblem(_ request: HTTPRequest) -> AdminProblem? {
+        let isRead = request.method == "GET" || request.method == "HEAD"
+        if isRead, hasOpenReads || Self.probes.contains(request.path) { return nil }
+        guard let tokens else {
+            return AdminProblem(
+                403, "no-key", "this node has no cluster key, so it accepts no token; "
+                    + "copy \(ClusterKey.fileName) into its data directory and restart it")
+        }
+        let words = request.header("authorization")?.split(separator: " ") ?? []
+        guard words.count == 2, words[0].lowercased() == "bearer" else {
+            return AdminProblem(
+                401, "no-token", "this request needs a token; give --key-file or --token-file ('holdfast help token')")
+        }
+        let token = AdminToken(String(words[1]))
+        if token == tokens.admin { return nil }
+        guard token == tokens.read else {
+            return AdminProblem(
+                401, "wrong-token", "the token was not made with this cluster's key; check --key-file or --token-file")
+        }
+        return isRead ? nil : AdminProblem(403, "read-only", "this token may only read; make one without --read-only")
+    }
+}
+
+extension HoldfastServer {
+    /// Answers a request of the admin port, unless `adminGuard` refuses it.
+    func admitAdmin(_ request: HTTPRequest, _ reply: HTTPReply) {
+        guard let problem = adminGuard.problem(with: request) else { return answerAdmin(request, reply) }
+        if adminRefusals.shouldLog("\(reply.clientHost) \(problem.code)", now: loop.monotonicNanoseconds) {
+            logger.warning("refused an admin request", ["address": reply.clientHost, "reason": problem.words])
+        }
+        var response = problem.response
+        if problem.status == 401 { response.headers.append(("WWW-Authenticate", "Bearer")) }
+        reply.send(response)
+    }
+}

@@ -1,0 +1,125 @@
+import Bytes
+import Digests
+import Ports
+
+/// One side of the handshake between two nodes, without I/O. Node 1 connects to node 2:
+///
+/// 1. Node 1 sends `hello`, with the cluster id, both node ids and a nonce.
+/// 2. Node 2 sends `challenge`, with its own nonce.
+/// 3. Node 1 sends `proof`: an HMAC of these two frames.
+/// 4. Node 2 checks it and sends `welcome`: an HMAC of the same frames, for the other direction.
+///
+/// The nonces make a recorded proof worthless, and the direction a reflected one. The caller proves the key first, so a
+/// stranger who calls gets nothing that was made with the key.
+struct PeerAuthentication {
+    private enum Phase {
+        case awaitingHello
+        case awaitingChallenge(NodeID, hello: ByteSlice)
+        case awaitingProof(NodeID, transcript: ByteSlice)
+        case awaitingWelcome(NodeID, transcript: ByteSlice)
+        case over
+    }
+
+    /// Key of nodes without a key file. It is no secret, so these nodes stay on loopback.
+    private static let openKey = ClusterKey(bytes: ByteSlice([UInt8](repeating: 0, count: ClusterKey.size)))
+
+    private let settings: PeerLinksSettings
+    private let nonce: ByteSlice
+    /// Common name in the other side's certificate; nil without TLS.
+    private let certifiedName: String?
+    private var phase = Phase.awaitingHello
+
+    private var key: ClusterKey { settings.key ?? Self.openKey }
+
+    /// `nonce` must be random, and new for each connection.
+    init(_ settings: PeerLinksSettings, nonce: ByteSlice, certifiedName: String? = nil) {
+        self.settings = settings
+        self.nonce = nonce
+        self.certifiedName = certifiedName
+    }
+
+    /// Begins the handshake on a connection that this node has opened.
+    mutating func call(_ peer: NodeID) -> Step {
+        phase = .over
+        if let reason = certificateProblem(peer) { return .fail(reason) }
+        let identity = PeerHandshake.PeerIdentity(
+            clusterID: settings.clusterID, sender: settings.localID, receiver: peer)
+        let hello = PeerHandshake.hello(identity, nonce: nonce)
+        phase = .awaitingChallenge(peer, hello: hello.encode())
+        return .send(hello)
+    }
+
+    /// Handles the next frame of the other side. Every step but `send` ends the handshake.
+    mutating func receive(_ frame: ByteSlice) -> Step {
+        let before = phase
+        phase = .over
+        do throws(PeerHandshake.Problem) {
+            return step(try PeerHandshake.decode(frame), in: before)
+        } catch {
+            guard case .awaitingHello = before, error != .notOurProtocol else { return .fail(error.description) }
+            return .refuse(error.description)
+        }
+    }
+
+    enum Step: Equatable {
+        case send(PeerHandshake)
+        /// The other node has proved the key. If it has called, `welcome` is the answer that accepts it.
+        case proven(NodeID, welcome: PeerHandshake?)
+        /// This node sends the reason, and then closes the connection.
+        case refuse(String)
+        /// This node closes the connection without an answer.
+        case fail(String)
+        /// The other side has refused this node.
+        case refused(String)
+    }
+
+    private mutating func step(_ frame: PeerHandshake, in before: Phase) -> Step {
+        switch (before, frame) {
+        case (.awaitingHello, .hello(let identity, _)):
+            if let reason = problem(with: identity) { return .refuse(reason) }
+            let challenge = PeerHandshake.challenge(nonce: nonce)
+            let transcript = ByteSlice(frame.encode().array + challenge.encode().array)
+            phase = .awaitingProof(identity.sender, transcript: transcript)
+            return .send(challenge)
+        case (.awaitingChallenge(let peer, let hello), .challenge):
+            let transcript = ByteSlice(hello.array + frame.encode().array)
+            phase = .awaitingWelcome(peer, transcript: transcript)
+            return .send(.proof(key.sign(transcript, as: .dialler)))
+        case (.awaitingProof(let peer, let transcript), .proof(let proof)):
+            guard proof.isEqualInConstantTime(to: key.sign(transcript, as: .dialler)) else {
+                let isKeyless = proof == Self.openKey.sign(transcript, as: .dialler)
+                return .refuse(keyProblem(peer, isKeyless: isKeyless))
+            }
+            return .proven(peer, welcome: .welcome(proof: key.sign(transcript, as: .listener)))
+        case (.awaitingWelcome(let peer, let transcript), .welcome(let proof)):
+            guard proof.isEqualInConstantTime(to: key.sign(transcript, as: .listener)) else {
+                return .fail(keyProblem(peer, isKeyless: false))
+            }
+            return .proven(peer, welcome: nil)
+        case (.awaitingChallenge, .refusal(let reason)), (.awaitingWelcome, .refusal(let reason)):
+            return .refused(reason)
+        default: return .fail("the frames of the handshake are out of order")
+        }
+    }
+
+    private func problem(with identity: PeerHandshake.PeerIdentity) -> String? {
+        if identity.clusterID != settings.clusterID { return "the nodes have different cluster ids" }
+        if identity.receiver != settings.localID {
+            return "this is node \(settings.localID), not node \(identity.receiver)"
+        }
+        if identity.sender == settings.localID { return "this is node \(identity.sender) itself" }
+        return certificateProblem(identity.sender)
+    }
+
+    private func certificateProblem(_ peer: NodeID) -> String? {
+        guard let certifiedName, certifiedName != PeerTLS.name(of: peer) else { return nil }
+        return "the certificate of node \(peer) has the common name '\(certifiedName)', not '\(PeerTLS.name(of: peer))'"
+    }
+
+    private func keyProblem(_ peer: NodeID, isKeyless: Bool) -> String {
+        let advice = "all nodes need the same file \(ClusterKey.fileName)"
+        if isKeyless { return "node \(peer) has no cluster key; \(advice)" }
+        if settings.key == nil { return "node \(settings.localID) has no cluster key; \(advice)" }
+        return "node \(peer) has not proved the cluster key of node \(settings.localID); \(advice)"
+    }
+}

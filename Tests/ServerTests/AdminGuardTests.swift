@@ -1,0 +1,51 @@
+import Testing
+
+@testable import Server
+@testable import SystemIO
+
+@Suite struct AdminGuardTests {
+    private static let key = ClusterKey.random()
+
+    private func bearer(_ scope: AdminToken.Scope, key: ClusterKey = Self.key) -> String {
+        "Authorization: Bearer " + AdminToken(scope, key: key).text
+    }
+
+    private func verdict(
+        _ line: String, _ headers: String..., key: ClusterKey? = Self.key, hasOpenReads: Bool = true
+    ) throws -> String {
+        let head = ([line + " HTTP/1.1"] + headers).joined(separator: "\r\n")
+        let request = try HTTPRequest(head: Array(head.utf8)[...])
+        return AdminGuard(key: key, names: ["One.example"], hasOpenReads: hasOpenReads).problem(with: request)?.code
+            ?? "served"
+    }
+
+    @Test(arguments: ["POST /cluster/remove", "POST /any/later/route", "POST /health/live"])
+    func everyChangeNeedsTheAdminToken(_ line: String) throws {
+        #expect(try verdict(line, bearer(.admin)) == "served")
+        #expect(try verdict(line) == "no-token")
+        #expect(try verdict(line, "Authorization: Bearer x") == "wrong-token")
+        #expect(try verdict(line, bearer(.admin, key: .random())) == "wrong-token")
+        #expect(try verdict(line, bearer(.read)) == "read-only")
+        #expect(try verdict(line, "Authorization: Bearer admin-\(bearer(.read).suffix(64))") == "wrong-token")
+        #expect(try verdict(line, bearer(.admin), key: nil) == "no-key")
+    }
+
+    @Test(arguments: ["GET", "HEAD"]) func readsCanBeClosed(_ method: String) throws {
+        #expect(try verdict("\(method) /metrics") == "served")
+        #expect(try verdict("\(method) /metrics", hasOpenReads: false) == "no-token")
+        #expect(try verdict("\(method) /metrics", bearer(.read), hasOpenReads: false) == "served")
+        #expect(try verdict("\(method) /health/ready", hasOpenReads: false) == "served")
+    }
+
+    @Test func onlyAddressesAndOwnNamesAreServed() throws {
+        for host in ["10.0.0.1", "10.0.0.1:8081", "[::1]", "[::1]:8081", "localhost:1", "ONE.example:8081"] {
+            #expect(try verdict("GET /status", "Host: \(host)", "Origin: http://\(host)") == "served", "\(host)")
+        }
+        for host in ["page.example", "127.0.0.1.page.example:8081", "localhost.page.example", "a.one.example", ""] {
+            #expect(try verdict("GET /status", "Host: \(host)", bearer(.admin)) == "foreign-host", "\(host)")
+        }
+        for origin in ["http://page.example", "http://10.0.0.2:8081", "http://10.0.0.1:80", "null"] {
+            #expect(try verdict("GET /status", "Host: 10.0.0.1:8081", "Origin: \(origin)") == "foreign-origin")
+        }
+    }
+}
