@@ -2,10 +2,11 @@
 #
 # First start: build the image, which all services use, and format the three new volumes:
 #     docker compose -f docker/compose.yaml build format1
-#     docker compose -f docker/compose.yaml up format1 format2 format3
+#     HOLDFAST_CLUSTER_ID=$(uuidgen) docker compose -f docker/compose.yaml up format1 format2 format3
 # After that, and after every stop, start the nodes:
 #     docker compose -f docker/compose.yaml up -d
 #
+# format1 creates the cluster key in its volume. The other two copy it from there.
 # A node refuses to start on an empty volume, so a lost volume is noticed. `format` refuses a volume with data.
 # Clients on this machine connect to 127.0.0.1:9092, :9093 and :9094, the addresses that the nodes advertise.
 
@@ -26,6 +27,12 @@ x-format: &format
   profiles: [format]
   network_mode: none
 
+x-later-format: &later-format
+  <<: *format
+  depends_on:
+    format1:
+      condition: service_completed_successfully
+
 x-node: &node
   <<: *image
   restart: on-failure
@@ -37,11 +44,15 @@ x-node: &node
   # limits keep that from taking long.
   dns_opt: ["timeout:1", "attempts:1"]
 
-x-cluster-id: &cluster-id "--cluster-id=${HOLDFAST_CLUSTER_ID:-7f8d2c1e-5b1a-4f6e-9d0c-3a2b1c4d5e6f}"
+# Only the format services need the variable, and they refuse an empty id.
+x-cluster-id: &cluster-id "--cluster-id=${HOLDFAST_CLUSTER_ID:-}"
+x-key-file: &key-file "--key-file=/first/cluster.key"
 x-peers: &peers "--peers=1=node1:7001,2=node2:7001,3=node3:7001"
 
 x-environment: &environment
   HOLDFAST_PEERS: "1=node1:7001,2=node2:7001,3=node3:7001"
+  # For commands in a container: docker compose exec node1 /holdfast cluster transfer --to 2
+  HOLDFAST_KEY_FILE: /data/cluster.key
 
 services:
   format1:
@@ -50,14 +61,14 @@ services:
     volumes: ["data1:/data"]
 
   format2:
-    <<: *format
-    command: ["format", "--data=/data", "--node-id=2", *cluster-id, *peers]
-    volumes: ["data2:/data"]
+    <<: *later-format
+    command: ["format", "--data=/data", "--node-id=2", *cluster-id, *peers, *key-file]
+    volumes: ["data2:/data", "data1:/first:ro"]
 
   format3:
-    <<: *format
-    command: ["format", "--data=/data", "--node-id=3", *cluster-id, *peers]
-    volumes: ["data3:/data"]
+    <<: *later-format
+    command: ["format", "--data=/data", "--node-id=3", *cluster-id, *peers, *key-file]
+    volumes: ["data3:/data", "data1:/first:ro"]
 
   node1:
     <<: *node

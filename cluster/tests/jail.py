@@ -67,7 +67,7 @@ class Container:
         self.root = Path(PLAN["directory"]) / name
         self.plan = plan
         self.process = None
-        for folder in ("etc", "proc", "data"):
+        for folder in ("etc", "proc", "data", "first"):
             (self.root / folder).mkdir(parents=True)
         shutil.copy(PLAN["binary"], self.root / "holdfast")
         (self.root / "etc/hosts").write_text("127.0.0.1 localhost\n")
@@ -85,11 +85,11 @@ class Container:
 
     def start(self, words, **options):
         command = [shutil.which("chroot"), f"--userspec={PLAN['user']}", "--groups=", str(self.root), *words]
-        return subprocess.Popen(command, env=self.environment, text=True, stdout=subprocess.PIPE,
-                                **{"stderr": subprocess.PIPE, **options})
+        return subprocess.Popen(command, text=True, stdout=subprocess.PIPE,
+                                **{"env": self.environment, "stderr": subprocess.PIPE, **options})
 
-    def run(self, words, stdin=""):
-        process = self.start(words, stdin=subprocess.PIPE)
+    def run(self, words, stdin="", **options):
+        process = self.start(words, stdin=subprocess.PIPE, **options)
         output, errors = process.communicate(stdin, timeout=PATIENCE)
         return process.returncode, output, errors
 
@@ -124,10 +124,13 @@ def first_start(containers):
         code, _, errors = container.run([*PLAN["entrypoint"], *PLAN["command"]])
         check(code == 1 and "not formatted" in errors, "an empty volume", code, errors)
         words = [*PLAN["entrypoint"], *container.plan["format"]]
-        code, _, errors = container.run(words)
+        # The compose file shows the first volume, with its key, only to the format services.
+        subprocess.run(["mount", "-o", "bind,ro", containers[0].root / "data", container.root / "first"], check=True)
+        code, _, errors = container.run(words, env=PLAN["environment"])
         check(code == 0, "format", code, errors)
-        code, _, errors = container.run(words)
+        code, _, errors = container.run(words, env=PLAN["environment"])
         check(code == 1 and "already formatted" in errors, "format again", code, errors)
+        subprocess.run(["umount", container.root / "first"], check=True)
 
 
 def main():
@@ -143,6 +146,8 @@ def main():
     code, _, errors = containers[0].run([*client, "produce", "--bootstrap", "node2:9092", "--topic", "jail"],
                                         "".join(f"{line}\n" for line in sent))
     check(code == 0, "produce", code, errors)
+    code, _, errors = containers[0].run([*client, "cluster", "remove", "--node", "9", "--admin", "node2:8081"])
+    check(code == 1 and "not a member" in errors, "a command with the key of the volume", code, errors)
     # One node stops and starts while the others go on. They must find each other by name again.
     code = containers[2].stop()
     check(code == 0, "exit code at SIGTERM", code)

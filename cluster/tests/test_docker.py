@@ -6,6 +6,7 @@ import re
 import shlex
 import subprocess
 import sys
+import uuid
 from pathlib import Path
 
 import pytest
@@ -47,7 +48,7 @@ def in_exec_form(words):
 
 
 def compose():
-    text = re.sub(r"\$\{\w+:-([^}]*)\}", r"\1", (DOCKER / "compose.yaml").read_text())
+    text = (DOCKER / "compose.yaml").read_text().replace("${HOLDFAST_CLUSTER_ID:-}", str(uuid.uuid4()))
     return yaml.safe_load(text)
 
 
@@ -85,7 +86,10 @@ def test_compose_and_image_agree():
     for number, name in enumerate(NODES, 1):
         node, form = services[name], services[f"format{number}"]
         assert node["environment"]["HOLDFAST_NODE_ID"] == str(number) and f"--node-id={number}" in form["command"]
-        assert node["volumes"] == form["volumes"] == [f"data{number}:{volume}"]
+        assert node["volumes"] == form["volumes"][:1] == [f"data{number}:{volume}"]
+        if number > 1:
+            assert form["volumes"][1:] == ["data1:/first:ro"]
+            assert form["depends_on"] == {"format1": {"condition": "service_completed_successfully"}}
         assert form["profiles"], "format must not run unless it is named"
         assert f"--peers={node['environment']['HOLDFAST_PEERS']}" in form["command"]
         assert {"read_only": True, "cap_drop": ["ALL"]}.items() <= node.items()
@@ -93,6 +97,7 @@ def test_compose_and_image_agree():
         assert set(published) <= set(stated["EXPOSE"].split())
         assert f"{node['environment']['HOLDFAST_KAFKA_ADVERTISE']}:9092" in node["ports"]
     assert set(compose()["volumes"]) == {"data1", "data2", "data3"}
+    assert compose()["x-cluster-id"] != compose()["x-cluster-id"], "the file has no constant cluster id"
 
 
 def test_three_nodes_run_with_nothing_but_the_image(static_binary, scratch):
