@@ -39,6 +39,9 @@ extension HoldfastServer {
         nodeMetrics(into: &page)
         kafkaMetrics(into: &page)
         groupMetrics(into: &page)
+        page.histogram(
+            "holdfast_loop_turn_seconds", "duration of one turn of the event loop", loop.turnNanoseconds.snapshot(),
+            .seconds)
         page.gauge("holdfast_resident_bytes", "resident memory", ProcessMetrics.residentBytes ?? 0)
         page.gauge("holdfast_open_descriptors", "open file descriptors", ProcessMetrics.openDescriptors ?? 0)
         return page.text

@@ -91,6 +91,7 @@ final class KafkaListeners {
     ) throws(ServerFault) -> Listener {
         var connection = ConnectionSettings(receive: .frames(maximum: configuration.maximumRequestBytes))
         connection.receiveBuffer = 128 * 1024
+        connection.takesTurns = true
         let settings = ListenerSettings(
             host: address.host, port: address.port, maximumConnections: most, connection: connection)
         do throws(SystemError) {

@@ -14,7 +14,7 @@ extension Connection {
         // First deliver the frames that arrived before a pause. If the other side has disconnected since, reading would
         // close the connection and drop them.
         if assembler.bufferedBytes > 0 { deliverFrames() }
-        guard state == .open, !isReadingPaused else { return }
+        guard state == .open, !isReadingPaused, !isPostponed else { return }
         var budget = settings.readBudget
         while budget > 0, mayReceiveFrame() {
             let room = assembler.room()
@@ -24,7 +24,7 @@ extension Connection {
             deliverFrames()
             budget -= count
             // A short read has emptied the socket, so another call is unnecessary.
-            if state != .open || isReadingPaused || count < room.count { return }
+            if state != .open || isReadingPaused || isPostponed || count < room.count { return }
         }
     }
 
@@ -37,6 +37,7 @@ extension Connection {
             handler?.connection(self, received: receiver.filled(count))
             budget -= count
             if state != .open || isReadingPaused || count < room.count { return }
+            if settings.takesTurns, loop.isTurnSpent { return postpone() }
         }
     }
 
@@ -64,10 +65,31 @@ extension Connection {
             while state == .open, !isReadingPaused, let frame = try assembler.next() {
                 handler?.connection(self, received: frame)
                 if largeFrame != .none { endLargeFrame() }
+                if settings.takesTurns, loop.isTurnSpent { return postpone() }
             }
         } catch {
             close(.badFrame(error))
         }
+    }
+
+    // MARK: Taking turns
+
+    /// Whether input may be handled now. If not, the loop calls `takeTurn` later.
+    func claimTurn() -> Bool {
+        if settings.takesTurns, !isPostponed, loop.isBusy { postpone() }
+        return !isPostponed
+    }
+
+    private func postpone() {
+        isPostponed = true
+        updateInterest()
+        loop.postpone(self)
+    }
+
+    func takeTurn() {
+        isPostponed = false
+        if state == .open, !isUnread { readSocket() }
+        updateInterest()
     }
 
     // MARK: Large frames

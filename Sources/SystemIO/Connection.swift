@@ -31,6 +31,8 @@ package final class Connection {
     var assembler: FrameAssembler
     var receiver: ByteReceiver
     var isDelivering = false
+    /// Whether the connection waits in the loop's queue for `takeTurn`.
+    var isPostponed = false
     var largeFrame = LargeFrame.none
     var output = OutputQueue()
     var isFlushQueued = false
@@ -117,7 +119,8 @@ extension Connection {
         isReadingPaused = false
         updateInterest()
         // Frames that arrived before the pause are already in the buffer, so no event will report them.
-        if assembler.bufferedBytes > 0 { loop.soon { self.deliverFrames() } }
+        guard assembler.bufferedBytes > 0 else { return }
+        loop.soon { if self.claimTurn() { self.deliverFrames() } }
     }
 
     /// Closes the connection now and drops its output. The handler is called later, from the loop.
@@ -182,12 +185,12 @@ extension Connection {
         }
     }
 
-    private var isUnread: Bool { isReadingPaused || largeFrame == .waiting }
+    var isUnread: Bool { isReadingPaused || largeFrame == .waiting }
 
     func updateInterest() {
         guard state != .closed else { return }
         var wanted: Readiness = []
-        if state == .lingering || (state == .open && !isUnread) { wanted.insert(.readable) }
+        if state == .lingering || (state == .open && !isUnread && !isPostponed) { wanted.insert(.readable) }
         if isBlocked { wanted.insert(.writable) }
         guard wanted != interest else { return }
         interest = wanted
@@ -200,7 +203,7 @@ extension Connection {
 extension Connection: EventHandler {
     package func ready(_ events: Readiness) {
         if state == .lingering { return drainLingering() }
-        if state == .open && !isUnread && !events.isDisjoint(with: [.readable, .broken]) { readSocket() }
+        if state == .open && !isUnread && !events.isDisjoint(with: [.readable, .broken]) && claimTurn() { readSocket() }
         guard state == .open || state == .flushing else { return }
         if events.contains(.broken) && (isUnread || state == .flushing) {
             let error = holdfast_socket_error(descriptor)

@@ -55,6 +55,8 @@ package struct ConnectionSettings: Sendable {
     package var kernelBuffers = 0
     /// Whether this is a link to another node. Its output is written after the output to clients (`FlushOrder`).
     package var isPeer = false
+    /// Whether input waits for a later turn of the event loop when this turn has taken too long. Client ports set this.
+    package var takesTurns = false
 
     package init(receive: ReceiveMode) { self.receive = receive }
 }

@@ -1,9 +1,10 @@
 import CSystem
+import Glibc
 import Ports
 
 /// Event loop of one thread, based on epoll. Other threads may call only `Mailbox.post`. One turn (iteration):
 /// 1. Wait for events, then read the clocks once.
-/// 2. Call the handlers of ready descriptors.
+/// 2. Call the handlers of ready descriptors, then serve the clients for which earlier turns had no time.
 /// 3. Deliver mailboxes, fire due timers, run `soon` work.
 /// 4. Call the `onTurnEnd` hooks.
 /// 5. Write the queued output of all connections.
@@ -11,6 +12,8 @@ package final class EventLoop: Clock {
     package private(set) var monotonicNanoseconds: UInt64
     package private(set) var wallMilliseconds: Int64
     package private(set) var turns: UInt64 = 0
+    /// Durations of the turns, without the wait for events.
+    package let turnNanoseconds = LogLinearHistogram()
 
     let waker: Waker
     private let epoll: Int32
@@ -20,12 +23,16 @@ package final class EventLoop: Clock {
     private var soonWork: [() -> Void] = []
     private var turnEndHooks: [() -> Void] = []
     private var flushables: [any TurnFlushable] = []
+    /// Connections whose input waits because a turn had no time left, in the order in which they are served.
+    private var postponed: ArraySlice<Connection> = []
     private var stopRequested = false
     private var connectionsMade: UInt64 = 0
     private let readyEvents: UnsafeMutablePointer<holdfast_ready>
     /// Buffer for the list of byte ranges that one system call sends. All connections of the loop share it.
     let pieces: UnsafeMutablePointer<holdfast_piece>
 
+    /// Time after which a turn takes no more requests of clients.
+    private static let dispatchNanoseconds: UInt64 = 10_000_000
     private static let readyCapacity = 256
     static let pieceCapacity = 256
     private static let wakerTag = UInt64.max
@@ -74,6 +81,7 @@ extension EventLoop {
         let count = wait(maximumWait)
         turns &+= 1
         for position in 0..<count { dispatch(readyEvents[position]) }
+        servePostponed()
         if waker.awake() {
             for drain in mailboxes { drain() }
         }
@@ -81,6 +89,7 @@ extension EventLoop {
         runSoonWork()
         for hook in turnEndHooks { hook() }
         flushConnections()
+        turnNanoseconds.record(holdfast_monotonic_nanoseconds() - monotonicNanoseconds)
     }
 
     private func wait(_ maximumWait: UInt64?) -> Int {
@@ -92,7 +101,7 @@ extension EventLoop {
             let untilTimer = Int64(clamping: deadline > now ? deadline - now : 0)
             limit = limit < 0 ? untilTimer : min(limit, untilTimer)
         }
-        if !soonWork.isEmpty || !flushables.isEmpty || stopRequested { limit = 0 }
+        if !soonWork.isEmpty || !flushables.isEmpty || !postponed.isEmpty || stopRequested { limit = 0 }
         if limit != 0 && !waker.prepareToSleep() { limit = 0 }
         let count = holdfast_epoll_wait(epoll, readyEvents, Int32(Self.readyCapacity), limit)
         guard count >= 0 else { fatalError("epoll_wait: errno \(-count)") }
@@ -129,6 +138,34 @@ extension EventLoop {
         if dirty.count == 1 { return dirty[0].flushAtTurnEnd() }
         for order in FlushOrder.allCases {
             for flushable in dirty where flushable.flushOrder == order { flushable.flushAtTurnEnd() }
+        }
+    }
+}
+
+// MARK: - Time for clients
+
+extension EventLoop {
+    /// Whether this turn has used up its time for clients. The check follows every request, so it reads the kernel's
+    /// cheapest clock, which is a few milliseconds behind.
+    var isTurnSpent: Bool {
+        var time = timespec()
+        clock_gettime(CLOCK_MONOTONIC_COARSE, &time)
+        let now = UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
+        return now > monotonicNanoseconds + Self.dispatchNanoseconds
+    }
+
+    /// Whether a client with new input must queue behind others, or wait for the next turn.
+    var isBusy: Bool { !postponed.isEmpty || isTurnSpent }
+
+    func postpone(_ connection: Connection) { postponed.append(connection) }
+
+    /// Serves at least one connection, so that clients make progress even if peers fill every turn.
+    private func servePostponed() {
+        while let connection = postponed.popFirst() {
+            // A slice keeps the elements that were removed from it alive.
+            if postponed.isEmpty { postponed = [] }
+            connection.takeTurn()
+            if isTurnSpent { return }
         }
     }
 }

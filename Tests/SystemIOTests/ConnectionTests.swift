@@ -37,6 +37,32 @@ import Testing
         }
     }
 
+    @Test func clientsWithLongRequestsTakeTurns() throws {
+        let loop = try EventLoop()
+        var settings = frames()
+        settings.takesTurns = true
+        var served: [(turn: UInt64, connection: UInt64)] = []
+        let server = try TestServer(loop: loop, settings) { connection, _ in
+            served.append((loop.turns, connection.id))
+            while !loop.isTurnSpent {}
+        }
+        defer { server.close() }
+        server.onAccept = { $0.pauseReading() }
+        for _ in 0..<2 {
+            let client = try RawClient(port: server.port)
+            client.send(framed([1]) + framed([2]) + framed([3]), loop)
+            client.close()
+        }
+        #expect(turn(loop) { server.recorders.count == 2 })
+        for recorder in server.recorders { recorder.connection?.resumeReading() }
+        #expect(turn(loop) { server.recorders.allSatisfy { $0.closed != nil } })
+        #expect(server.recorders.allSatisfy { $0.frames == [[1], [2], [3]] })
+        #expect(Set(served.prefix(3).map(\.connection)).count == 2, "\(served)")
+        // A turn serves at most one client with new input and one from the queue.
+        #expect(Set(served.map(\.turn)).count >= 5)
+        #expect(loop.turnNanoseconds.snapshot().count == loop.turns)
+    }
+
     @Test func connectionsUseKeepalive() throws {
         let loop = try EventLoop()
         let server = try echo(loop, frames())
