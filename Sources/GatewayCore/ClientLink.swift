@@ -25,6 +25,8 @@ package final class ClientLink {
     private var isPaused = false
     /// Frames that wait until a leader is known, or until earlier requests of this client are answered.
     private var held: [ByteSlice] = []
+    /// Size of the frame that waits for work on another thread, in bytes; 0 if none does.
+    private var examinedBytes = 0 { didSet { hub.examinedBytes += examinedBytes - oldValue } }
 
     init(
         _ hub: GatewayHub, _ channel: ForwardChannel, _ connection: any ClientConnection, _ client: ClientIdentity,
@@ -55,6 +57,8 @@ package final class ClientLink {
 
     func end() {
         isClosed = true
+        held = []
+        examinedBytes = 0
         connection = nil
         session?.onEnd()
         session = nil
@@ -91,6 +95,23 @@ package final class ClientLink {
     package func holdForLeader(_ frame: ByteSlice) {
         hub.markHeld(self)
         hold(frame)
+    }
+
+    /// Holds a frame while another thread runs `work`, for example to decompress it. Then `keep` gets the result, and
+    /// the session receives the same frame again, before any other.
+    package func hold<Value: Sendable>(
+        _ frame: ByteSlice, during work: @escaping @Sendable () -> Value, _ keep: @escaping (Value) -> Void
+    ) {
+        hold(frame)
+        examinedBytes = frame.count
+        hub.examinations.add(self) { [self] done in
+            replica.compute(work) { [weak self] result in
+                done()
+                self?.examinedBytes = 0
+                keep(result)
+                self?.release()
+            }
+        }
     }
 
     /// Handles the frames that were held. Some may be held again.

@@ -1,13 +1,14 @@
-/// Queue of long jobs, such as comparisons of passwords. One job runs at a time, and clients take turns.
+/// Queue of long jobs, such as comparisons of passwords. Few jobs run at a time, and clients take turns.
 package final class ClientTurns {
     /// One job. It calls `done` when it has finished, even if the client has disconnected meanwhile.
     package typealias Piece = (_ done: @escaping () -> Void) -> Void
 
     private var waiting: [(link: ClientLink, pieces: [Piece])] = []
-    private var isBusy = false
+    /// Number of jobs that may still begin before one ends.
+    private var room: Int
     private var isRunning = false
 
-    package init() {}
+    package init(jobsAtOnce: Int = 1) { room = jobsAtOnce }
 
     /// Adds a job for `link`. If the client disconnects before the job begins, the job is dropped.
     package func add(_ link: ClientLink, _ piece: @escaping Piece) {
@@ -24,10 +25,10 @@ package final class ClientTurns {
         guard !isRunning else { return }
         isRunning = true
         defer { isRunning = false }
-        while !isBusy, let piece = next() {
-            isBusy = true
+        while room > 0, let piece = next() {
+            room -= 1
             piece { [weak self] in
-                self?.isBusy = false
+                self?.room += 1
                 self?.run()
             }
         }

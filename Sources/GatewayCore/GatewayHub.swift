@@ -37,6 +37,10 @@ package final class GatewayHub {
     private(set) lazy var quotas = ClientQuotas(self)
     /// Queue of password comparisons. Each takes milliseconds on purpose, so that guessing is slow.
     let passwords = ClientTurns()
+    /// Queue of the work for `ClientLink.hold(_:during:_:)`. Several jobs keep the thread busy during a long turn.
+    let examinations = ClientTurns(jobsAtOnce: 4)
+    /// Size of the frames that wait for `examinations`, in bytes. The server reads no large frames while it is high.
+    package internal(set) var examinedBytes = 0
 
     package init(node: Node, settings: GatewaySettings) {
         self.node = node

@@ -18,6 +18,8 @@ package final class KafkaSession: ClientSession {
     /// Topic of the latest produce request. To compare its name is cheaper than a lookup.
     var topicCache: (name: ByteSlice, number: UInt32)?
     var gaps = ProduceGaps()
+    /// Checked keys of the next produce request; nil if it needs no check, or if the check has not ended.
+    var keyCheck: KeyCheck?
     /// Whether a Metadata response on this connection has reported that there is no leader.
     var hasReportedNoLeader = false
     /// State that a held request reads, and that unanswered requests may still change. Empty if no request is held.
@@ -44,12 +46,13 @@ package final class KafkaSession: ClientSession {
                 heldFor = awaited
                 return link.hold(frame)
             }
+            if case .produce(let body) = request.body, holdForKeyCheck(body, frame: frame) { return }
             gateway.metrics.count(request.header.apiKey)
             link.beginQuotas(clientID: request.header.clientId)
             let ticket = responses.nextTicket
             let key = request.header.apiKey
             handle(request, frame: frame)
-            if key != .produce { noteChanges(key, ticket) }
+            if key == .produce { keyCheck = nil } else { noteChanges(key, ticket) }
             link.endQuotas()
         } catch {
             gateway.metrics.requests += 1

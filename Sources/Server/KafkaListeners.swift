@@ -16,7 +16,9 @@ final class KafkaListeners {
     ) throws(ServerFault) {
         let maximumFrame = configuration.maximumRequestBytes
         let memory = ReceiveMemory(loop: loop, limit: configuration.arrivingRequestBytes)
-        memory.isHeldBack = { gateway.node.replica.isCongested }
+        memory.isHeldBack = { [limit = configuration.arrivingRequestBytes] in
+            gateway.node.replica.isCongested || gateway.hub.examinedBytes > limit
+        }
         self.memory = memory
         let most = Self.connectionLimit(configuration, logger)
         func serve(_ door: KafkaListener, user: String? = nil) -> (Connection) -> GatewayConnection {

@@ -4,7 +4,7 @@ import Compression
 import Records
 
 /// Checks that compressed records for a compacted topic have keys. `Replica.admit` checks uncompressed records.
-/// Decompression blocks the event loop, so its amount per request is limited.
+/// The event loop must not run this. All clients share one thread for it, so the amount per request is limited.
 struct CompressedKeys {
     /// Largest decompressed size of a batch, in bytes.
     private static let maximumBatch = 16 << 20

@@ -11,7 +11,8 @@ struct ProduceTask {
     private let request: ProduceRequest
     /// Producer that owns the request's transactional id; -1 if no producer does; nil without a transactional id.
     private let owner: Int64?
-    private var keys = CompressedKeys()
+    /// Position in `request.partitions` of the partition that is being added.
+    private var position = 0
     /// Condition for sending the answer: enough disks have the log up to `gate.index`. At 0, it is sent at once.
     private(set) var gate = DurabilityGate()
 
@@ -37,7 +38,9 @@ struct ProduceTask {
         var origins: [BatchOrigin?] = []
         for topic in request.topics {
             var results: [ProduceResponse.Partition] = []
-            for partition in request.partitions[topic.partitions] {
+            for position in topic.partitions {
+                self.position = position
+                let partition = request.partitions[position]
                 let origin = partition.records.flatMap { BatchOrigin($0) }
                 switch append(partition, to: topic.name, origin) {
                 case .stored(let place) where isSingle:
@@ -109,7 +112,7 @@ struct ProduceTask {
             gate.copies = max(gate.copies, copies)
         }
         if gate.isLeaderEnough { gate.isLeaderEnough = Self.isLeaderEnough(for: records, settings) }
-        if settings.compacts, let refusal = keys.refusal(of: records, maximumBytes: settings.maximumMessageBytes) {
+        if settings.compacts, let refusal = session.keyCheck?.refusals[position] {
             return .refused(session.failure(partition, refusal))
         }
         switch replica.admit(records, to: key, earlier: session.earlierBatches(origin, topic, partition)) {

@@ -192,6 +192,27 @@ struct CompactionTests {
         #expect(try client.offset(of: -1, in: "t").offset == 1)
     }
 
+    @Test func requestsWaitInOrderWhileAnotherThreadChecksKeys() throws {
+        let cluster = try begin()
+        let (client, other) = (try cluster.connect(), try cluster.connect())
+        try create(client, "t")
+        let plain = ByteSlice.batch(keyed: [("a", "1")])
+        let unkeyed = try ByteSlice.batch(keyed: [(nil, "2")]).compressed(.gzip)
+        for records in [try plain.compressed(.zstd), unkeyed, ByteSlice(plain.array + unkeyed.array), plain] {
+            try client.send(.one(records, to: "t"))
+        }
+        cluster.turn()
+        #expect(!client.connection.isReading && client.link.hub.examinedBytes > 0)
+        #expect(try other.produce(plain, to: "t").baseOffset == 0)
+        let answers = try (0..<4).map { _ in try client.receive(ProduceResponse.self).partitions[0] }
+        #expect(answers.map(\.errorCode) == [.none, .invalidRecord, .invalidRecord, .none])
+        #expect(answers.map(\.baseOffset) == [1, -1, -1, 2])
+        try client.send(.one(try plain.compressed(.lz4), to: "t"))
+        client.disconnect()
+        cluster.settle()
+        #expect(client.link.hub.examinedBytes == 0)
+    }
+
     /// There is a limit for each batch, and another one for all batches of a request.
     @Test func theDecompressedSizeIsLimited() throws {
         func zeros(_ megabytes: Int) throws -> ByteSlice {
