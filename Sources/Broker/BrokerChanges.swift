@@ -35,6 +35,9 @@ package struct BrokerChanges: Equatable, Sendable {
 
     package var isEmpty: Bool { parts.isEmpty && partitions.isEmpty }
 
+    /// Partitions for which `contains` is true, sorted; nil if it is true for all.
+    package var changedPartitions: [PartitionKey]? { parts.contains(.everyPartition) ? nil : partitions }
+
     /// True if the partition may have new records, or a later log start offset. Deleted topics are reported in `parts`.
     package func contains(_ key: PartitionKey) -> Bool {
         let position = partitions.lowerBound { $0 < key }

@@ -17,7 +17,7 @@ package final class KafkaGateway: Gateway {
     private var awaitingDisks: [KafkaSession] = []
     /// Element N: highest log index that at least N voters had on their disks at the last check.
     private var knownCopies: [UInt64] = []
-    private var fetches: [FetchWait] = []
+    let fetches: WaitingFetches
     private var transfers: [LeaderTransferWait] = []
     private(set) lazy var coordinator = GroupCoordinator(gateway: self)
     private(set) lazy var transactions = TransactionCoordinator(gateway: self)
@@ -31,6 +31,7 @@ package final class KafkaGateway: Gateway {
         self.hub = hub
         self.settings = settings
         replica = hub.replica
+        fetches = WaitingFetches(hub)
         hub.add(self)
     }
 
@@ -45,7 +46,7 @@ package final class KafkaGateway: Gateway {
     package func makeSession(_ link: ClientLink) -> any ClientSession { KafkaSession(self, link) }
 
     func forget(_ session: KafkaSession) {
-        fetches.removeAll { $0.session === session }
+        fetches.forget(session)
         transfers.removeAll { $0.call.session === session }
         gated.removeAll { $0 === session }
         awaitingDisks.removeAll { $0 === session }
@@ -54,25 +55,14 @@ package final class KafkaGateway: Gateway {
     package func abandon() {
         gated = []
         awaitingDisks = []
-        fetches = []
         transfers = []
     }
 
-    /// Answers the waiting fetches for which there are enough bytes now.
-    package func onApplied(_ changes: BrokerChanges) {
-        guard !fetches.isEmpty else { return }
-        var due: [(fetch: FetchWait, found: FetchReader)] = []
-        fetches.removeAll { fetch in
-            guard let found = fetch.search(after: changes) else { return false }
-            due.append((fetch, found))
-            return true
-        }
-        for (fetch, found) in due { fetch.session.complete(fetch, found) }
-    }
+    package func onApplied(_ changes: BrokerChanges) { fetches.onApplied(changes) }
 
     /// Answers all waiting fetches, so that consumers look for the new leader.
     package func onRoleChange() {
-        completeFetches { _ in true }
+        fetches.answerAll()
         settleTransfers()
         if !replica.isLeader { for session in awaitingDisks { session.failCopiesUnknown() } }
         coordinator.followLeadership()
@@ -80,7 +70,7 @@ package final class KafkaGateway: Gateway {
 
     package func tick() {
         let now = hub.now
-        completeFetches { $0.deadline <= now }
+        fetches.expire()
         settleTransfers()
         coordinator.tick()
         offsetsPublisher.tick(now: now)
@@ -89,7 +79,11 @@ package final class KafkaGateway: Gateway {
         gated.removeAll { !$0.hasGatedResponses }
     }
 
-    package func endTurn() { noteCopies() }
+    package func endTurn() {
+        // A busy node spreads the answers to idle consumers over its turns, so that no producer waits for many of them.
+        fetches.expire(limit: 1)
+        noteCopies()
+    }
 
     // MARK: Waiting sessions
 
@@ -122,16 +116,5 @@ package final class KafkaGateway: Gateway {
             case .refused(let refusal): wait.completion(refusal)
             }
         }
-    }
-
-    // MARK: Waiting fetches
-
-    func add(_ fetch: FetchWait) { fetches.append(fetch) }
-
-    private func completeFetches(_ isDue: (FetchWait) -> Bool) {
-        guard !fetches.isEmpty else { return }
-        let due = fetches.filter(isDue)
-        fetches.removeAll(where: isDue)
-        for fetch in due { fetch.session.complete(fetch, fetch.searchAgain()) }
     }
 }

@@ -17,6 +17,8 @@ package struct KafkaMetrics: Sendable {
     /// Partitions whose batches were refused, because disks are low on space.
     package var refusedForSpace: UInt64 = 0
     package var fetchedBytes: UInt64 = 0
+    /// Searches for the records of a fetch. An idle consumer causes none.
+    package internal(set) var fetchSearches: UInt64 = 0
     /// Produce requests with `acks=1` that were handled like `acks=all`.
     package var upgradedAcks: UInt64 = 0
     /// Produce requests that were acknowledged when only the leader's disk was known to have their records.

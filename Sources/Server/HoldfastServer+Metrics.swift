@@ -162,6 +162,7 @@ extension HoldfastServer {
             "holdfast_kafka_throttle_milliseconds_total", "how long connections were muted for quotas",
             clients.throttleMilliseconds)
         page.counter("holdfast_kafka_fetched_bytes_total", "record bytes sent", kafka.fetchedBytes)
+        page.counter("holdfast_kafka_fetch_searches_total", "searches for the records of a fetch", kafka.fetchSearches)
         page.counter(
             "holdfast_kafka_forwarded_requests_total", "requests passed on to the leader",
             clients.forwardedRequests)

@@ -44,6 +44,8 @@ extension ClientLink {
         return max(throttle(bucket.charge(Double(bytes), now: hub.now)), isAnswered ? chargeTime() : 0)
     }
 
+    package var hasFetchQuota: Bool { usage.fetch != nil }
+
     /// Charges the `bytes` of the records in a response. Returns the milliseconds that the client should wait.
     package func chargeFetch(_ bytes: Int) -> Int32 {
         guard let bucket = usage.fetch else { return chargeTime() }

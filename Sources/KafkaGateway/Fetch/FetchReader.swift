@@ -83,6 +83,7 @@ struct FetchReader {
     /// Locates the records of every partition, in request order, up to the size limits. The first batch of the response
     /// may exceed the limits, so that a consumer always makes progress. Nothing else may exceed them (KIP-74).
     mutating func locate(_ request: FetchRequest) {
+        gateway.metrics.fetchSearches += 1
         let broker = gateway.broker
         let limit = limit(of: request)
         for topic in request.topics {

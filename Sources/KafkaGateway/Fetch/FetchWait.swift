@@ -1,4 +1,3 @@
-import Broker
 import KafkaWire
 
 /// Fetch request that waits until there are `minBytes` of records, or until its deadline.
@@ -9,37 +8,28 @@ final class FetchWait {
     let request: FetchRequest
     /// End of the wait, in monotonic nanoseconds.
     let deadline: UInt64
-    private var keys: [PartitionKey] = []
+    /// Order of arrival among the node's waiting fetches.
+    var number: UInt64 = 0
+    /// Position in `FetchDeadlines`.
+    var place = 0
+    unowned let watch: FetchWatch
     /// Approximate memory that a waiting fetch needs for each partition of the request, in bytes.
-    static let bytesPerPartition = 96
+    static let bytesPerPartition = 160
 
     /// The request must not have an error: errors are reported without a wait.
     init(
         session: KafkaSession, ticket: ResponseQueue.Ticket, header: KafkaRequestHeader, request: FetchRequest,
-        deadline: UInt64
+        deadline: UInt64, watch: FetchWatch
     ) {
         self.session = session
         self.ticket = ticket
         self.header = header
         self.request = request
         self.deadline = deadline
-        let broker = session.gateway.broker
-        for topic in request.topics {
-            guard let number = broker.topicNumber(of: topic) else { continue }
-            for partition in request.partitions[topic.partitions] {
-                keys.append(PartitionKey(topic: number, partition: UInt32(bitPattern: partition.index)))
-            }
-        }
+        self.watch = watch
     }
 
-    /// Records for the response; nil if there are too few. Searches only if `changes` may concern the request.
-    func search(after changes: BrokerChanges) -> FetchReader? {
-        guard changes.parts.contains(.topics) || keys.contains(where: changes.contains) else { return nil }
-        let reader = searchAgain()
-        return reader.isSatisfied(by: request) ? reader : nil
-    }
-
-    /// Records for a response that must be sent now, even if there are fewer than `minBytes`.
+    /// Records that a response would have now, even if there are fewer than `minBytes`.
     func searchAgain() -> FetchReader {
         var reader = FetchReader(for: session)
         reader.locate(request)

@@ -11,18 +11,53 @@ extension KafkaSession {
         if request.sessionEpoch != 0 && request.sessionEpoch != -1 {
             return respond(header, FetchResponse(errorCode: .fetchSessionIdNotFound))
         }
+        let mayWait = request.maxWaitMs > 0 && request.minBytes > 0 && !request.partitions.isEmpty
+        if mayWait, let watch = spareWatch, watch.isQuiet, replica.admission != nil,
+            watch.question == FetchQuestion(header, request, gateway.broker)
+        {
+            return wait(on: watch, header, request, frame: frame)
+        }
         var reader = FetchReader(for: self)
         reader.locate(request)
         if reader.isOutOfRange { return confirmRange(reserve(holding: 0), header, request) }
         if !reader.missing.isEmpty { return load(reader.missing, reserve(holding: 0), header, request) }
-        let mayWait = request.maxWaitMs > 0 && !request.partitions.isEmpty
         if !mayWait || reader.isSatisfied(by: request) {
             return send(reader, reserve(holding: 0), header, request)
         }
+        let watch = gateway.fetches.watch(FetchQuestion(header, request, gateway.broker), for: self)
+        watch.isQuiet = reader.ranges.isEmpty
+        wait(on: watch, header, request, frame: frame)
+    }
+
+    private func wait(on watch: FetchWatch, _ header: KafkaRequestHeader, _ request: FetchRequest, frame: ByteSlice) {
         let deadline = gateway.hub.now + UInt64(request.maxWaitMs) * 1_000_000
         let held = frame.count + request.partitions.count * FetchWait.bytesPerPartition
-        gateway.add(FetchWait(
-            session: self, ticket: reserve(holding: held), header: header, request: request, deadline: deadline))
+        gateway.fetches.add(FetchWait(
+            session: self, ticket: reserve(holding: held), header: header, request: request, deadline: deadline,
+            watch: watch))
+    }
+
+    /// Answers a fetch that may wait no longer. An idle consumer gets its last answer again, with a new correlation id.
+    func completeAtDeadline(_ fetch: FetchWait, _ watch: FetchWatch) {
+        guard watch.isQuiet, replica.admission != nil, !link.hasFetchQuota else {
+            return complete(fetch, fetch.searchAgain())
+        }
+        if let answer = watch.emptyAnswer {
+            var writer = ByteWriter(capacity: answer.count)
+            writer.bytes(answer)
+            writer.patch(fetch.header.correlationId, at: 4)
+            return fill(fetch.ticket, [.memory(writer.finish())])
+        }
+        let reader = fetch.searchAgain()
+        // The watch learns of the entries of this turn only at its end.
+        if reader.bytes > 0 || reader.isSatisfied(by: fetch.request) { return complete(fetch, reader) }
+        replica.open([]) { [self] read in
+            let pieces = reader.response(to: fetch.header, fetch.request, read, throttleTimeMs: 0)
+            if case .memory(let answer)? = pieces.first, answer.count <= FetchWatch.maximumAnswerBytes {
+                watch.emptyAnswer = answer.detached()
+            }
+            fill(fetch.ticket, pieces)
+        }
     }
 
     /// Answers a fetch request whose wait has ended, with the records that `reader` has found.
