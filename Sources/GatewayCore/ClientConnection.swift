@@ -9,6 +9,8 @@ package protocol ClientConnection: AnyObject {
     func setReading(_ enabled: Bool)
     /// Closes the connection after the queued bytes have been sent. `reason` is for the log.
     func close(reason: String)
+    /// Closes the connection now, and drops the queued bytes.
+    func abort(reason: String)
     /// Number of bytes that are queued and not yet taken by the operating system.
     var queuedBytes: Int { get }
     /// The client's address, without the port.
@@ -18,5 +20,6 @@ package protocol ClientConnection: AnyObject {
 }
 
 extension ClientConnection {
+    package func abort(reason: String) { close(reason: reason) }
     package func loginSucceeded() {}
 }

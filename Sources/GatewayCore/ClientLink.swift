@@ -6,6 +6,8 @@ import Node
 package final class ClientLink {
     package let hub: GatewayHub
     let channel: ForwardChannel
+    /// Order in which the links of the hub were opened.
+    let number: UInt64
     /// Whether the link serves a single request that another node has passed on.
     package let isForwarded: Bool
     package private(set) var client: ClientIdentity
@@ -16,6 +18,9 @@ package final class ClientLink {
     /// Time, in monotonic nanoseconds, until which a quota keeps the link from reading; 0 if none does.
     var mutedUntil: UInt64 = 0
     package private(set) var isClosed = false
+    var activity: ClientActivity
+    /// Size of the answers that the session and the connection hold, in bytes, when they were last counted.
+    private(set) var unreadBytes = 0
 
     private var connection: (any ClientConnection)?
     private var session: (any ClientSession)?
@@ -34,6 +39,8 @@ package final class ClientLink {
     ) {
         self.hub = hub
         self.channel = channel
+        number = hub.openedLinks
+        activity = ClientActivity(lastSeen: hub.now)
         self.connection = connection
         self.client = client
         self.isForwarded = isForwarded
@@ -62,6 +69,7 @@ package final class ClientLink {
         connection = nil
         session?.onEnd()
         session = nil
+        count(unread: 0)
     }
 
     /// Sends the responses that are ready, then closes the connection. `reason` is for the log.
@@ -72,12 +80,23 @@ package final class ClientLink {
         connection?.close(reason: reason)
     }
 
-    package func send(_ pieces: [StoredBytes]) { connection?.send(pieces) }
+    /// Closes the connection now, without the responses that are not sent yet.
+    func abort(reason: String) {
+        connection?.abort(reason: reason)
+        hub.close(self)
+    }
+
+    package func send(_ pieces: [StoredBytes]) {
+        activity.isRecent = true
+        connection?.send(pieces)
+    }
 
     // MARK: Requests
 
     package func receive(_ frame: ByteSlice) {
         guard isOpen else { return }
+        activity.isRecent = true
+        activity.hasAsked = true
         if replica.lacksState { return close(reason: "this node does not have the cluster's state yet") }
         if !held.isEmpty { return hold(frame) }
         if replica.isHandingOver, !isForwarded { return holdForLeader(frame) }
@@ -136,20 +155,43 @@ package final class ClientLink {
         guard isOpen else { return }
         session?.sendReady()
         session?.onSent()
-        if isPaused { resumeIfDrained() }
+        if isPaused { resumeIfDrained() } else { recount() }
     }
 
     /// Called when the connection has sent everything that was queued.
     package func drained() {
-        if isPaused { resumeIfDrained() }
+        if isPaused { resumeIfDrained() } else { recount() }
     }
 
     // MARK: Flow control
 
-    private var isFull: Bool {
-        let bytes = login == nil ? hub.settings.maximumQueuedBytes : hub.settings.maximumBytesBeforeLogin
-        return mutedUntil > 0 || session?.isFull(bytes) ?? false || connection.map { $0.queuedBytes > bytes } ?? false
+    /// Updates `unreadBytes`. Returns whether the link holds so much that it must not read.
+    @discardableResult private func recount() -> Bool {
+        guard let backlog = session?.backlog, let queued = connection?.queuedBytes else { return false }
+        count(unread: backlog.bytes + queued)
+        var limit = login == nil ? hub.settings.maximumQueuedBytes : hub.settings.maximumBytesBeforeLogin
+        if hub.roomForAnswers < 0 { limit = min(limit, ClientLimits.smallBytes) }
+        return backlog.isFull || max(backlog.bytes, queued) > limit
     }
+
+    private func count(unread bytes: Int) {
+        hub.unreadBytes += bytes - unreadBytes
+        unreadBytes = bytes
+        if bytes <= ClientLimits.smallBytes { activity.behindSince = nil }
+    }
+
+    /// Updates `activity`. A client that reads slowly, or that waits for this node, is not silent.
+    func observe(now: UInt64) {
+        let before = unreadBytes
+        recount()
+        if unreadBytes > ClientLimits.smallBytes, activity.behindSince == nil { activity.behindSince = now }
+        if activity.isRecent || unreadBytes != before || waitsForNode { activity.lastSeen = now }
+        activity.isRecent = false
+    }
+
+    private var waitsForNode: Bool { connection?.queuedBytes == 0 && (isPaused || session?.backlog.isEmpty == false) }
+
+    private var isFull: Bool { recount() || mutedUntil > 0 }
 
     func pauseIfFull() {
         guard !isPaused, !isClosed else { return }

@@ -25,6 +25,21 @@ package protocol Gateway: AnyObject {
     func abandon()
 }
 
+/// Requests of one session whose answers are not sent yet.
+package struct SessionBacklog {
+    let isEmpty: Bool
+    /// Whether the requests are so many that reading must stop.
+    let isFull: Bool
+    /// Size of the requests and of their answers, as far as it is known.
+    let bytes: Int
+
+    package init(isEmpty: Bool = true, isFull: Bool = false, bytes: Int = 0) {
+        self.isEmpty = isEmpty
+        self.isFull = isFull
+        self.bytes = bytes
+    }
+}
+
 /// One client connection as its protocol sees it: requests come in, and responses go out.
 package protocol ClientSession: AnyObject {
     /// Handles one frame from the client. The frame is complete and has no length prefix.
@@ -33,8 +48,7 @@ package protocol ClientSession: AnyObject {
     func sendReady()
     /// Called after `sendReady`, and before the link may go on reading.
     func onSent()
-    /// Whether the unanswered requests are too many, or keep more than `bytes` in memory. Reading stops then.
-    func isFull(_ bytes: Int) -> Bool
+    var backlog: SessionBacklog { get }
     /// Called when the connection is gone. Nothing can be sent any more.
     func onEnd()
 }

@@ -12,6 +12,10 @@ package final class GatewayHub {
     package private(set) var gateways: [any Gateway] = []
 
     private var links: [ObjectIdentifier: ClientLink] = [:]
+    private(set) var openedLinks: UInt64 = 0
+    private var limits = ClientLimits()
+    /// Size of the answers that clients have not read yet, in bytes. Requests that wait for an answer count, too.
+    package internal(set) var unreadBytes = 0
     /// Links with responses to send at the end of this turn of the event loop.
     private var dirty: [ClientLink] = []
     /// Links that have stopped reading because too many bytes of this leader's log are not committed yet.
@@ -51,6 +55,13 @@ package final class GatewayHub {
     package var broker: Broker { node.replica.broker }
     package var now: UInt64 { node.clock.monotonicNanoseconds }
     package var connectionCount: Int { links.count }
+    /// Bytes that `unreadBytes` may still grow by; negative above the limit. Gateways keep answers small if it is low.
+    package var roomForAnswers: Int { settings.maximumUnreadBytes - unreadBytes }
+
+    /// Links of this node's own clients for which `isWanted` is true, oldest first.
+    func clients(where isWanted: (ClientLink) -> Bool) -> [ClientLink] {
+        links.values.filter { !$0.isForwarded && isWanted($0) }.sorted { $0.number < $1.number }
+    }
 
     package func add(_ gateway: any Gateway) {
         gateways.append(gateway)
@@ -79,6 +90,7 @@ package final class GatewayHub {
     func open(
         _ connection: any ClientConnection, _ client: ClientIdentity, of gateway: any Gateway, isForwarded: Bool
     ) -> ClientLink {
+        openedLinks += 1
         let link = ClientLink(self, gateway.channel, connection, client, isForwarded: isForwarded)
         link.begin(gateway.makeSession(link))
         links[ObjectIdentifier(link)] = link
@@ -134,6 +146,7 @@ package final class GatewayHub {
         unmute(now: now)
         quotas.forgetIdle(now: now)
         dismissStrangers(now: now)
+        limits.tick(self, now: now)
     }
 
     /// Sends responses that are ready. Call it at the end of each event loop turn, after the node's own `endTurn`.

@@ -5,6 +5,12 @@ package struct GatewaySettings: Sendable {
     package var maximumQueuedBytes = 32 << 20
     /// `maximumQueuedBytes` for a client that has not logged in yet.
     package var maximumBytesBeforeLogin = 64 << 10
+    /// Limit for the answers that all clients together have not read yet, in bytes. See `ClientLimits`.
+    package var maximumUnreadBytes = 256 << 20
+    /// Time after which a connection without a first request is closed.
+    package var firstRequestMilliseconds = 10_000
+    /// Time after which a silent connection is closed. Kafka: `connections.max.idle.ms`.
+    package var idleMilliseconds = 600_000
     /// Time that a request waits for a leader before it gets a retriable error.
     package var leaderPatienceMilliseconds = 1000
     /// Time limit for a request that sets none.
@@ -17,6 +23,9 @@ package struct GatewaySettings: Sendable {
 package struct GatewayMetrics: Sendable {
     package internal(set) var forwardedRequests: UInt64 = 0
     package internal(set) var refusedLogins: UInt64 = 0
+    /// Connections that were closed because they were silent, and because of their unread answers.
+    package internal(set) var closedSilent: UInt64 = 0
+    package internal(set) var closedUnread: UInt64 = 0
     /// Operations that access rules did not allow.
     package internal(set) var refusedForRights: UInt64 = 0
     /// Requests that exceeded a quota, and the total time for which their connections were not read from.

@@ -77,8 +77,10 @@ package final class KafkaSession: ClientSession {
         link.release()
     }
 
-    package func isFull(_ bytes: Int) -> Bool {
-        responses.count > gateway.settings.maximumPendingResponses || responses.heldBytes > bytes
+    package var backlog: SessionBacklog {
+        SessionBacklog(
+            isEmpty: responses.isEmpty, isFull: responses.count > gateway.settings.maximumPendingResponses,
+            bytes: responses.heldBytes)
     }
 
     private func handle(_ request: KafkaRequest, frame: ByteSlice) {

@@ -17,7 +17,7 @@ extension Configuration {
         settings.rewriteCheckMilliseconds = rewriteCheckMilliseconds
         settings.duties.retentionCheckMilliseconds = retentionCheckMilliseconds
         settings.duties.offsetRetentionMilliseconds = Int64(offsetRetentionMinutes) * 60_000
-        settings.advertisement = Advertisement(rack: rack, listeners: listeners(kafkaAdvertise, \.advertised))
+        settings.advertisement = Advertisement(rack: rack, listeners: listeners(\.advertised))
         return settings
     }
 
@@ -31,6 +31,8 @@ extension Configuration {
     var gatewaySettings: GatewaySettings {
         var settings = GatewaySettings()
         settings.access = access.settings
+        settings.idleMilliseconds = idleMilliseconds
+        settings.maximumUnreadBytes = unreadAnswerBytes
         return settings
     }
 
@@ -45,16 +47,19 @@ extension Configuration {
         settings.groups.consumerHeartbeatMilliseconds = groupConsumerHeartbeatMilliseconds
         settings.publishesOffsets = publishesOffsets
         settings.firstBrokerID = Int32(firstBrokerID)
-        settings.listeners = listeners(kafkaListen, \.listen)
+        settings.listeners = listeners(\.listen)
         settings.maximumRequestBytes = maximumRequestBytes
         settings.maximumConnections = maximumConnections
         return settings
     }
 
-    private func listeners(
-        _ plain: Address, _ address: (AccessConfiguration.Door) -> Address
-    ) -> [ListenerAddress] {
-        [ListenerAddress(KafkaListener.plain.rawValue, plain.endpoint)]
-            + access.doors.map { ListenerAddress($0.kafka.rawValue, address($0).endpoint) }
+    /// All ports for Kafka clients; at least one. The plain port comes first, unless it is switched off.
+    var doors: [AccessConfiguration.Door] {
+        let plain = AccessConfiguration.Door(kafka: .plain, listen: kafkaListen, advertised: kafkaAdvertise)
+        return (hasPlainListener ? [plain] : []) + access.doors
+    }
+
+    private func listeners(_ address: (AccessConfiguration.Door) -> Address) -> [ListenerAddress] {
+        doors.map { ListenerAddress($0.kafka.rawValue, address($0).endpoint) }
     }
 }

@@ -32,6 +32,11 @@ package struct Configuration: Sendable {
     package var maximumRequestBytes: Int
     package var arrivingRequestBytes: Int
     package var maximumConnections: Int
+    /// Most client connections from one address; nil for half of what one port takes.
+    package var connectionsPerHost: Int?
+    package var idleMilliseconds: Int
+    package var unreadAnswerBytes: Int
+    package var hasPlainListener: Bool
     package var segmentBytes: Int
     package var minimumFreeBytes: Int
     package var cacheBytes: Int
@@ -67,6 +72,12 @@ package struct Configuration: Sendable {
         maximumRequestBytes = try values.integer("max-request-bytes", in: 1024...(1 << 30))
         arrivingRequestBytes = try values.integer("arriving-request-bytes", in: (1 << 20)...(1 << 40))
         maximumConnections = try values.integer("max-connections", in: 1...1_000_000)
+        if try values.optionalText("max-connections-per-host") != nil {
+            connectionsPerHost = try values.integer("max-connections-per-host", in: 1...1_000_000)
+        }
+        idleMilliseconds = try values.integer("connections-max-idle-ms", in: 1000...(1 << 40))
+        unreadAnswerBytes = try values.integer("unread-answer-bytes", in: (1 << 20)...(1 << 40))
+        hasPlainListener = try values.boolean("plain-listener")
         segmentBytes = try values.integer("segment-bytes", in: (1 << 20)...(1 << 31))
         minimumFreeBytes = try values.integer("min-free-bytes", in: 0...(1 << 60), default: 2 * segmentBytes)
         cacheBytes = try values.integer("cache-bytes", in: 0...(1 << 40))
@@ -99,6 +110,11 @@ package struct Configuration: Sendable {
             throw ConfigurationError(
                 "group-consumer-heartbeat-ms \(groupConsumerHeartbeatMilliseconds) must be less than "
                     + "group-consumer-session-ms \(groupConsumerSessionMilliseconds)")
+        }
+        guard !doors.isEmpty else {
+            throw ConfigurationError(
+                "plain-listener is false, so clients have no port: set ssl-port-offset, sasl-port-offset or "
+                    + "sasl-ssl-port-offset")
         }
         guard peers[node] != nil else {
             throw ConfigurationError("peers does not list this node, \(node)")

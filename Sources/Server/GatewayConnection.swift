@@ -82,14 +82,9 @@ final class GatewayConnection: ConnectionHandler, ClientConnection {
         connection.closeAfterFlush()
     }
 
+    func abort(reason: String) { connection.close(.closedLocally(reason)) }
+
     var queuedBytes: Int { connection.queuedBytes }
 
-    /// Client's address as in access rules: without brackets, and IPv4 addresses in IPv4 form even on an IPv6 port.
-    var clientHost: String {
-        var host = connection.peer.lastIndex(of: ":").map { connection.peer[..<$0] } ?? connection.peer[...]
-        if host.hasPrefix("["), host.hasSuffix("]") { host = host.dropFirst().dropLast() }
-        let mapped = "::ffff:"
-        if host.hasPrefix(mapped), host.contains(".") { host = host.dropFirst(mapped.count) }
-        return String(host)
-    }
+    var clientHost: String { HostLimit.host(of: connection.peer) }
 }

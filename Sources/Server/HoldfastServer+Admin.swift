@@ -107,7 +107,7 @@ extension HoldfastServer {
             ("configuration", number(status.configurationIndex)), ("member", .bool(status.isMember)),
             ("inTouch", number(node.replica.votersInTouch)), ("followers", .array(followers)),
             ("topics", .array(topics)), ("groups", groupsDocument),
-            ("kafka", .string("\(configuration.kafkaListen)")),
+            ("kafka", .string("\(configuration.doors[0].listen)")),
             ("connections", number(gateways.connectionCount)),
             ("resident", number(ProcessMetrics.residentBytes ?? 0)),
         ])

@@ -56,9 +56,10 @@ extension HoldfastServer {
 
     /// Logs other nodes that advertise this node's address to clients. Their clients would connect to this node.
     private func logSharedAddresses() {
-        let own = configuration.kafkaAdvertise
+        let door = configuration.doors[0]
+        let own = door.advertised
         for record in node.replica.configuration.records where record.id != configuration.node.rawValue {
-            guard record.advertisement.endpoint(of: KafkaListener.plain.rawValue) == own.endpoint else { continue }
+            guard record.advertisement.endpoint(of: door.kafka.rawValue) == own.endpoint else { continue }
             logger.error("another node tells clients the same address; set kafka-advertise on one of them", [
                 "node": record.id, "address": own,
             ])

@@ -37,6 +37,7 @@ extension HoldfastServer {
         diskMetrics(into: &page)
         spaceMetrics(status, into: &page)
         nodeMetrics(into: &page)
+        clientMetrics(into: &page)
         kafkaMetrics(into: &page)
         groupMetrics(into: &page)
         page.histogram(
@@ -95,6 +96,18 @@ extension HoldfastServer {
         page.counter("holdfast_rejected_peer_frames_total", "undecodable frames from peers", node.rejectedFrames)
         page.counter("holdfast_lost_log_lines_total", "log lines dropped for a slow reader", logger.lostLines)
         page.gauge("holdfast_connected_peers", "links to other nodes that are up", node.connectedPeers.count)
+    }
+
+    private func clientMetrics(into page: inout MetricsPage) {
+        page.gauge("holdfast_unread_answer_bytes", "answers that clients have not read yet", gateways.unreadBytes)
+        for (reason, count) in [
+            ("silent", gateways.metrics.closedSilent), ("unread", gateways.metrics.closedUnread),
+            ("host", kafkaListeners?.hosts.refusedConnections ?? 0),
+        ] {
+            page.counter(
+                "holdfast_dropped_connections_total", "client connections closed because of a limit", count,
+                labels: "reason=\"\(reason)\"")
+        }
     }
 
     private func kafkaMetrics(into page: inout MetricsPage) {

@@ -87,7 +87,8 @@ package final class HoldfastServer {
             self.kafkaListeners?.memory.proceed()
         }
         logger.info("serving", [
-            "kafka": configuration.kafkaListen, "peers": configuration.peerListen, "admin": configuration.adminListen,
+            "kafka": configuration.doors[0].listen, "peers": configuration.peerListen,
+            "admin": configuration.adminListen,
         ])
         loop.run()
         queue.shutDown()

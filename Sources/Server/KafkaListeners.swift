@@ -3,12 +3,13 @@ import KafkaGateway
 import SystemIO
 
 final class KafkaListeners {
-    /// Ports without TLS. The first one, the plain Kafka port, also serves connections decrypted by `TLSListener`.
+    /// One for each port. The listener of a TLS port serves the connections that its `TLSListener` decrypts.
     private var listeners: [Listener] = []
     private var tls: [TLSListener] = []
     private var isClosed = false
     /// Memory for large requests, shared by all ports.
     let memory: ReceiveMemory
+    let hosts: HostLimit
 
     init(
         _ configuration: Configuration, _ loop: EventLoop, files: SystemDiskQueue, gateway: KafkaGateway,
@@ -21,6 +22,7 @@ final class KafkaListeners {
         }
         self.memory = memory
         let most = Self.connectionLimit(configuration, logger)
+        hosts = HostLimit(maximum: configuration.connectionsPerHost ?? max(most / 2, 1), logger: logger)
         func serve(_ door: KafkaListener, user: String? = nil) -> (Connection) -> GatewayConnection {
             { connection in
                 connection.receiveMemory = memory
@@ -29,14 +31,19 @@ final class KafkaListeners {
                     maximumFrame: maximumFrame, port: "Kafka", logger: logger)
             }
         }
-        let plain = try Self.listen(configuration, configuration.kafkaListen, most, loop, files, serve(.plain))
-        listeners.append(plain)
-        let access = configuration.access
-        for door in access.doors {
-            guard door.kafka.usesTLS, let certificate = access.files else {
-                listeners.append(try Self.listen(configuration, door.listen, most, loop, files, serve(door.kafka)))
+        var connection = ConnectionSettings(receive: .frames(maximum: maximumFrame))
+        connection.receiveBuffer = 128 * 1024
+        connection.takesTurns = true
+        for door in configuration.doors {
+            var settings = ListenerSettings(
+                host: door.listen.host, port: door.listen.port, maximumConnections: most, connection: connection)
+            guard door.kafka.usesTLS, let certificate = configuration.access.files else {
+                settings.hosts = hosts
+                listeners.append(try Self.listen(settings, loop, files, serve(door.kafka)))
                 continue
             }
+            let decrypted = Listener(adoptingOn: loop, settings: settings, files: files)
+            listeners.append(decrypted)
             let arrivals = loop.makeMailbox(of: TLSListener.Arrival.self) { [unowned self] arrivals in
                 for arrival in arrivals {
                     // The handshake was still running when the ports were closed.
@@ -46,13 +53,13 @@ final class KafkaListeners {
                     }
                     // On a port with login, the login tells who the client is, not the subject of its certificate.
                     let user = door.kafka.needsLogin ? nil : arrival.subject
-                    plain.adopt(arrival.descriptor, peer: arrival.peer, serve(door.kafka, user: user))
+                    decrypted.adopt(arrival.descriptor, peer: arrival.peer, serve(door.kafka, user: user))
                 }
             }
             do throws(TLSFault) {
                 tls.append(try TLSListener(
                     host: door.listen.host, port: door.listen.port, files: certificate,
-                    maximumConnections: most, logger: logger
+                    maximumConnections: most, hosts: hosts, logger: logger
                 ) { arrivals.post($0) })
             } catch {
                 throw .configuration(ConfigurationError(error.description))
@@ -88,14 +95,9 @@ final class KafkaListeners {
     }
 
     private static func listen(
-        _ configuration: Configuration, _ address: Address, _ most: Int, _ loop: EventLoop, _ files: SystemDiskQueue,
+        _ settings: ListenerSettings, _ loop: EventLoop, _ files: SystemDiskQueue,
         _ serve: @escaping (Connection) -> GatewayConnection
     ) throws(ServerFault) -> Listener {
-        var connection = ConnectionSettings(receive: .frames(maximum: configuration.maximumRequestBytes))
-        connection.receiveBuffer = 128 * 1024
-        connection.takesTurns = true
-        let settings = ListenerSettings(
-            host: address.host, port: address.port, maximumConnections: most, connection: connection)
         do throws(SystemError) {
             return try Listener(loop: loop, settings: settings, files: files, onAccept: serve)
         } catch {

@@ -18,6 +18,7 @@ package struct Setting: Sendable {
         Setting("kafka-advertise", "HOST:PORT", "address that Kafka clients are told (default: kafka-listen)"),
         Setting("rack", "NAME", "rack or zone of this machine, told to Kafka clients"),
         Setting("first-broker-id", "N", "Kafka's broker id of node 1; node 2 has the next one", "1"),
+        Setting("plain-listener", "true|false", "listen on kafka-listen itself, without TLS and logins", "true"),
         Setting("ssl-port-offset", "N", "also listen with TLS, on port kafka-listen + N"),
         Setting("sasl-port-offset", "N", "also listen for logins without TLS, on port kafka-listen + N"),
         Setting("sasl-ssl-port-offset", "N", "also listen for logins with TLS, on port kafka-listen + N"),
@@ -53,6 +54,9 @@ package struct Setting: Sendable {
             "arriving-request-bytes", "BYTES", "memory for arriving requests over 128 KB, all clients together",
             "268435456"),
         Setting("max-connections", "N", "connections on each Kafka port", "10000"),
+        Setting("max-connections-per-host", "N", "client connections from one address (default: max-connections / 2)"),
+        Setting("connections-max-idle-ms", "MS", "time after which a silent client is disconnected", "600000"),
+        Setting("unread-answer-bytes", "BYTES", "answers that are not read yet, all clients together", "268435456"),
         Setting("segment-bytes", "BYTES", "size of one log file", "134217728"),
         Setting(
             "min-free-bytes", "BYTES",

@@ -6,6 +6,8 @@ package struct ListenerSettings: Sendable {
     /// Port; with 0 the operating system chooses one, which `Listener.port` returns.
     package var port: UInt16
     package var maximumConnections: Int
+    /// Limit for each address; nil if there is none.
+    package var hosts: HostLimit?
     package var connection: ConnectionSettings
 
     package init(host: String, port: UInt16, maximumConnections: Int = 10_000, connection: ConnectionSettings) {
@@ -18,8 +20,8 @@ package struct ListenerSettings: Sendable {
 
 /// Accepts TCP connections on one port. `adopt` adds connections of a `TLSListener`. For the event-loop thread only.
 package final class Listener {
-    package var port: UInt16 { acceptor.port }
-    /// Number of new connections that were closed immediately, because `maximumConnections` were open.
+    package var port: UInt16 { acceptor?.port ?? settings.port }
+    /// Number of new connections that were closed immediately, because too many were open.
     package private(set) var refusedConnections: UInt64 = 0
     package private(set) var acceptedConnections: UInt64 = 0
     /// Called when accepting fails for lack of descriptors or memory. The listener tries again after a pause.
@@ -28,19 +30,25 @@ package final class Listener {
     private let loop: EventLoop
     private let settings: ListenerSettings
     private let files: SystemDiskQueue?
-    private let acceptor: Acceptor
+    private var acceptor: Acceptor?
     private var connections: [UInt64: Connection] = [:]
 
-    /// Starts listening. `onAccept` returns the handler of a new connection, or nil to refuse it. `files` is needed
-    /// only for connections that send parts of files.
-    package init(
-        loop: EventLoop, settings: ListenerSettings, files: SystemDiskQueue? = nil,
-        onAccept: @escaping (Connection) -> (any ConnectionHandler)?
-    ) throws(SystemError) {
+    /// Makes a listener that opens no port and serves only what it adopts.
+    package init(adoptingOn loop: EventLoop, settings: ListenerSettings, files: SystemDiskQueue?) {
         self.loop = loop
         self.settings = settings
         self.files = files
-        acceptor = try Acceptor(loop: loop, host: settings.host, port: settings.port)
+    }
+
+    /// Starts listening. `onAccept` returns the handler of a new connection, or nil to refuse it. `files` is needed
+    /// only for connections that send parts of files.
+    package convenience init(
+        loop: EventLoop, settings: ListenerSettings, files: SystemDiskQueue? = nil,
+        onAccept: @escaping (Connection) -> (any ConnectionHandler)?
+    ) throws(SystemError) {
+        let acceptor = try Acceptor(loop: loop, host: settings.host, port: settings.port)
+        self.init(adoptingOn: loop, settings: settings, files: files)
+        self.acceptor = acceptor
         // The acceptor keeps this object alive until `close`, even if the owner releases it.
         acceptor.onAccept = { [self] in adopt($0, peer: $1.description, onAccept) }
         acceptor.onFailure = { [weak self] in self?.onAcceptFailure?($0) }
@@ -50,7 +58,7 @@ package final class Listener {
     package var connectionCount: Int { connections.count }
 
     /// Stops accepting; open connections stay.
-    package func close() { acceptor.close() }
+    package func close() { acceptor?.close() }
 
     package func closeConnections(_ reason: String) {
         for (_, connection) in connections { connection.close(.closedLocally(reason)) }
@@ -60,7 +68,7 @@ package final class Listener {
     package func adopt(
         _ descriptor: Int32, peer: String, _ makeHandler: (Connection) -> (any ConnectionHandler)?
     ) {
-        guard connections.count < settings.maximumConnections else {
+        guard connections.count < settings.maximumConnections, settings.hosts?.admit(peer) ?? true else {
             refusedConnections += 1
             holdfast_close(descriptor)
             return
@@ -74,10 +82,14 @@ package final class Listener {
         } catch {
             // Give up only this connection. If descriptors or memory ran out, `acceptor` will fail, too, and pause.
             onAcceptFailure?(error)
+            settings.hosts?.release(peer)
             return
         }
         connections[connection.id] = connection
-        connection.onReleased = { [weak self] in self?.connections[$0.id] = nil }
+        connection.onReleased = { [weak self, hosts = settings.hosts] in
+            self?.connections[$0.id] = nil
+            hosts?.release(peer)
+        }
         guard let handler = makeHandler(connection) else {
             connection.close(.closedLocally("refused"))
             return

@@ -51,7 +51,7 @@ private final class NoteSession: ClientSession {
     }
 
     func onSent() {}
-    func isFull(_ bytes: Int) -> Bool { false }
+    var backlog: SessionBacklog { SessionBacklog() }
     func onEnd() {}
 }
 

@@ -118,6 +118,9 @@ import Testing
         #expect(try advertised([]) == [
             "kafka 127.0.0.1:9092", "kafka-sasl 127.0.0.1:9094", "kafka-sasl-ssl 127.0.0.1:9095",
         ])
+        let closed = ["--plain-listener", "false"]
+        #expect(try advertised(closed) == ["kafka-sasl 127.0.0.1:9094", "kafka-sasl-ssl 127.0.0.1:9095"])
+        #expect(complaint(Self.minimum + closed).contains("clients have no port"))
         #expect(try advertised(["--secure-host", "::1"]) == [
             "kafka 127.0.0.1:9092", "kafka-sasl [::1]:9094", "kafka-sasl-ssl [::1]:9095",
         ])

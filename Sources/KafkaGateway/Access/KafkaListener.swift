@@ -15,7 +15,7 @@ package enum KafkaListener: String, CaseIterable, Sendable {
         ClientListener(name: rawValue, usesTLS: usesTLS, needsLogin: needsLogin)
     }
 
-    private var securityProtocol: String {
+    var securityProtocol: String {
         switch self {
         case .plain: "PLAINTEXT"
         case .ssl: "SSL"

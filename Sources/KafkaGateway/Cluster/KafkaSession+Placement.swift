@@ -91,10 +91,11 @@ extension KafkaSession {
                         return gateway.quorum
                     })
                 }
-                let brokers = gateway.brokers(by: KafkaListener.plain.listener)
+                let door = KafkaListener(rawValue: call.link.client.listener.name) ?? .plain
+                let brokers = gateway.brokers(by: door.listener)
                 call.answer(DescribeQuorumResponse(topics: topics, nodes: brokers.map {
                     .init(nodeId: $0.id, listeners: [
-                        .init(name: "PLAINTEXT", host: $0.host, port: UInt16(clamping: $0.port))
+                        .init(name: door.securityProtocol, host: $0.host, port: UInt16(clamping: $0.port))
                     ])
                 }))
             },

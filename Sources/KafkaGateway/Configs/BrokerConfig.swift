@@ -35,6 +35,9 @@ struct BrokerConfig {
             fixed("broker.id", number, .int, "Id of this node in the cluster."),
             fixed("broker.rack", advertised.rack, .string, "Rack or zone of this node's machine."),
             fixed(
+                "connections.max.idle.ms", "\(gateway.hub.settings.idleMilliseconds)", .long,
+                "Time after which a silent connection is closed, in milliseconds."),
+            fixed(
                 "listeners", KafkaListener.text(of: settings.listeners), .list,
                 "Addresses on which this node listens."),
             fixed("max.connections", "\(settings.maximumConnections)", .int, "Most clients connected at one time."),

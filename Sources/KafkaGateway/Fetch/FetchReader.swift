@@ -25,6 +25,9 @@ struct FetchReader {
         var ranges: Range<Int>
     }
 
+    /// Size that a response may have even if the node has no room for unread answers, in bytes.
+    private static let assuredBytes = 1 << 20
+
     private let session: KafkaSession
     private var found: [Found] = []
     /// Log positions of all records found, in the order of the request's partitions.
@@ -77,7 +80,8 @@ struct FetchReader {
     }
 
     private func limit(of request: FetchRequest) -> Int {
-        min(max(Int(request.maxBytes), 1), gateway.settings.maximumFetchBytes)
+        let room = max(gateway.hub.roomForAnswers / 2, Self.assuredBytes)
+        return min(max(Int(request.maxBytes), 1), gateway.settings.maximumFetchBytes, room)
     }
 
     /// Locates the records of every partition, in request order, up to the size limits. The first batch of the response

@@ -20,14 +20,14 @@ package final class TLSListener {
 
     /// Opens the port and starts a thread, which runs until the process ends. `onArrival` is called on that thread.
     package init(
-        host: String, port: UInt16, files: TLSFiles, maximumConnections: Int, logger: LineLogger,
+        host: String, port: UInt16, files: TLSFiles, maximumConnections: Int, hosts: HostLimit, logger: LineLogger,
         onArrival: @escaping @Sendable (Arrival) -> Void
     ) throws(TLSFault) {
         let context = try TLSContext(files)
         do throws(SystemError) {
             let loop = try EventLoop()
             let door = TLSDoor(
-                loop: loop, context: context, maximumConnections: maximumConnections, logger: logger,
+                loop: loop, context: context, maximumConnections: maximumConnections, hosts: hosts, logger: logger,
                 onArrival: onArrival)
             let acceptor = try Acceptor(loop: loop, host: host, port: port)
             acceptor.onAccept = door.accept
@@ -49,27 +49,29 @@ private final class TLSDoor {
     private let loop: EventLoop
     private let context: TLSContext
     private let maximumConnections: Int
+    private let hosts: HostLimit
     private let logger: LineLogger
     private let onArrival: @Sendable (TLSListener.Arrival) -> Void
     private var connectionCount = 0
 
     init(
-        loop: EventLoop, context: TLSContext, maximumConnections: Int, logger: LineLogger,
+        loop: EventLoop, context: TLSContext, maximumConnections: Int, hosts: HostLimit, logger: LineLogger,
         onArrival: @escaping @Sendable (TLSListener.Arrival) -> Void
     ) {
         self.loop = loop
         self.context = context
         self.maximumConnections = maximumConnections
+        self.hosts = hosts
         self.logger = logger
         self.onArrival = onArrival
     }
 
     func accept(_ descriptor: Int32, _ address: SocketAddress) {
-        guard connectionCount < maximumConnections else {
+        let peer = address.description
+        guard connectionCount < maximumConnections, hosts.admit(peer) else {
             holdfast_close(descriptor)
             return
         }
-        let peer = address.description
         connectionCount += 1
         do throws(SystemError) {
             // The loop keeps the pipe alive while its sockets are open.
@@ -85,6 +87,7 @@ private final class TLSDoor {
 
     private func closed(_ peer: String, _ reason: String?) {
         connectionCount -= 1
+        hosts.release(peer)
         if let reason { logger.info("tls connection refused", ["peer": peer, "reason": reason]) }
     }
 }

@@ -20,6 +20,8 @@ final class TestCluster {
         var kafkaSettings = KafkaSettings()
         kafka(&kafkaSettings)
         var gatewaySettings = GatewaySettings()
+        // A `TestClient` never connects again, and some tests let days pass.
+        (gatewaySettings.firstRequestMilliseconds, gatewaySettings.idleMilliseconds) = (.max, .max)
         clients(&gatewaySettings)
         gateways = cluster.members.map { $0.serve(gatewaySettings, kafka: kafkaSettings).kafka }
     }
