@@ -154,6 +154,7 @@ package final class GatewayHub {
         if !changes.isEmpty {
             let changes = changes
             self.changes = BrokerChanges()
+            if changes.parts.contains(.access) { dismissDeletedUsers() }
             for gateway in gateways { gateway.onApplied(changes) }
         }
         for gateway in gateways { gateway.endTurn() }

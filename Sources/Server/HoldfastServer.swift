@@ -65,7 +65,9 @@ package final class HoldfastServer {
             settings: configuration.nodeSettings, disk: disk, queue: queue, transport: links, clock: loop,
             entropy: SystemEntropy())
         node = try Self.openNode(environment, identity, configuration, logger)
-        gateways = GatewayHub(node: node, settings: configuration.gatewaySettings)
+        var clients = configuration.gatewaySettings
+        if let key { clients.access.decoySecret = key.decoySecret }
+        gateways = GatewayHub(node: node, settings: clients)
         gateways.stopwatch = { SystemClock.monotonicNanoseconds }
         kafka = KafkaGateway(gateways, settings: configuration.kafkaSettings)
         observe()

@@ -1,3 +1,5 @@
+import Bytes
+
 package struct AccessSettings: Sendable {
     /// Whether clients may do only what the access rules allow. If false, the rules are ignored.
     package var isEnforced = false
@@ -5,6 +7,9 @@ package struct AccessSettings: Sendable {
     package var superUsers: Set<String> = []
     /// Whether everybody may use a resource that no rule names (Kafka's `allow.everyone.if.no.acl.found`).
     package var allowsWithoutACL = false
+
+    /// Secret from which the salts of unknown users are made. It must be the same on all nodes and after a restart.
+    package var decoySecret = ByteSlice(utf8: "no cluster key")
 
     /// Time that a client has to log in. After that, its connection is closed.
     package var loginMilliseconds = 10_000

@@ -78,13 +78,15 @@ extension ClientLink {
         case .awaitsMessage(.plain): comparePassword(message, answer)
         case .awaitsMessage(.scram(let mechanism)):
             let exchange = ScramExchange(mechanism, firstMessage: message, ownNonce: hub.newNonce()) {
-                hub.broker.users.credential(of: $0, mechanism)
+                hub.credential(of: $0, mechanism).credential
             }
             guard let exchange else { return refuseLogin(answer) }
             login?.step = .awaitsProof(exchange)
             answer(.challenge(exchange.firstAnswer))
         case .awaitsProof(let exchange):
-            guard let proof = exchange.finish(message) else { return refuseLogin(answer) }
+            guard let proof = exchange.finish(message),
+                isCurrent(exchange.credential, of: exchange.user, exchange.mechanism)
+            else { return refuseLogin(answer) }
             become(exchange.user)
             answer(.accepted(proof))
         }
@@ -93,16 +95,12 @@ extension ClientLink {
     /// Handles the message of a PLAIN login. Another thread compares the password with the user's SCRAM credential.
     private func comparePassword(_ message: ByteSlice, _ answer: @escaping (LoginAnswer) -> Void) {
         guard let (name, password) = Login.plain(message) else { return refuseLogin(answer) }
-        let users = hub.broker.users
-        let known = ScramMechanism.allCases.lazy.compactMap { mechanism in
-            users.credential(of: name, mechanism).map { (mechanism, $0) }
-        }.first
-        let (mechanism, credential) = known ?? (.sha256, .decoy)
+        let (mechanism, credential) = hub.credential(of: name, nil)
         login?.step = .isComparing
         hub.passwords.add(self) { [self] done in
             replica.compute({ credential.recognizes(password, mechanism) }) { [self] isRecognized in
                 if !isClosed {
-                    if isRecognized, known != nil {
+                    if isRecognized, isCurrent(credential, of: name, mechanism) {
                         become(name)
                         answer(.accepted(.empty))
                     } else {
@@ -112,6 +110,11 @@ extension ClientLink {
                 done()
             }
         }
+    }
+
+    /// False for a decoy, and if the user was deleted or got another password during the login.
+    private func isCurrent(_ credential: ScramCredential, of user: String, _ mechanism: ScramMechanism) -> Bool {
+        hub.broker.users.credential(of: user, mechanism) == credential
     }
 
     private func refuseLogin(_ answer: (LoginAnswer) -> Void) {

@@ -4,8 +4,8 @@ import Digests
 
 /// The server's side of one SCRAM login (RFC 5802): two messages from the client, two answers.
 struct ScramExchange {
-    private let mechanism: ScramMechanism
-    private let credential: ScramCredential
+    let mechanism: ScramMechanism
+    let credential: ScramCredential
     /// The client's first message without the part about channel binding. Client and server both sign it.
     private let opening: String
     /// The server's first answer. Client and server both sign it.
@@ -17,11 +17,11 @@ struct ScramExchange {
 
     var firstAnswer: ByteSlice { ByteSlice(utf8: challenge) }
 
-    /// Nil if the client's first message is malformed or asks for channel binding, or if there is no such user.
+    /// Nil if the client's first message is malformed or asks for channel binding.
     /// - Parameter ownNonce: characters that were never used before and cannot be guessed.
     init?(
         _ mechanism: ScramMechanism, firstMessage: ByteSlice, ownNonce: String,
-        credential find: (String) -> ScramCredential?
+        credential find: (String) -> ScramCredential
     ) {
         let message = firstMessage.text
         let parts = message.split(separator: ",", maxSplits: 2, omittingEmptySubsequences: false)
@@ -30,11 +30,10 @@ struct ScramExchange {
         guard parts.count == 3, parts[0] == "n" || parts[0] == "y" else { return nil }
         let fields = ScramMessage.attributes(parts[2])
         guard let name = fields["n"].flatMap(Self.unescaped), let clientNonce = fields["r"], !clientNonce.isEmpty,
-            fields["m"] == nil, parts[1].isEmpty || Self.unescaped(String(parts[1].dropFirst(2))) == name,
-            let credential = find(name)
+            fields["m"] == nil, parts[1].isEmpty || Self.unescaped(String(parts[1].dropFirst(2))) == name
         else { return nil }
         self.mechanism = mechanism
-        self.credential = credential
+        credential = find(name)
         user = name
         binding = "\(parts[0]),\(parts[1]),"
         opening = String(parts[2])
@@ -114,7 +113,8 @@ extension ScramCredential {
         return other.storedKey.isEqualInConstantTime(to: storedKey)
     }
 
-    /// Credential for unknown users, so that the response time does not tell which users exist.
+    /// Credential that no password fits. Salt size and iterations are those of `holdfast user set`.
     static let decoy = ScramCredential(
-        .sha256, salt: ByteSlice(utf8: "decoy"), iterations: 4096, saltedPassword: ByteSlice(utf8: "decoy"))
+        salt: ByteSlice(repeatElement(0, count: 24)), iterations: 8192,
+        storedKey: ByteSlice(repeatElement(0, count: 32)), serverKey: .empty)
 }

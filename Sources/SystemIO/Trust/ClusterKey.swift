@@ -15,7 +15,11 @@ package struct ClusterKey: Sendable {
         case dialler = "holdfast peer that connects"
         case listener = "holdfast peer that accepts"
         case token = "holdfast admin token"
+        case decoys = "holdfast salts of unknown users"
     }
+
+    /// Secret from which all nodes make the same SCRAM salts for users who do not exist.
+    package var decoySecret: ByteSlice { sign(.empty, as: .decoys) }
 
     /// HMAC-SHA-256 of the use, a zero byte and `message`.
     func sign(_ message: ByteSlice, as use: Use) -> ByteSlice {

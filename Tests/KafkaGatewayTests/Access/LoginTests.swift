@@ -18,7 +18,7 @@ struct LoginTests {
         let first = ByteSlice(utf8: "n,,n=user,r=rOprNGfwEbeRWgbNEkqO")
         let exchange = try #require(ScramExchange(
             .sha256, firstMessage: first, ownNonce: "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0",
-            credential: { $0 == "user" ? credential : nil }))
+            credential: { $0 == "user" ? credential : .decoy }))
         let nonce = "rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"
         #expect(exchange.firstAnswer.text == "r=\(nonce),s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096")
         let proof = "dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="
@@ -84,6 +84,49 @@ struct LoginTests {
             cluster.run(milliseconds: 200)
             #expect(stranger.connection.closeReason == "the login was refused")
         }
+    }
+
+    @Test func anUnknownUserGetsAChallengeLikeAKnownOne() throws {
+        func salts(secret: String) throws -> [String] {
+            let cluster = try TestCluster.ready(clients: { $0.access.decoySecret = ByteSlice(utf8: secret) })
+            #expect(try setPassword(try cluster.connect(), "alice", "secret") == .none)
+            return try ["alice", "bob", "bob", "carol"].map { user in
+                let client = try cluster.connect(by: Self.door)
+                func say(_ text: String) throws -> SaslAuthenticateResponse {
+                    try client.call(SaslAuthenticateRequest(authBytes: ByteSlice(utf8: text)))
+                }
+                _ = try client.call(SaslHandshakeRequest(mechanism: "SCRAM-SHA-512"), as: SaslHandshakeResponse.self)
+                let fields = ScramMessage.attributes(try say("n,,n=\(user),r=1").authBytes.text)
+                let salt = try #require(fields["s"].flatMap(Base64.decode)).text
+                #expect(fields["i"] == "4096" && salt.count == 4 && salt.allSatisfy { $0.isASCII })
+                let proof = Base64.encode(ByteSlice(repeatElement(0, count: 64)))
+                #expect(try say("c=biws,r=\(fields["r"] ?? ""),p=\(proof)").errorCode == .saslAuthenticationFailed)
+                return salt
+            }
+        }
+        let seen = try salts(secret: "one")
+        #expect(seen[1] == seen[2] && Set(seen).count == 3)
+        #expect(try salts(secret: "one") == seen)
+        #expect(try salts(secret: "two")[1] != seen[1])
+    }
+
+    @Test func sessionsEndWhenTheirUserIsDeleted() throws {
+        let cluster = try TestCluster.ready(nodes: 3)
+        let admin = try cluster.connect()
+        for user in ["alice", "bob"] { #expect(try setPassword(admin, user, "secret") == .none) }
+        cluster.run(milliseconds: 200)
+        let clients = try ["alice", "alice", "bob"].enumerated().map { node, user in
+            let client = try cluster.connect(to: node, by: Self.door)
+            #expect(try logIn(client, "\0\(user)\0secret") == .none)
+            return client
+        }
+        let certified = try cluster.connect(by: .ssl, user: "alice")
+        #expect(try setPassword(admin, "bob", "another") == .none)
+        try admin.send(
+            AlterUserScramCredentialsRequest(deletions: [.init(name: "alice", mechanism: 2)], upsertions: []))
+        cluster.run(milliseconds: 200)
+        let deleted = "user alice was deleted"
+        #expect((clients + [certified, admin]).map(\.connection.closeReason) == [deleted, deleted, nil, nil, nil])
     }
 
     @Test func aConnectionHasOnlyOneLoginAttempt() throws {

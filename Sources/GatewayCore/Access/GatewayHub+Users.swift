@@ -1,0 +1,51 @@
+import Broker
+import Bytes
+import Digests
+
+extension ScramUsers {
+    /// Mechanism whose credential checks the user's PLAIN logins; nil if there is no such user.
+    fileprivate func firstMechanism(of name: String) -> ScramMechanism? {
+        ScramMechanism.allCases.first { credential(of: name, $0) != nil }
+    }
+}
+
+extension GatewayHub {
+    /// Characters of the salts that Kafka's own tools make.
+    private static let saltLetters = Array("0123456789abcdefghijklmnopqrstuvwxyz".utf8)
+
+    /// Credential that checks a login; `chosen` is nil for PLAIN. An unknown user gets a decoy that no password fits.
+    /// Tools differ in iterations and in the form of their salts, so the decoy imitates one of the real users.
+    func credential(
+        of name: String, _ chosen: ScramMechanism?
+    ) -> (mechanism: ScramMechanism, credential: ScramCredential) {
+        let users = broker.users
+        let choice = noise("model", name).uint64(at: 0)
+        let other = users.entries.isEmpty ? nil : users.entries[Int(choice % UInt64(users.entries.count))]
+        let mechanism = chosen ?? users.firstMechanism(of: name)
+            ?? other.flatMap { users.firstMechanism(of: $0.name) } ?? .sha256
+        let model = other.map { users.credential(of: $0.name, mechanism) ?? $0.credential } ?? .decoy
+        // The decoy is also made for a known user, so that both answers take the same time.
+        var salt = Array(noise(mechanism.name, name).array.prefix(model.salt.count))
+        if model.salt.slice(0, salt.count).array.allSatisfy(Self.saltLetters.contains) {
+            salt = salt.map { Self.saltLetters[Int($0) % Self.saltLetters.count] }
+        }
+        let decoy = ScramCredential(
+            salt: ByteSlice(salt), iterations: model.iterations, storedKey: ScramCredential.decoy.storedKey,
+            serverKey: .empty)
+        return (mechanism, users.credential(of: name, mechanism) ?? decoy)
+    }
+
+    /// 64 bytes that only the nodes of this cluster can compute.
+    private func noise(_ purpose: String, _ name: String) -> ByteSlice {
+        Digest.sha512.authenticate(ByteSlice(utf8: "\(purpose),\(name)"), key: settings.access.decoySecret)
+    }
+
+    /// Ends the sessions of users who have logged in and have no credential any more.
+    func dismissDeletedUsers() {
+        let users = broker.users
+        let orphans = clients {
+            $0.client.listener.needsLogin && !$0.mustLogIn && users.firstMechanism(of: $0.client.user) == nil
+        }
+        for link in orphans { link.close(reason: "user \(link.client.user) was deleted") }
+    }
+}
