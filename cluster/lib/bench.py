@@ -17,11 +17,12 @@ sys.path.insert(0, str(Path(__file__).resolve().parent))
 from arguments import whole  # noqa: E402
 from comparison import FIGURES, compare  # noqa: E402
 from costs import Costs  # noqa: E402
+from neighbours import Neighbours  # noqa: E402
 from nodes import (REPOSITORY, ClusterError, default_root, ephemeral_cluster, lock, require_binary,  # noqa: E402
                    running_as, wait_until)
 from wire import WireError, create_topic, leader_port  # noqa: E402
 
-PROGRAMS = {"floor.c": ["-pthread"], "latency.c": [], "pipeline.c": [], "transaction.c": [],
+PROGRAMS = {"floor.c": ["-pthread"], "latency.c": [], "pipeline.c": [], "transaction.c": [], "crowd.c": [],
             "producer.c": ["-lrdkafka"], "consumer.c": ["-lrdkafka"]}
 SECTIONS = {
     "a": "one 1 KB record in flight: latency",
@@ -34,6 +35,7 @@ SECTIONS = {
     "r": "restart after kill -9 of all nodes: time until ready",
     "g": "committed offsets of 1,000 groups on 100 partitions each: memory and restart",
     "p": "1,000 to 100,000 partitions: memory, idle processor time, creation and restart",
+    "n": "a producer beside 1,000 silent connections, 1,000 idle consumers, a slow leader disk: latency and memory",
 }
 
 
@@ -63,7 +65,7 @@ def compile_programs(directory):
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
 
 
-class Bench(Costs):
+class Bench(Costs, Neighbours):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"
@@ -308,8 +310,8 @@ class Bench(Costs):
     def measure(self):
         if set(self.arguments.sections) & set("acftbrde"):
             self.measure_speed()
-        self.play("gp")
-        for section in [s for s in "abcftdergp" if s in self.arguments.sections]:
+        self.play("gpn")
+        for section in [s for s in "abcftdergpn" if s in self.arguments.sections]:
             getattr(self, f"row_{section}")()
 
     def print_table(self):
