@@ -30,7 +30,9 @@ struct SecondGatewayTests {
         var kafka: [KafkaGateway] = []
 
         init() throws {
-            cluster = try SimulatedCluster(count: 3, seed: 5, settings: NodeSettings())
+            var settings = NodeSettings()
+            settings.log.segmentBytes = 16 << 10
+            cluster = try SimulatedCluster(count: 3, seed: 5, settings: settings)
             for member in cluster.members {
                 let served = member.serve()
                 hubs.append(served.gateways)
