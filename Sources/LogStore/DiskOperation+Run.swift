@@ -7,7 +7,7 @@ extension DiskOperation {
         case .reclaim(let file, let range): try disk.reclaim(file, range)
         case .sync(let file): try disk.sync(file)
         case .rename(let from, let to): try disk.rename(from, to: to)
-        case .remove(let path): try disk.remove(path)
+        case .remove(let path): try disk.removeIfPresent(path)
         case .syncDirectory(let path):
             try disk.syncDirectory(path)
         case .close(let file): disk.close(file)

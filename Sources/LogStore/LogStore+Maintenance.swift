@@ -60,7 +60,7 @@ extension LogStore {
         maintenance.isRemoving = true
         let directory = directory
         return MaintenanceJob(kind: .removal(paths)) { (disk: any Disk) throws(DiskFailure) in
-            for path in paths { try disk.remove(path) }
+            for path in paths { try disk.removeIfPresent(path) }
             try disk.syncDirectory(directory)
         }
     }
@@ -88,7 +88,7 @@ extension LogStore {
             return file
         } catch {
             disk.close(file)
-            try disk.remove(path)
+            try disk.removeIfPresent(path)
             throw error
         }
     }

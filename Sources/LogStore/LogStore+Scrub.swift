@@ -4,7 +4,7 @@ import Ports
 /// Result of a check of the state file and the snapshot in use. `ScrubJob` checks the segments.
 package struct OtherDamage: Sendable {
     package let isStateDamaged: Bool
-    /// Snapshot in use, if its file is damaged.
+    /// Snapshot in use, if its file is damaged or gone.
     package let snapshot: SnapshotMetadata?
 }
 
@@ -26,8 +26,13 @@ extension LogStore {
             }
             var damaged: SnapshotMetadata?
             if let snapshot {
-                let content = try SnapshotFile.read(disk, path: snapshot.path, group: group, keepsState: false)
-                if case .damaged = content { damaged = snapshot }
+                do throws(DiskFailure) {
+                    let content = try SnapshotFile.read(disk, path: snapshot.path, group: group, keepsState: false)
+                    if case .damaged = content { damaged = snapshot }
+                } catch {
+                    guard error.isMissing else { throw error }
+                    damaged = snapshot
+                }
             }
             return OtherDamage(isStateDamaged: isStateDamaged, snapshot: damaged)
         }

@@ -128,7 +128,7 @@ extension Disk {
     fileprivate func removeReceived(in directory: String) throws(DiskFailure) {
         let suffix = FileNames.receivedSuffix + FileNames.temporarySuffix
         for file in try list(directory) where file.name.hasSuffix(suffix) {
-            try remove("\(directory)/\(file.name)")
+            try removeIfPresent("\(directory)/\(file.name)")
         }
     }
 
@@ -140,9 +140,7 @@ extension Disk {
             return try body()
         } catch {
             do {
-                try remove(path)
-            } catch let leftover where leftover.isMissing {
-                throw error
+                try removeIfPresent(path)
             } catch let leftover {
                 throw DiskFailure(
                     operation: error.operation, path: error.path, errno: error.errno,
@@ -159,7 +157,7 @@ extension Disk {
         } catch {
             guard error.alreadyExists else { throw error }
         }
-        try remove(path)
+        try removeIfPresent(path)
         return try open(path, .createNew)
     }
 }

@@ -79,7 +79,8 @@ extension LogStore {
     func retire(_ dropped: [Segment], _ use: FileUse) -> [DiskOperation] {
         var operations: [DiskOperation] = []
         for segment in dropped {
-            operations += indexRemovals(of: segment)
+            // A damaged index file may exist although the segment counts as having none.
+            operations += [FileNames.sidecar(segment.first), FileNames.rows(segment.first)].map { .remove(path($0)) }
             if spares.count < settings.spareSegments, let spare = makeSpare(of: segment, use, &operations) {
                 spares.append(spare)
             } else {

@@ -34,7 +34,7 @@ package struct RebuildJob: Sendable {
                 try disk.copy(source, behind..<end, to: target, at: place, salvages: true)
                 try disk.sync(target)
             } catch {
-                try disk.remove(temporary)
+                try disk.removeIfPresent(temporary)
                 throw error
             }
         }

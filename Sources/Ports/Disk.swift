@@ -64,6 +64,7 @@ package protocol Disk: AnyObject, Sendable {
     func close(_ file: DiskFile)
     /// Gives an open file a new id before it is overwritten, so that holders of the old id cannot read the new bytes.
     /// Returns nil if the kernel was asked to send parts of the file directly to clients: they could get the new bytes.
+    /// Also nil if somebody has removed the file.
     /// Never blocks. Call it on the event loop, after all operations with the old id have finished.
     func renumber(_ file: DiskFile) -> DiskFile?
     func size(_ file: DiskFile) throws(DiskFailure) -> UInt64
@@ -81,6 +82,16 @@ package protocol Disk: AnyObject, Sendable {
     func space() throws(DiskFailure) -> DiskSpace
 }
 
+extension Disk {
+    package func removeIfPresent(_ path: String) throws(DiskFailure) {
+        do {
+            try remove(path)
+        } catch {
+            guard error.isMissing else { throw error }
+        }
+    }
+}
+
 /// One operation for the log-writer thread. Operations submitted together are a batch. Batches run in order.
 package enum DiskOperation: Sendable {
     case write(DiskFile, offset: UInt64, [ByteSlice])
@@ -89,6 +100,7 @@ package enum DiskOperation: Sendable {
     /// Calls `fdatasync`. If several waiting batches sync the same file, one call may serve them all.
     case sync(DiskFile)
     case rename(from: String, to: String)
+    /// Frees the name at once; the contents may be deleted later. A file that is already gone is no error.
     case remove(String)
     case syncDirectory(String)
     case close(DiskFile)

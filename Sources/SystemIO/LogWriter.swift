@@ -7,6 +7,7 @@ import Ports
 final class LogWriter {
     private let disk: SystemDisk
     private let metrics: DiskMetrics
+    private let deleter: FileDeleter
     private let direct = DirectAppends()
     private var ahead = FillAhead()
     private var run: PendingWrite?
@@ -51,7 +52,8 @@ final class LogWriter {
         let failure: DiskFailure
     }
 
-    init(disk: SystemDisk, metrics: DiskMetrics) {
+    init(disk: SystemDisk, metrics: DiskMetrics, deleter: FileDeleter) {
+        self.deleter = deleter
         self.disk = disk
         self.metrics = metrics
     }
@@ -89,7 +91,7 @@ final class LogWriter {
                 try disk.reclaim(file, range)
             case .sync(let file): try sync(file)
             case .rename(let from, let to): try disk.rename(from, to: to)
-            case .remove(let path): try disk.remove(path)
+            case .remove(let path): try deleter.discard(path)
             case .syncDirectory(let path): try disk.syncDirectory(path)
             case .close(let file):
                 direct.forget(file)

@@ -86,7 +86,8 @@ package final class SystemDisk: Disk {
 
     package func renumber(_ file: DiskFile) -> DiskFile? {
         table.withLock { table in
-            guard let open = table.files[file.id], !open.hasQueuedRanges.load(ordering: .acquiring) else { return nil }
+            guard let open = table.files[file.id], !open.hasQueuedRanges.load(ordering: .acquiring), open.hasName
+            else { return nil }
             table.files[file.id] = nil
             let id = table.nextID
             table.nextID += 1

@@ -2,8 +2,9 @@ import Bytes
 import CSystem
 import Ports
 
-/// Asynchronous disk of a node, with four threads:
+/// Asynchronous disk of a node, with five threads:
 /// - The log writer runs batches of operations (group commit).
+/// - The deleter deletes the files that the log writer has discarded.
 /// - The reader serves reads, short lookups, and file ranges for sockets.
 /// - Two background threads of low priority run long file jobs and computations.
 ///
@@ -11,6 +12,8 @@ import Ports
 /// continue.
 package final class SystemDiskQueue: DiskQueue {
     package var deliver: ((DiskCompletion) -> Void)?
+    /// Called if a discarded file cannot be deleted. The file stays until the next start.
+    package var onDeletionFailed: ((DiskFailure) -> Void)?
     package let metrics = DiskMetrics()
     package private(set) var pendingBatches = 0
 
@@ -24,6 +27,7 @@ package final class SystemDiskQueue: DiskQueue {
     private let computations = WorkQueue<Job>()
     private var completions: Mailbox<DiskCompletion>
     private var sendResults: Mailbox<FileSend.Result>
+    private var deletionFailures: Mailbox<DiskFailure>
     private var senders: [UInt64: (FileSend.Result) -> Void] = [:]
     private var nextSend: UInt64 = 1
     private var threads: [WorkerThread] = []
@@ -46,6 +50,7 @@ package final class SystemDiskQueue: DiskQueue {
         let relay = Relay()
         completions = loop.makeMailbox { relay.owner?.received($0) }
         sendResults = loop.makeMailbox { relay.owner?.received($0) }
+        deletionFailures = loop.makeMailbox { for failure in $0 { relay.owner?.onDeletionFailed?(failure) } }
         relay.owner = self
         do throws(SystemError) {
             try startThreads()
@@ -127,8 +132,11 @@ extension SystemDiskQueue {
         let (batches, reads, jobs, computations) = (batches, reads, jobs, computations)
         let (completions, sendResults) = (completions, sendResults)
         let (disk, metrics) = (disk, metrics)
+        let (deleter, failures) = (FileDeleter(disk: disk), deletionFailures)
         threads.append(
-            try WorkerThread("log-writer") { Self.writeLog(batches, disk, metrics, completions) })
+            try WorkerThread("log-writer") { Self.writeLog(batches, disk, metrics, deleter, completions) })
+        threads.append(
+            try WorkerThread("file-deleter") { deleter.run { failures.post($0) } })
         threads.append(
             try WorkerThread("disk-reader") { Self.readFiles(reads, disk, metrics, completions, sendResults) })
         threads.append(
@@ -138,10 +146,11 @@ extension SystemDiskQueue {
     }
 
     private static func writeLog(
-        _ batches: WorkQueue<DiskBatch>, _ disk: SystemDisk, _ metrics: DiskMetrics,
+        _ batches: WorkQueue<DiskBatch>, _ disk: SystemDisk, _ metrics: DiskMetrics, _ deleter: FileDeleter,
         _ completions: Mailbox<DiskCompletion>
     ) {
-        let writer = LogWriter(disk: disk, metrics: metrics)
+        defer { deleter.close() }
+        let writer = LogWriter(disk: disk, metrics: metrics, deleter: deleter)
         while let taken = batches.takeAll() {
             if !writer.hasFailed { completions.post(contentsOf: writer.execute(taken)) }
         }

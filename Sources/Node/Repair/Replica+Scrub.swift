@@ -32,8 +32,7 @@ extension Replica {
     /// Checks the index files of a segment whose entries have all been checked. Damaged ones are made again.
     private func checkIndexes(of segment: StoredSegment) {
         scrub.isBusy = true
-        // A failure is not reported: either the segment was deleted, or the next reader finds the same failure.
-        run({ (disk: any Disk) throws(DiskFailure) in try IndexCheck(disk, of: segment) }, reportsFailure: false) {
+        run({ IndexCheck($0, of: segment) }) {
             $0.scrub.isBusy = false
             if let check = $1.value { $0.indexesChecked(check, of: segment) }
         }

@@ -40,8 +40,10 @@ struct IndexCheck {
     let isSidecarIntact: Bool
     let areRowsIntact: Bool
 
-    init(_ disk: any Disk, of segment: StoredSegment) throws(DiskFailure) {
-        isSidecarIntact = segment.hasSidecar ? try LogStore.isSidecarIntact(disk, of: segment) : true
-        areRowsIntact = segment.hasRows ? try RowJobs.isIntact(disk, of: segment) : true
+    init(_ disk: any Disk, of segment: StoredSegment) {
+        // A file that is gone or unreadable is made again, like a damaged one.
+        isSidecarIntact = !segment.hasSidecar
+            || Result { try LogStore.isSidecarIntact(disk, of: segment) }.value == true
+        areRowsIntact = !segment.hasRows || Result { try RowJobs.isIntact(disk, of: segment) }.value == true
     }
 }

@@ -196,7 +196,8 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
     package func close(_ file: DiskFile) { handles[file.id] = nil }
 
     package func renumber(_ file: DiskFile) -> DiskFile? {
-        guard !filesBeingSent.contains(file), let found = handles.removeValue(forKey: file.id) else { return nil }
+        guard !filesBeingSent.contains(file), path(of: file) != nil, let found = handles.removeValue(forKey: file.id)
+        else { return nil }
         defer { nextHandle += 1 }
         handles[nextHandle] = found
         return DiskFile(id: nextHandle)
