@@ -2,7 +2,7 @@ import Ports
 
 /// Place of an entry in its file. The entry may be truncated, or its segment deleted, while it is being read. So check
 /// the bytes after the read, with `LogStore.decodeStored` or `decodeStoredRun`. Then check that the log still has the
-/// entry: `LogStore.location(of:)` is unchanged, or `LogStore.holds` is true.
+/// entry, with `LogStore.holds`.
 package struct EntryLocation: Equatable, Sendable {
     package let file: DiskFile
     /// Offset of the header in the file, in bytes. The payload follows directly.

@@ -23,14 +23,12 @@ extension LogExamination {
                 segments.append(segment)
             }
         }
+        let sealed = Set(segments.dropLast().map(\.header.first))
         for file in files {
             let number =
                 FileNames.number(of: file.name, suffix: FileNames.sidecarSuffix)
                 ?? FileNames.number(of: file.name, suffix: FileNames.rowsSuffix)
-            guard let first = number else { continue }
-            if !segments.contains(where: { $0.header.first == first }) || first == segments.last?.header.first {
-                obsolete.append(file.name)
-            }
+            if let number, !sealed.contains(number) { obsolete.append(file.name) }
         }
         // An index file of the last segment is outdated: it was written when later segments existed.
         if let active = segments.indices.last { segments[active].hasRows = false }
@@ -100,11 +98,15 @@ extension LogExamination {
 
     /// Collects facts about all entries. Reads a segment only if its index file (sidecar) is missing or damaged.
     mutating func scanSegments(_ files: [DirectoryEntry]) throws(LogStoreError) {
+        let firstResident = firstResident
         for position in segments.indices {
             let isLast = position == segments.count - 1
             let next = isLast ? nil : segments[position + 1].header
-            if let next, let records = try readSidecar(segments[position], next: next) {
-                segments[position].scan = SegmentScan(sidecar: records)
+            let first = segments[position].header.first
+            let isReleased = next.map { $0.first <= firstResident } == true && first > state.begin.index
+                && (position == 0 || segments[position - 1].scan.damage.isEmpty)
+            if let next, let scan = try readSidecar(segments[position], next: next, isReleased: isReleased) {
+                segments[position].scan = scan
             } else {
                 if next != nil && usesSidecars && segments[position].hasSidecar {
                     let sidecar = FileNames.sidecar(segments[position].header.first)
@@ -113,6 +115,12 @@ extension LogExamination {
                 }
                 segments[position].hasSidecar = segments[position].hasSidecar && !usesSidecars
                 segments[position].scan = try scan(position, limit: next.map { $0.first - 1 })
+                let scan = segments[position].scan
+                if !isLast, segments[position].hasSidecar { try compareSidecar(position) }
+                if isReleased, scan.damage.isEmpty {
+                    segments[position].scan.summary = SegmentSummary(scan.records, first: first)
+                    segments[position].scan.records = []
+                }
             }
             if let failure = segments[position].scan.unreadable?.failure {
                 note(path(FileNames.segment(segments[position].header.first)), failure.description)
@@ -126,15 +134,40 @@ extension LogExamination {
         }
     }
 
-    private func readSidecar(_ segment: ExaminedSegment, next: SegmentHeader) throws(LogStoreError) -> [EntryRecord]? {
+    /// Index of the first entry whose slot is needed in memory. A snapshot of this log proves that all earlier entries
+    /// are committed: `choice` selects that snapshot or a newer one.
+    private var firstResident: UInt64 {
+        guard !state.isResetting, let active = segments.last,
+            let snapshot = snapshots.last(where: { isOwn($0) || isAdopted($0) })
+        else { return 0 }
+        return min(snapshot.metadata.index, settings.firstResident(activeFrom: active.header.first))
+    }
+
+    /// Reads the index file, or only its summary. Nil unless it fits the segment's size and the next segment's header.
+    private func readSidecar(
+        _ segment: ExaminedSegment, next: SegmentHeader, isReleased: Bool
+    ) throws(LogStoreError) -> SegmentScan? {
         guard usesSidecars && segment.hasSidecar && next.previousChain != 0 else { return nil }
-        let disk = disk
-        let directory = directory
+        let sidecar = Sidecar(
+            directory: directory, header: segment.header, count: Int(clamping: next.first - segment.header.first),
+            lastChain: next.previousChain)
         return try onDisk { () throws(DiskFailure) in
-            try Sidecar.read(
-                disk, directory: directory, header: segment.header, last: next.first - 1, chain: next.previousChain,
-                size: segment.size)
+            guard let summary = try sidecar.readSummary(disk), summary.end > SegmentHeader.regionSize,
+                summary.end <= segment.size, let records = isReleased ? [] : try sidecar.readAll(disk)
+            else { return nil }
+            return SegmentScan(
+                records: records, summary: isReleased ? summary : nil, end: summary.end, lastChain: summary.lastChain)
         }
+    }
+
+    private mutating func compareSidecar(_ position: Int) throws(LogStoreError) {
+        let (header, scan) = (segments[position].header, segments[position].scan)
+        let chain = scan.lastChain ?? segments[position + 1].header.previousChain
+        let sidecar = Sidecar(directory: directory, header: header, count: scan.count, lastChain: chain)
+        let records = try onDisk { [disk] () throws(DiskFailure) in try sidecar.readAll(disk) }
+        // Skip entries before the log's beginning. They may be damaged, and the log ignores them.
+        let passed = Int(max(state.begin.index + 1, header.first) - header.first)
+        segments[position].isSidecarWrong = records?.dropFirst(passed) != scan.records.dropFirst(passed)
     }
 
     private func scan(_ position: Int, limit: UInt64?) throws(LogStoreError) -> SegmentScan {
@@ -266,15 +299,6 @@ extension LogExamination {
 }
 
 extension SegmentScan {
-    /// Creates the scan result of a sealed segment from its index file (sidecar), without reading the segment.
-    init(sidecar: [EntryRecord]) {
-        records = sidecar
-        guard let final = sidecar.last else { return }
-        end = final.slot.headerOffset + EntryHeader.span(payloadLength: Int(final.payloadLength))
-        lastChain = final.chain
-        lastTerm = final.term
-    }
-
     /// Adds what the state file or a snapshot tells about the last entry, which is missing in the segment.
     mutating func nameLast(_ point: LogPoint) {
         guard !records.isEmpty, !damage.isEmpty else { return }

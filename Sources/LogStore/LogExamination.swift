@@ -8,6 +8,8 @@ struct ExaminedSegment {
     var needsHeader: Bool
     var hasSidecar: Bool
     var hasRows: Bool
+    /// True if the index file differs from the segment. Only an examination that uses no index files compares them.
+    var isSidecarWrong = false
     var scan = SegmentScan()
 }
 
@@ -23,6 +25,7 @@ struct LogExamination {
     /// Group to which the files must belong; nil accepts any.
     let group: UInt32?
     let usesSidecars: Bool
+    var settings = LogStoreSettings()
 
     var state = LogState()
     var snapshots: [ExaminedSnapshot] = []

@@ -9,6 +9,8 @@ package struct LogReplay {
     private let last: UInt64
     private var position = 0
     private var window: FileWindow?
+    /// Slots of the segment at `position`, if it is released.
+    private var loaded: [EntrySlot]?
     package private(set) var nextIndex: UInt64
 
     init(_ disk: any Disk, directory: String, segments: [Segment], from first: UInt64, through last: UInt64) {
@@ -25,10 +27,14 @@ package struct LogReplay {
         while segments[position].last < nextIndex {
             position += 1
             window = nil
+            loaded = nil
         }
         let segment = segments[position]
         let path = directory + "/" + segment.name
-        let slot = segment.slots[Int(nextIndex - segment.first)]
+        if loaded == nil, let released = segment.released {
+            loaded = try onDisk { [disk] () throws(DiskFailure) in try released.readSlots(disk).all }
+        }
+        let slot = (loaded ?? segment.slots)[Int(nextIndex - segment.first)]
         guard slot.isPlaced else { throw .damaged(path: path, index: nextIndex) }
         let index = nextIndex
         let entry = try onDisk { () throws(DiskFailure) in

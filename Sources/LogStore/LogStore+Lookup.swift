@@ -1,14 +1,21 @@
 import Bytes
 
 extension LogStore {
-    /// Place of entry `index` on disk; nil if the entry is damaged or not in the log.
+    /// Place of entry `index` on disk; nil if the entry is damaged or not in the log, or if it needs `slotLookUp`.
     package func location(of index: UInt64) -> EntryLocation? {
-        guard let segment = segment(of: index) else { return nil }
-        let slot = segment.slots[Int(index - segment.first)]
+        guard let segment = segment(of: index), let slot = slot(of: index, in: segment) else { return nil }
         guard slot.isPlaced, !isDamaged(index), let term = term(at: index) else { return nil }
         return EntryLocation(
             file: segment.file, headerOffset: slot.headerOffset, payloadLength: Int(slot.payloadLength), index: index,
             term: term, chain: slot.chain)
+    }
+
+    /// Whether the log still has an undamaged entry at `location`.
+    package func holds(_ location: EntryLocation) -> Bool {
+        guard let segment = segment(of: location.index), segment.isReleased else {
+            return self.location(of: location.index) == location
+        }
+        return segment.file == location.file && term(at: location.index) == location.term
     }
 
     /// Term of entry `index`, which may be the one just before the log's first entry; nil if unknown.
@@ -29,8 +36,8 @@ extension LogStore {
         if index + 1 == firstIndex { return beginsAmidSegment ? state.begin.chain : segments[0].header.previousChain }
         if index == last.index { return knownLastChain }
         guard let segment = segment(of: index) else { return nil }
-        let slot = segment.slots[Int(index - segment.first)]
-        return slot.isPlaced ? slot.chain : nil
+        if segment.isReleased, index == segment.last { return segment.released?.sidecar.lastChain }
+        return slot(of: index, in: segment).flatMap { $0.isPlaced ? $0.chain : nil }
     }
 
     /// Chain checksum of the last entry; nil if the header of that entry is damaged or missing.
@@ -51,7 +58,7 @@ extension LogStore {
     }
 
     /// Finds consecutive entries in one file for a single read: from `first`, at most through `last`, and at most
-    /// `maximumBytes` long. A larger first entry is returned alone. Nil if entry `first` is damaged or not in the log.
+    /// `maximumBytes` long. A larger first entry is returned alone. Nil if entry `first` has no `location`.
     package func readableRun(
         from first: UInt64, through last: UInt64, maximumBytes: Int
     ) -> (start: EntryLocation, count: Int, byteCount: Int)? {
@@ -60,7 +67,7 @@ extension LogStore {
         var byteCount = start.byteCount
         let limit = min(last, segment.last)
         while first + UInt64(count) <= limit {
-            let slot = segment.slots[Int(first - segment.first) + count]
+            guard let slot = slot(of: first + UInt64(count), in: segment) else { break }
             guard slot.isPlaced, !isDamaged(first + UInt64(count)) else { break }
             let end = Int(slot.headerOffset - start.headerOffset) + EntryHeader.size + Int(slot.payloadLength)
             if end > maximumBytes { break }
@@ -96,6 +103,8 @@ extension LogStore {
     /// Whether the log still has all entries of `run`. The last chain checksum is enough, because it covers the others.
     package func holds(_ run: [LogEntry]) -> Bool {
         guard let first = run.first, let last = run.last, first.index >= firstIndex else { return false }
+        // Entries with equal index and term are equal (Raft paper §5.3). The terms of a released segment are certain.
+        if segment(of: last.index)?.isReleased == true { return term(at: last.index) == last.term }
         return chain(at: last.index) == last.chain
     }
 

@@ -98,7 +98,7 @@ extension LogStore {
     private func sidecarJob() -> MaintenanceJob? {
         if maintenance.isIndexing || !mayWriteIndexes { return nil }
         let candidate = segments.dropLast().first {
-            !$0.hasSidecar && !$0.isDamaged && $0.last <= flushedIndex && !$0.slots.isEmpty
+            !$0.hasSidecar && !$0.isDamaged && $0.last <= flushedIndex && $0.count > 0
                 && !maintenance.unindexable.contains($0.first)
         }
         guard let candidate else { return nil }

@@ -72,6 +72,7 @@ extension LogStore {
         mayLoseEnd: (RecoveredLog) -> Bool = { _ in true }
     ) throws(LogStoreError) -> (store: LogStore, recovered: RecoveredLog) {
         var examination = LogExamination(disk, directory: directory, group: settings.group, usesSidecars: true)
+        examination.settings = settings
         try examination.run()
         let statePath = directory + "/" + FileNames.state
         let stateFile = try onDisk { () throws(DiskFailure) in try disk.open(statePath, .readWrite) }

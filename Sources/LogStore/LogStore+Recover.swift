@@ -36,6 +36,7 @@ extension LogStore {
             let file = try onDisk { () throws(DiskFailure) in try disk.open(path, .readWrite) }
             let segment = Segment(file: file, header: header)
             segment.slots = found.scan.records.map { $0.slot }
+            if let summary = found.scan.summary { release(segment, count: summary.count, lastChain: summary.lastChain) }
             segment.end = found.scan.end
             segment.hasSidecar = found.hasSidecar
             segment.hasRows = found.hasRows
@@ -53,11 +54,8 @@ extension LogStore {
     }
 
     private func addRuns(_ found: ExaminedSegment) {
-        var index = found.header.first
-        for record in found.scan.records {
-            if runs.last?.term != record.term { runs.append(LogTermRun(term: record.term, first: index)) }
-            index += 1
-        }
+        let summary = found.scan.summary ?? SegmentSummary(found.scan.records, first: found.header.first)
+        for run in summary.runs where runs.last?.term != run.term { runs.append(run) }
     }
 
     /// Selects the newest snapshot that fits the log, and removes the others. The snapshot named in the state file may

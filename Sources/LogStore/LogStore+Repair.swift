@@ -21,10 +21,10 @@ extension LogStore {
     }
 
     /// Records that the durable entry `index` is damaged. Returns false if the log lacks it, or if this was known.
+    /// A released segment must be restored first.
     package func noteDamage(_ index: UInt64) -> Bool {
         guard index <= flushedIndex, let segment = segment(of: index), !isDamaged(index) else { return false }
-        let slot = segment.slots[Int(index - segment.first)]
-        guard slot.isPlaced else { return false }
+        guard !segment.isReleased, let slot = slot(of: index, in: segment), slot.isPlaced else { return false }
         segment.isDamaged = true
         damage.insert(
             DamagedRange(
@@ -179,12 +179,14 @@ extension LogStore {
         let first = max(index, firstIndex)
         var last = first
         var byteCount = 0
-        while last <= min(segment.last, flushedIndex, end), byteCount < maximumBytes {
-            byteCount += EntryHeader.size + Int(segment.slots[Int(last - segment.first)].payloadLength)
+        var slots: [EntrySlot] = []
+        while last <= min(segment.last, flushedIndex, end), byteCount < maximumBytes,
+            let slot = slot(of: last, in: segment)
+        {
+            slots.append(slot)
+            byteCount += EntryHeader.size + Int(slot.payloadLength)
             last += 1
         }
-        if last == first { return nil }
-        let slots = segment.slots[Int(first - segment.first)..<Int(last - segment.first)]
-        return ScrubJob(first: first, slots: slots, path: path(segment.name))
+        return slots.isEmpty ? nil : ScrubJob(first: first, slots: slots[...], path: path(segment.name))
     }
 }

@@ -15,7 +15,7 @@ extension LogStore {
         let limit = min(applied, flushedIndex)
         for segment in segments.dropLast() {
             if segment.last > limit { return nil }
-            if !segment.hasRows && !segment.isDamaged && !segment.slots.isEmpty && !failed.contains(segment.first) {
+            if !segment.hasRows && !segment.isDamaged && segment.count > 0 && !failed.contains(segment.first) {
                 return stored(segment, applied: applied)
             }
         }
@@ -47,7 +47,10 @@ extension LogStore {
 
     /// Marks an index file (sidecar) as missing, so that it is written again. `first`: first index of its segment.
     package func onSidecarDamaged(first: UInt64) {
-        segment(of: first)?.hasSidecar = false
+        guard let segment = segment(of: first) else { return }
+        segment.hasSidecar = false
+        // A damaged segment gets no new file that would replace this one.
+        maintenance.late.append(path(FileNames.sidecar(segment.first)))
     }
 
     /// Last index, and size in bytes, of each sealed segment whose entries are all durable and applied; oldest first.
@@ -60,10 +63,12 @@ extension LogStore {
         let first = max(segment.first, firstIndex)
         let last = min(segment.last, flushedIndex, applied)
         guard first <= last, let chain = chain(at: last) else { return nil }
+        let positions = Int(first - segment.first)..<Int(last - segment.first + 1)
+        let sidecar = Sidecar(directory: directory, header: segment.header, count: positions.endIndex, lastChain: chain)
         return StoredSegment(
             first: first, last: last, chain: chain, isSealed: isSealed && last == segment.last,
             hasRows: segment.hasRows, hasSidecar: segment.hasSidecar,
-            path: path(segment.name), rowsPath: path(FileNames.rows(segment.first)), directory: directory,
-            slots: segment.slots[Int(first - segment.first)..<Int(last - segment.first + 1)])
+            path: path(segment.name), rowsPath: path(FileNames.rows(segment.first)), sidecar: sidecar,
+            slots: segment.released.map { .released($0, positions) } ?? .resident(segment.slots[positions]))
     }
 }

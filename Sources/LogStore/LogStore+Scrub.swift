@@ -39,7 +39,7 @@ extension LogStore {
     }
 
     package static func isSidecarIntact(_ disk: any Disk, of segment: StoredSegment) throws(DiskFailure) -> Bool {
-        Sidecar.isIntact(try Sidecar.bytes(disk, directory: segment.directory, first: segment.first))
+        try segment.sidecar.readAll(disk) != nil
     }
 
     package func rewriteState() -> [DiskOperation] { saveState() }

@@ -16,6 +16,7 @@ extension LogStore {
         let dropped = Array(segments[(keep + 1)...])
         segments.removeSubrange((keep + 1)...)
         let active = segments[keep]
+        guard !active.isReleased else { fatalError("LogStore: truncate after \(index), which is below the commit") }
         let chain = chainKept(at: index, in: active)
         cut(active, after: index)
         while let run = runs.last, run.first > index { runs.removeLast() }

@@ -24,6 +24,8 @@ package final class LogStore {
     }
     /// Paths of damaged snapshot files. They are kept until an intact snapshot is in use.
     var damagedSnapshots: [String] = []
+    /// Slots of released segments that were read lately.
+    var slotPages: [SlotPage: [EntrySlot]] = [:]
     var maintenance = MaintenanceState()
 
     /// Last entry of the log, durable or not.

@@ -6,6 +6,8 @@ package struct LogStoreSettings: Sendable {
     package var spareSegments: Int
     /// Payload parts up to this many bytes are copied next to the headers, so that a write has fewer parts.
     package var copyThreshold: Int
+    /// Number of entries before the last segment whose slots stay in memory. As many older slots are cached.
+    package var residentEntries = 200_000
 
     package init(
         group: UInt32 = 0, segmentBytes: UInt64 = 128 << 20, spareSegments: Int = 1, copyThreshold: Int = 4096
@@ -18,4 +20,8 @@ package struct LogStoreSettings: Sendable {
         self.spareSegments = spareSegments
         self.copyThreshold = copyThreshold
     }
+
+    /// Index of the first entry whose slot stays in memory, if the last segment begins with entry `first`. The entry
+    /// before `first` always stays: the last segment may be empty, and a truncation may then end at that entry.
+    func firstResident(activeFrom first: UInt64) -> UInt64 { first - min(first, UInt64(max(residentEntries, 1))) }
 }

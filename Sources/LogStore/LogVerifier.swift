@@ -38,9 +38,12 @@ package struct LogVerifier {
         var examination = LogExamination(disk, directory: directory, group: nil, usesSidecars: false)
         do throws(LogStoreError) {
             try examination.run()
-            try check(sidecarsOf: &examination)
         } catch {
             return .damaged(Problem(file: directory, offset: nil, index: nil, what: error.description))
+        }
+        for segment in examination.segments where segment.isSidecarWrong {
+            let path = examination.path(FileNames.sidecar(segment.header.first))
+            examination.note(path, "sidecar does not match its segment")
         }
         if let range = examination.damage.first {
             let file = directory + "/" + range.segment
@@ -70,23 +73,5 @@ package struct LogVerifier {
             firstIndex: first, lastIndex: examination.last.index, entryCount: examination.last.index + 1 - first,
             segmentCount: examination.segments.count, snapshotCount: examination.snapshots.count,
             chain: examination.last.chain)
-    }
-
-    private func check(sidecarsOf examination: inout LogExamination) throws(LogStoreError) {
-        for segment in examination.segments.dropLast() where segment.hasSidecar {
-            let path = examination.path(FileNames.sidecar(segment.header.first))
-            let disk = examination.disk
-            let directory = examination.directory
-            let first = segment.header.first
-            let bytes = try onDisk { () throws(DiskFailure) in
-                try Sidecar.bytes(disk, directory: directory, first: first)
-            }
-            // Skip entries before the log's beginning. They may be damaged, and the log ignores them.
-            let passed = Int(max(examination.state.begin.index + 1, first) - first)
-            let records = Sidecar.decode(bytes, header: segment.header)?.dropFirst(passed)
-            if records != segment.scan.records.dropFirst(passed) {
-                examination.note(path, "sidecar does not match its segment")
-            }
-        }
     }
 }

@@ -24,6 +24,7 @@ package struct RecoveredLog {
     package var last: LogPoint
     /// Terms of entries `firstIndex ... lastIndex`. If an entry's term is lost, the term of the entry before is used.
     package var runs: [LogTermRun]
+    /// Configuration entries, without those in released segments: the snapshot has them.
     package var configurations: [(index: UInt64, payload: ByteSlice)]
     /// Damaged entries. While there are any, the node must not campaign, and must not serve these entries.
     package var damaged: [DamagedRange]

@@ -1,6 +1,6 @@
 import Ports
 
-/// Place of an entry in its segment. Takes 16 bytes of memory per entry.
+/// Place of an entry in its segment. Takes 16 bytes of memory until the segment is released.
 struct EntrySlot {
     /// Offset of the header in units of `EntryHeader.alignment`; `unknown` if the header is damaged.
     var place: UInt32
@@ -23,8 +23,10 @@ struct EntrySlot {
 final class Segment {
     let file: DiskFile
     var header: SegmentHeader
-    /// Places of the entries; position i has entry `header.first + i`.
+    /// Places of the entries; position i has entry `header.first + i`. Empty while the segment is released.
     var slots: [EntrySlot]
+    /// Set while the slots are on disk only; see `LogStore.releaseSlots`.
+    var released: ReleasedSegment?
     /// Offset for the next entry's header, in bytes.
     var end: UInt64
     var hasSidecar: Bool
@@ -44,9 +46,11 @@ final class Segment {
         isDamaged = false
     }
 
+    var isReleased: Bool { slots.isEmpty && released != nil }
+    var count: Int { slots.isEmpty ? released?.sidecar.count ?? 0 : slots.count }
     var first: UInt64 { header.first }
     /// Index of the last entry; `first - 1` if the segment is empty.
-    var last: UInt64 { header.first + UInt64(slots.count) - 1 }
+    var last: UInt64 { header.first + UInt64(count) - 1 }
     var name: String { FileNames.segment(header.first) }
 }
 

@@ -13,6 +13,7 @@ package struct SegmentReader {
     private static let windowSize = 4 << 20
 
     private let segment: StoredSegment
+    private let slots: ArraySlice<EntrySlot>
     private let file: DiskFile
     private var window: FileWindow
     private var position = 0
@@ -21,6 +22,10 @@ package struct SegmentReader {
 
     package init(_ disk: any Disk, _ segment: StoredSegment) throws(DiskFailure) {
         self.segment = segment
+        switch segment.slots {
+        case .resident(let resident): slots = resident
+        case .released(let released, let positions): slots = try released.readSlots(disk).all[positions]
+        }
         file = try disk.open(segment.path, .readOnly)
         do throws(DiskFailure) {
             window = try FileWindow(disk, file, windowSize: Self.windowSize)
@@ -34,9 +39,9 @@ package struct SegmentReader {
 
     /// Reads the next command; nil at the end. Fails with `EBADMSG` at the first damaged entry.
     package mutating func next() throws(DiskFailure) -> Command? {
-        while position < segment.slots.count {
+        while position < slots.count {
             let index = segment.first + UInt64(position)
-            let slot = segment.slots[segment.slots.startIndex + position]
+            let slot = slots[slots.startIndex + position]
             position += 1
             guard slot.isPlaced, let bytes = try window.bytes(at: slot.headerOffset, count: EntryHeader.size),
                 let header = EntryHeader.decode(bytes), header.index == index, header.chain == slot.chain,

@@ -3,6 +3,8 @@ import Ports
 
 struct SegmentScan {
     var records: [EntryRecord] = []
+    /// Replaces `records` if the segment is to be released.
+    var summary: SegmentSummary?
     var damage: [DamagedRange] = []
     /// Offset for the next entry's header, in bytes.
     var end: UInt64 = SegmentHeader.regionSize
@@ -19,6 +21,8 @@ struct SegmentScan {
     /// Chain checksum of the last entry found; nil if unknown.
     var lastChain: UInt64?
     var lastTerm: UInt64 = 0
+
+    var count: Int { summary?.count ?? records.count }
 }
 
 /// Reads a segment header by header. At each place where an entry is expected, `RecoveryTable` decides.

@@ -1,5 +1,12 @@
 /// Description of a segment for background jobs, which have no access to the log itself.
 package struct StoredSegment: Sendable {
+    /// Slots of the entries `first ... last`.
+    enum Slots {
+        case resident(ArraySlice<EntrySlot>)
+        /// The range has their positions in the segment.
+        case released(ReleasedSegment, Range<Int>)
+    }
+
     package let first: UInt64
     /// Last entry to read. All entries through it are durable and applied.
     package let last: UInt64
@@ -11,6 +18,8 @@ package struct StoredSegment: Sendable {
     package let hasSidecar: Bool
     package let path: String
     package let rowsPath: String
-    package let directory: String
-    let slots: ArraySlice<EntrySlot>
+    let sidecar: Sidecar
+    let slots: Slots
+
+    package var directory: String { sidecar.directory }
 }

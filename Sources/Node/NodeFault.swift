@@ -21,6 +21,9 @@ package enum NodeFault: Error, Sendable {
     case repairedAnew(first: UInt64, last: UInt64)
     /// The log now begins after entry `through`, to leave out damaged entries that the other nodes have deleted.
     case damagePassed(through: UInt64)
+    /// The segment that begins with entry `first` has damaged entry headers, and no intact index file. Only the
+    /// recovery at the next start can tell which entries need copies.
+    case damageWithoutIndex(first: UInt64)
     /// The only snapshot was damaged. A peer's snapshot, which covers all entries up to `index`, has taken its place.
     case stateFetched(index: UInt64)
     /// There is no identity file. The directory was never formatted, or has lost its files.
@@ -32,10 +35,10 @@ package enum NodeFault: Error, Sendable {
 }
 
 extension NodeFault {
-    /// Whether the process should start again at once: a repair has succeeded, and the next start reads its result.
+    /// Whether the process should start again at once: the next start continues or completes a repair.
     package var isCuredByStart: Bool {
         switch self {
-        case .repairedAnew, .damagePassed, .stateFetched: true
+        case .repairedAnew, .damagePassed, .damageWithoutIndex, .stateFetched: true
         default: false
         }
     }
@@ -65,6 +68,8 @@ extension NodeFault: CustomStringConvertible {
         case .damagePassed(let end):
             "damaged entries up to \(end) are deleted on the other nodes; the log begins after them now, and the node "
                 + "starts again"
+        case .damageWithoutIndex(let first):
+            "the segment from entry \(first) and its index file are both damaged; the node starts again to repair them"
         case .stateFetched(let index):
             "the damaged snapshot is replaced by a peer's, of entry \(index); the node starts again with it"
         case .notFormatted:

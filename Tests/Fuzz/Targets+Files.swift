@@ -63,34 +63,34 @@ extension FuzzTarget {
     private static let segment = SegmentHeader(
         group: 0, first: 10, salt: 7, previousChain: 8, previous: .none, epoch: 0, previousFirst: 1)
 
+    private static let sidecars = [1, 3, 40].map { Sidecar(directory: "d", header: segment, count: $0, lastChain: 7) }
+
     static let sidecar = FuzzTarget(
         "sidecar", "the index file of a sealed segment",
         seeds: {
             let entry = LogEntry.make(
                 after: 8, index: 10, term: 2, kind: .command, timestamp: 3, payload: [ByteSlice([1])])
             let header = EntryHeader(
-                salt: 7, index: 10, term: 2, kind: .command, timestamp: 3, flushedMark: 9, chain: entry.chain,
+                salt: 7, index: 10, term: 2, kind: .command, timestamp: 3, flushedMark: 9, chain: 7,
                 payloadLength: 1, payloadChecksum: entry.payloadChecksum, previous: .none, epoch: 0, group: 0)
             let record = EntryRecord(header, at: SegmentHeader.regionSize)
-            return [0, 1, 3].map { count in
-                Sidecar.encode(header: segment, records: Array(repeating: record, count: count))
-            }
+            return sidecars.map { ByteSlice.joined($0.encode(Array(repeating: record, count: $0.count))) }
         },
         run: { input in
-            guard let records = Sidecar.decode(input, header: segment) else { return }
-            let encoded = Sidecar.encode(header: segment, records: records)
-            require(Sidecar.decode(encoded, header: segment) == records, "records survive encoding")
             let disk = SimulatedDisk(seed: 1)
             try disk.write([input], to: FileNames.sidecar(segment.first), in: "d")
-            for (last, size) in [(UInt64(10), UInt64(1 << 14)), (UInt64.max, UInt64.max)] {
-                _ = try Sidecar.read(
-                    disk, directory: "d", header: segment, last: last, chain: records.last?.chain ?? 0, size: size)
+            for sidecar in sidecars {
+                let page = try sidecar.readPages([0..<1], disk)?.first
+                guard let records = try sidecar.readAll(disk) else { continue }
+                require(page == Array(records.prefix(Sidecar.pageEntries)), "a page alone has the same records")
+                try disk.replace(sidecar.path, with: sidecar.encode(records), directory: "d")
+                require(try sidecar.readAll(disk) == records, "records survive encoding")
             }
         })
 
     private static let indexed = StoredSegment(
         first: 1, last: 20, chain: 7, isSealed: true, hasRows: true, hasSidecar: true, path: "d/s",
-        rowsPath: "d/r", directory: "d", slots: [])
+        rowsPath: "d/r", sidecar: sidecars[0], slots: .resident([]))
 
     static let segmentRows = FuzzTarget(
         "segment-rows", "the index of a segment's batches, with lookups of a partition",

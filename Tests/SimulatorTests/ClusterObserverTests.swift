@@ -32,6 +32,7 @@ private struct SampleReplica: ObservedReplica {
             flushedIndex: flushed, commitIndex: commit, logGeneration: 0)
     }
 
+    func isReleased(_ index: UInt64) -> Bool { false }
     func chain(at index: UInt64) -> UInt64? { index < chains.count ? chains[Int(index)] : nil }
     func isRelaxed(_ index: UInt64) -> Bool { relaxed.contains(index) }
     func digest() -> UInt64 { state }

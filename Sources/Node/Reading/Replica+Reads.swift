@@ -10,6 +10,16 @@ extension Replica {
     /// Finds the bytes of `ranges` for a client: in memory if the entries are recent, otherwise as parts of files.
     /// Bytes from files are verified before every answer. Damaged entries are not sent, and their repair begins.
     package func open(_ ranges: [StoredRange], _ answer: @escaping (StoredRead) -> Void) {
+        withSlots(of: uncached(ranges)) { replica, _ in replica.openLocated(ranges, answer) }
+    }
+
+    /// Entries whose slots are needed to read `ranges`. If one is needed, all are: the entry cache may drop the others
+    /// while slots are read.
+    private func uncached(_ ranges: [StoredRange]) -> [UInt64] {
+        ranges.contains { cache.isEmpty || $0.index < cache.firstIndex } ? ranges.map { $0.index } : []
+    }
+
+    private func openLocated(_ ranges: [StoredRange], _ answer: @escaping (StoredRead) -> Void) {
         let read = StoredRead(ranges)
         for range in ranges { locate(range, for: read) }
         read.entries.sort { $0.index < $1.index }
@@ -31,7 +41,7 @@ extension Replica {
     private func verify(_ read: StoredRead, from start: Int, _ answer: @escaping (StoredRead) -> Void) {
         guard start < read.entries.count else {
             // If an entry was deleted meanwhile, its file may hold other entries by now.
-            for entry in read.entries where log.location(of: entry.index) != entry {
+            for entry in read.entries where !log.holds(entry) {
                 read.unreadable.insert(entry.index)
             }
             return answer(read)
@@ -55,11 +65,15 @@ extension Replica {
 
     /// Answers nil if `range` cannot be read now. If it is in memory, `answer` is called before this function returns.
     package func read(_ range: StoredRange, _ answer: @escaping (ByteSlice?) -> Void) {
+        withSlots(of: uncached([range])) { replica, _ in replica.readLocated(range, answer) }
+    }
+
+    private func readLocated(_ range: StoredRange, _ answer: @escaping (ByteSlice?) -> Void) {
         let read = StoredRead([range])
         locate(range, for: read)
         if let location = read.entries.first {
             return readEntry(location) { replica, entry in
-                guard replica.log.location(of: location.index) == location else { return answer(nil) }
+                guard replica.log.holds(location) else { return answer(nil) }
                 guard let payload = entry?.payload.first else {
                     replica.suspect(location.index)
                     return answer(nil)

@@ -129,14 +129,14 @@ extension Replica {
         else { return waiter.answer(nil) }
         if current.hasRows {
             log.onRowsDamaged(first: segment.first)
-            noteDamagedIndex(of: segment)
+            noteDamagedIndex(first: segment.first)
         }
         build(current, for: waiter)
     }
 
-    func noteDamagedIndex(of segment: StoredSegment) {
+    func noteDamagedIndex(first: UInt64) {
         metrics.rewrittenFiles += 1
-        onEvent?(.indexDamaged(first: segment.first))
+        onEvent?(.indexDamaged(first: first))
     }
 
     /// Makes index rows from the segment's entries, on the reader thread: consumers must not wait for background jobs.

@@ -74,10 +74,10 @@ extension Replica {
         return nil
     }
 
-    /// Whether this log has entry `base`. If it is damaged, the index is enough: all nodes have applied the same entry.
+    /// Whether this log has entry `base`. Without its checksum, the index is enough: all nodes apply the same entry.
     private func isOurs(_ base: LogPoint) -> Bool {
         if let chain = log.chain(at: base.index) { return chain == base.chain }
-        return log.damagedRanges.contains { $0.last == base.index }
+        return log.releasedSegment(of: base.index) != nil || log.damagedRanges.contains { $0.last == base.index }
     }
 
     // MARK: With this node's own state
@@ -147,6 +147,8 @@ extension Replica {
     /// Compares the last entry of `snapshot` with this log. Nil if that entry is damaged or missing here.
     func history(before snapshot: SnapshotMetadata) -> FetchedStateFacts.History? {
         guard snapshot.index <= log.lastIndex else { return nil }
+        // Both the snapshot and a released segment hold committed entries only.
+        if log.releasedSegment(of: snapshot.index) != nil { return .same }
         return log.chain(at: snapshot.index).map { $0 == snapshot.chain ? .same : .other }
     }
 

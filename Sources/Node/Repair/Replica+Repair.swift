@@ -10,6 +10,9 @@ extension Replica {
 
     /// Reads entry `index` again before it counts as damaged: its file may have been truncated or reused meanwhile.
     func suspect(_ index: UInt64) {
+        if let segment = log.releasedSegment(of: index) {
+            return restoreSlots(of: segment) { replica, isFound in if isFound { replica.suspect(index) } }
+        }
         guard let location = log.location(of: index), index <= log.flushedIndex else { return }
         examine(location)
     }
@@ -123,6 +126,18 @@ extension Replica {
     /// Reads the wanted entries that follow `copies`, segment by segment, and then sends all. If not all fit into one
     /// answer, the peer asks again for the others.
     private func readCopies(of wanted: ClosedRange<UInt64>, _ copies: [LogEntry], byteCount: Int, for peer: NodeID) {
+        let next = wanted.lowerBound + UInt64(copies.count)
+        let ahead = next < wanted.upperBound ? min(settings.maximumRepairBytes, settings.coldReadBytes) : 0
+        withSlots(of: [next], followingBytes: ahead) { replica, isFound in
+            // Entries that cannot be located now are not absent. The peer will ask again.
+            guard !copies.isEmpty || isFound && replica.log.damagedRange(at: next) == nil else { return }
+            replica.readLocatedCopies(of: wanted, copies, byteCount: byteCount, for: peer)
+        }
+    }
+
+    private func readLocatedCopies(
+        of wanted: ClosedRange<UInt64>, _ copies: [LogEntry], byteCount: Int, for peer: NodeID
+    ) {
         let next = wanted.lowerBound + UInt64(copies.count)
         let left = settings.maximumRepairBytes - byteCount
         guard left > 0, let run = log.readableRun(from: next, through: wanted.upperBound, maximumBytes: left) else {

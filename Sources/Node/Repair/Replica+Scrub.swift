@@ -11,6 +11,15 @@ extension Replica {
     }
 
     private func checkEntries() {
+        scrub.isBusy = true
+        let first = max(scrub.next, log.firstIndex)
+        withSlots(of: [first], followingBytes: settings.scrubBytes) { replica, isFound in
+            replica.scrub.isBusy = false
+            if isFound, first >= replica.log.firstIndex { replica.checkLocatedEntries() }
+        }
+    }
+
+    private func checkLocatedEntries() {
         guard let job = scrub.nextJob(log, maximumBytes: settings.scrubBytes) else { return checkOtherFiles() }
         scrub.isBusy = true
         run(job.work) { replica, result in
@@ -44,11 +53,11 @@ extension Replica {
         }
         if !check.isSidecarIntact, segment.hasSidecar {
             log.onSidecarDamaged(first: segment.first)
-            noteDamagedIndex(of: segment)
+            noteDamagedIndex(first: segment.first)
         }
         if !check.areRowsIntact, segment.hasRows {
             log.onRowsDamaged(first: segment.first)
-            noteDamagedIndex(of: segment)
+            noteDamagedIndex(first: segment.first)
         }
     }
 

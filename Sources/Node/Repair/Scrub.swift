@@ -3,7 +3,7 @@ import Ports
 
 /// State of the background check, which reads the log again and again, and of the comparison with other voters' logs.
 struct Scrub {
-    private var next: UInt64 = 0
+    private(set) var next: UInt64 = 0
     /// Last entry to check in this pass over the log. Newer entries must wait, or the pass might never end.
     private var end: UInt64 = 0
     var isBusy = false

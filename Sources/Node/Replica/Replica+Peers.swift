@@ -94,6 +94,13 @@ extension Replica {
     // MARK: Loading entries
 
     func loadEntries(_ request: EntryRequest, for peer: MemberID) {
+        if cache.entry(request.first) != nil { return loadLocated(request, for: peer) }
+        withSlots(of: [request.first], followingBytes: request.maximumBytes) { replica, _ in
+            replica.loadLocated(request, for: peer)
+        }
+    }
+
+    private func loadLocated(_ request: EntryRequest, for peer: MemberID) {
         let first = request.first
         if cache.entry(first) != nil {
             let (last, bytes) = cachedExtent(of: request)
@@ -123,7 +130,7 @@ extension Replica {
 
     private func entriesRead(_ entries: [LogEntry]?, of run: EntryRun, for peer: MemberID) {
         // Entries that were truncated or deleted during the read are not damaged.
-        if entries == nil, log.location(of: run.start.index) == run.start {
+        if entries == nil, log.holds(run.start) {
             onEvent?(.unreadable(first: run.start.index))
             suspect(run)
         }

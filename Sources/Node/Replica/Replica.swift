@@ -35,6 +35,8 @@ package final class Replica {
     /// Log entries that came with the message that Raft is processing now.
     var incoming: [LogEntry] = []
     var followerReads = FollowerReads()
+    /// Work that waits for all slots of a segment, by the segment's file.
+    var slotWaiters: [DiskFile: [SlotWaiter]] = [:]
 
     var waiters = WaiterQueue()
     var proposals = OwnProposals()
@@ -179,6 +181,7 @@ package final class Replica {
         _ = waiters.takeAll()
         readBarriers = ReadBarriers()
         diskWork = DiskWork()
+        slotWaiters = [:]
     }
 
     func stop(_ fault: NodeFault) {

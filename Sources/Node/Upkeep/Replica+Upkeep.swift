@@ -21,6 +21,7 @@ struct Idleness {
 
 extension Replica {
     private static let retryMilliseconds = 10_000
+    private static let releaseMilliseconds = 200
 
     func tickUpkeep() {
         if isDue(every: Self.retryMilliseconds) {
@@ -29,6 +30,7 @@ extension Replica {
             rows.forgetFailures()
         }
         if isDue(every: settings.rewriteCheckMilliseconds) { deleteFirstSegment() }
+        if isDue(every: Self.releaseMilliseconds) { releaseSlots() }
         let isIdle = idleness.tick(
             isWriting: !diskWork.isIdle, lastIndex: log.lastIndex, milliseconds: settings.tickMilliseconds)
         if isIdle { saveFlushedMark() }

@@ -231,7 +231,11 @@ final class ClusterObserver {
         guard commit > before else { return nil }
         var index = max(before + 1, view.firstIndex)
         while index <= commit {
-            guard let chain = replica.chain(at: index) else { return nil }
+            defer { index += 1 }
+            guard let chain = replica.chain(at: index) else {
+                if replica.isReleased(index) { continue }
+                return nil
+            }
             if index < UInt64(committed.count) {
                 if committed[Int(index)] != chain { return "I5: node \(replica.node) committed another entry \(index)" }
             } else if index == UInt64(committed.count) {
@@ -240,7 +244,6 @@ final class ClusterObserver {
             } else {
                 return "I5: node \(replica.node) committed \(index), but nobody has committed \(committed.count)"
             }
-            index += 1
         }
         return nil
     }

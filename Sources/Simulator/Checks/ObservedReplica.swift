@@ -18,6 +18,8 @@ protocol ObservedReplica {
 
     /// Chain checksum of all entries up to `index`; nil if the log does not have the entry at `index`.
     func chain(at index: UInt64) -> UInt64?
+    /// Whether the chain checksum at `index` may be on disk only. Those of later entries cover it.
+    func isReleased(_ index: UInt64) -> Bool
     /// Whether the entry at `index` may be committed before it is on disk (`holdfast.flush=async`).
     func isRelaxed(_ index: UInt64) -> Bool
     func digest() -> UInt64
@@ -30,5 +32,6 @@ extension Replica: ObservedReplica {
     var lastIndex: UInt64 { log.lastIndex }
     var lastChain: UInt64 { log.lastChain }
     var lastEntry: (term: UInt64, chain: UInt64)? { log.location(of: log.lastIndex).map { ($0.term, $0.chain) } }
+    func isReleased(_ index: UInt64) -> Bool { log.releasedSegment(of: index) != nil }
     func digest() -> UInt64 { broker.digest() }
 }

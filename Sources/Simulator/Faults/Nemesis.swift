@@ -90,6 +90,7 @@ final class Nemesis {
         case .crashInRecovery, .crashInSnapshot, .crashInTruncation, .crashInElection, .crashInSegmentRoll:
             armCrashPoint(fault, in: simulation)
         case .syncError, .writeError, .readError, .noSpace, .stall, .slowDisk: disturbDisk(fault, in: simulation)
+        case .damagedSidecar where random.chance(perMille: 500): harmIndexFiles(in: simulation)
         case .damagedLog, .damagedSidecar, .damagedSnapshot, .damagedVoteSlot, .staleSector, .misdirectedWrite,
             .truncatedFile:
             damage(fault, in: simulation)

@@ -275,6 +275,9 @@ package final class Simulation {
             coverage[.stateFetched] += 1
             if !machine.isDamaged { return fail("node \(machine.id) has lost its snapshot, and nothing was damaged") }
         }
+        if case .damageWithoutIndex = fault, !machine.isDamaged, !machine.hasBadEntry, !machine.mayFail {
+            return fail("node \(machine.id) cannot locate its entries, and nothing was damaged")
+        }
         if fault.isCuredByStart { return schedule(.start(machine: machine.number), after: 1_000) }
         // A disk call may fail after an injected fault, or when it writes only a part of an unreadable block.
         if machine.mayFail || machine.disk.hasRefusedPart, fault.isDiskFailure(damaged: machine.isDamaged) {

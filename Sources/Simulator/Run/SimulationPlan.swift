@@ -94,6 +94,7 @@ package struct SimulationPlan: Sendable {
             faults.append(.helix)
         }
         settings.scrubMilliseconds = 50 << random.below(5)
+        settings.log.residentEntries = random.pick([1, 1, 100, 200_000])
     }
 
     /// Whether some topics have `holdfast.flush=async`. Not in runs with both power failures and membership changes:

@@ -250,9 +250,12 @@ def flip_index(round_):
 
 
 def flip_one(round_, pattern):
-    """Flips a bit in a file that matches `pattern`, in a stopped node. The node must notice it when it starts."""
+    """Flips a bit in the newest file that matches `pattern`, in a stopped node. The node must notice it when it starts.
+
+    A start reads only a part of old index files. The background check finds damage in the rest.
+    """
     def candidates():
-        return [(node, path) for node in round_.cluster.nodes for path in group_files(node, pattern)]
+        return [(node, path) for node in round_.cluster.nodes for path in group_files(node, pattern)[-1:]]
 
     node, path = round_.pick(wait_until(candidates, 60, f"a file {pattern}"))
     node.kill()

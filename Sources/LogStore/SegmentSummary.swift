@@ -1,0 +1,20 @@
+/// Facts about a segment's entries that are enough to open the log. Their size does not grow with the entries.
+struct SegmentSummary: Equatable {
+    let count: Int
+    let lastChain: UInt64
+    /// Offset after the last entry, in bytes.
+    let end: UInt64
+    let runs: [LogTermRun]
+}
+
+extension SegmentSummary {
+    init(_ records: [EntryRecord], first: UInt64) {
+        var runs: [LogTermRun] = []
+        for (position, record) in records.enumerated() where runs.last?.term != record.term {
+            runs.append(LogTermRun(term: record.term, first: first + UInt64(position)))
+        }
+        let end = records.last.map { $0.slot.headerOffset + EntryHeader.span(payloadLength: Int($0.payloadLength)) }
+        self.init(
+            count: records.count, lastChain: records.last?.chain ?? 0, end: end ?? SegmentHeader.regionSize, runs: runs)
+    }
+}
