@@ -10,6 +10,13 @@ extension Broker {
         self.init(try BrokerState(from: &reader))
     }
 
+    /// Version of the snapshot that begins with `start`, if this build cannot read it; otherwise nil.
+    package static func unknownSnapshotVersion(_ start: ByteSlice) -> UInt32? {
+        guard start.count >= 2 else { return nil }
+        let version = UInt32(start[0]) << 8 | UInt32(start[1])
+        return version == BrokerState.snapshotVersion ? nil : version
+    }
+
     /// Hash of the state without the indexes of partitions; equal on all nodes that have applied the same entries.
     package func digest() -> UInt64 {
         var digest = StateDigest()

@@ -9,6 +9,7 @@ import Bytes
 struct EntryHeader: Equatable {
     static let size = 96
     static let alignment = 8
+    static let kindOffset = 88
     static let magic: UInt32 = 0x4846_6531
 
     var salt: UInt64
@@ -55,10 +56,11 @@ struct EntryHeader: Equatable {
     }
 
     /// Decodes the header at the start of `slice`; nil unless magic, checksum, kind and payload length are valid.
-    static func decode(_ slice: ByteSlice) -> EntryHeader? {
+    /// `fallback` stands for a kind that this build does not know.
+    static func decode(_ slice: ByteSlice, fallback: EntryKind? = nil) -> EntryHeader? {
         guard slice.count >= size, slice.uint32(at: 0) == magic,
             slice.uint32(at: 4) == CRC32C.checksum(slice.slice(8, size - 8)),
-            let kind = EntryKind(rawValue: slice[88])
+            let kind = EntryKind(rawValue: slice[kindOffset]) ?? fallback
         else { return nil }
         let length = slice.uint32(at: 56)
         guard length <= UInt32(LogEntry.maximumPayload) else { return nil }

@@ -65,17 +65,21 @@ extension LogExamination {
         let hasRows = names.contains(FileNames.rows(first))
         let path = path(FileNames.segment(first))
         let disk = disk
-        let (copies, entry) = try onDisk { () throws(DiskFailure) in
+        let (heads, entry) = try onDisk { () throws(DiskFailure) in
             let file = try disk.open(path, .readOnly)
             defer { disk.close(file) }
-            var copies: [SegmentHeader?] = []
+            var heads: [ByteSlice] = []
             for offset in [0, SegmentHeader.copyOffset] {
-                let found = try disk.salvage(file, offset: offset, count: SegmentHeader.size)
-                copies.append(SegmentHeader.decode(found.bytes))
+                heads.append(try disk.salvage(file, offset: offset, count: SegmentHeader.size).bytes)
             }
             let found = try disk.salvage(file, offset: SegmentHeader.regionSize, count: EntryHeader.size)
-            return (copies, EntryHeader.decode(found.bytes))
+            return (heads, EntryHeader.decode(found.bytes, fallback: .noop))
         }
+        for head in heads {
+            let version = head.formatVersion(magic: SegmentHeader.magic, size: SegmentHeader.size)
+            try requireVersion(SegmentHeader.version, found: version, path)
+        }
+        let copies = heads.map(SegmentHeader.decode)
         for (number, copy) in copies.enumerated() where copy == nil {
             note(path, "copy \(number) of the segment header is damaged")
         }
@@ -116,6 +120,7 @@ extension LogExamination {
                 segments[position].hasSidecar = segments[position].hasSidecar && !usesSidecars
                 segments[position].scan = try scan(position, limit: next.map { $0.first - 1 })
                 let scan = segments[position].scan
+                try requireKnownKind(scan.unknownKind, path(FileNames.segment(first)))
                 if !isLast, segments[position].hasSidecar { try compareSidecar(position) }
                 if isReleased, scan.damage.isEmpty {
                     segments[position].scan.summary = SegmentSummary(scan.records, first: first)

@@ -26,6 +26,7 @@ struct LogExamination {
     let group: UInt32?
     let usesSidecars: Bool
     var settings = LogStoreSettings()
+    var formats = OwnerFormats()
 
     var state = LogState()
     var snapshots: [ExaminedSnapshot] = []
@@ -62,6 +63,7 @@ struct LogExamination {
         }
         try readState()
         try readSnapshots(files)
+        try checkIndexVersions(files)
         try findSegments(files)
         try scanSegments(files)
         checkBeginning()
@@ -83,6 +85,10 @@ struct LogExamination {
                 found.append(try disk.salvage(file, offset: offset, count: LogState.slotSize))
             }
             return found
+        }
+        for slot in found {
+            let version = slot.bytes.formatVersion(magic: LogState.magic, size: LogState.slotSize)
+            try requireVersion(LogState.version, found: version, path)
         }
         let failures = found.compactMap(\.failure)
         let slots = found.map { LogState.decode($0.bytes) }
@@ -112,7 +118,11 @@ struct LogExamination {
             let content = try onDisk { () throws(DiskFailure) in
                 try SnapshotFile.read(disk, path: path, group: group, keepsState: false)
             }
+            if case .intact(_, let start) = content, let version = formats.unknownStateVersion(start) {
+                throw .unknownVersion(path: path, field: "broker state version", version)
+            }
             switch content {
+            case .unknownVersion(let version): try requireVersion(SnapshotFile.version, found: version, path)
             case .intact(let metadata, _) where metadata.index == index:
                 snapshots.append(ExaminedSnapshot(metadata: metadata, isReceived: received != nil))
             case .intact(let metadata, _):

@@ -19,6 +19,7 @@ struct LogState: Equatable, Sendable {
     /// Zeros that fill the disk block after a slot. If only a part were written, the kernel would first read the block.
     static let padding = ByteSlice([UInt8](repeating: 0, count: 4096 - slotSize))
     static let magic: UInt32 = 0x4846_7631
+    static let version: UInt32 = 1
     static let maximumTruncations = 32
 
     var group: UInt32 = 0
@@ -72,6 +73,7 @@ struct LogState: Equatable, Sendable {
         var writer = ByteWriter(capacity: LogState.slotSize)
         writer.uint32(LogState.magic)
         writer.uint32(0)
+        writer.uint32(LogState.version)
         writer.uint64(sequence)
         writer.uint32(group)
         writer.uint32(vote == nil ? 0 : 1)
@@ -98,11 +100,9 @@ struct LogState: Equatable, Sendable {
     }
 
     static func decode(_ slice: ByteSlice) -> LogState? {
-        guard slice.count >= slotSize, slice.uint32(at: 0) == magic,
-            slice.uint32(at: 4) == CRC32C.checksum(slice.slice(8, slotSize - 8))
-        else { return nil }
+        guard slice.formatVersion(magic: magic, size: slotSize) == version else { return nil }
         do {
-            var reader = ByteReader(slice.slice(8, slotSize - 8))
+            var reader = ByteReader(slice.slice(12, slotSize - 12))
             return try decodeFields(&reader)
         } catch {
             return nil

@@ -69,10 +69,11 @@ extension LogStore {
     ///   true, the log is opened without them, and peers must send them again. Otherwise, `open` throws the disk error.
     package static func open(
         _ disk: any Disk, directory: String, settings: LogStoreSettings, entropy: @escaping () -> UInt64,
-        mayLoseEnd: (RecoveredLog) -> Bool = { _ in true }
+        formats: OwnerFormats = OwnerFormats(), mayLoseEnd: (RecoveredLog) -> Bool = { _ in true }
     ) throws(LogStoreError) -> (store: LogStore, recovered: RecoveredLog) {
         var examination = LogExamination(disk, directory: directory, group: settings.group, usesSidecars: true)
         examination.settings = settings
+        examination.formats = formats
         try examination.run()
         let statePath = directory + "/" + FileNames.state
         let stateFile = try onDisk { () throws(DiskFailure) in try disk.open(statePath, .readWrite) }

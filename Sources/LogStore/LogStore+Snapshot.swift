@@ -80,9 +80,9 @@ extension LogStore {
         let group = settings.group
         return SnapshotJob { (disk: any Disk) throws(DiskFailure) in
             let temporary = final + FileNames.temporarySuffix
-            guard case .intact(var metadata, _) = try SnapshotFile.read(
-                disk, path: temporary, group: group, keepsState: false)
-            else { throw .badContents(temporary, "damaged in transfer") }
+            let content = try SnapshotFile.read(disk, path: temporary, group: group, keepsState: false)
+            if case .unknownVersion(let version) = content { throw .unknownVersion(temporary, version) }
+            guard case .intact(var metadata, _) = content else { throw .badContents(temporary, "damaged in transfer") }
             guard metadata.index == index, metadata.term == term else {
                 throw .badContents(temporary, "holds (\(metadata.index), \(metadata.term)), not (\(index), \(term))")
             }
@@ -109,6 +109,7 @@ extension LogStore {
         return SnapshotJob { (disk: any Disk) throws(DiskFailure) in
             switch try SnapshotFile.read(disk, path: metadata.path, group: group, keepsState: true) {
             case .intact(_, let state): return state
+            case .unknownVersion(let version): throw .unknownVersion(metadata.path, version)
             case .damaged(let what): throw .badContents(metadata.path, what)
             }
         }

@@ -15,6 +15,8 @@ package enum LogStoreError: Error, Equatable, Sendable {
     /// The files contradict each other in a way that no crash can produce.
     case inconsistent(path: String, what: String)
     case damaged(path: String, index: UInt64)
+    /// The file is intact, but `field` has a value that only another build knows.
+    case unknownVersion(path: String, field: String, UInt32)
 }
 
 extension LogStoreError {
@@ -22,7 +24,7 @@ extension LogStoreError {
     package var isLoss: Bool {
         switch self {
         case .notFormatted, .stateDamaged, .missingSegment, .segmentDamaged, .missingSnapshot: true
-        case .disk, .notEmpty, .inconsistent, .damaged: false
+        case .disk, .notEmpty, .inconsistent, .damaged, .unknownVersion: false
         }
     }
 }
@@ -42,6 +44,9 @@ extension LogStoreError: CustomStringConvertible {
             "\(directory) starts at entry \(logStart) without a usable snapshot before it: \(what)"
         case .inconsistent(let path, let what): "\(path): \(what)"
         case .damaged(let path, let index): "entry \(index) in \(path) is damaged"
+        case .unknownVersion(let path, let field, let value):
+            "\(path) has \(field) \(value), which this build cannot read; the file is not damaged. "
+                + "Use the build of Holdfast that wrote it"
         }
     }
 }

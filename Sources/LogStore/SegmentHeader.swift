@@ -51,10 +51,7 @@ struct SegmentHeader: Equatable {
 
     /// Decodes one copy of the header; nil unless magic, version and checksum are right.
     static func decode(_ slice: ByteSlice) -> SegmentHeader? {
-        guard slice.count >= size, slice.uint32(at: 0) == magic,
-            slice.uint32(at: 4) == CRC32C.checksum(slice.slice(8, size - 8)),
-            slice.uint32(at: 8) == version
-        else { return nil }
+        guard slice.formatVersion(magic: magic, size: size) == version else { return nil }
         return SegmentHeader(
             group: slice.uint32(at: 12), first: slice.uint64(at: 16),
             salt: slice.uint64(at: 24), previousChain: slice.uint64(at: 32),

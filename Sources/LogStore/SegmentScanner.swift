@@ -21,6 +21,8 @@ struct SegmentScan {
     /// Chain checksum of the last entry found; nil if unknown.
     var lastChain: UInt64?
     var lastTerm: UInt64 = 0
+    /// Kind of an entry with a valid header, if this build does not know it.
+    var unknownKind: UInt32?
 
     var count: Int { summary?.count ?? records.count }
 }
@@ -96,11 +98,18 @@ struct SegmentScanner {
 
     private mutating func probe() throws(DiskFailure) -> (HeaderEvidence, EntryHeader?) {
         guard let bytes = try window.bytes(at: position, count: EntryHeader.size),
-            let found = EntryHeader.decode(bytes), isLive(found)
+            let found = liveHeader(bytes)
         else { return (.absent, nil) }
         let continues = scan.lastChain.map { found.continues($0) } ?? true
         if found.index == expected && continues && found.term >= scan.lastTerm { return (.intact, found) }
         return (.misplaced, nil)
+    }
+
+    private mutating func liveHeader(_ bytes: ByteSlice) -> EntryHeader? {
+        guard let found = EntryHeader.decode(bytes, fallback: .noop), isLive(found) else { return nil }
+        if found.kind.rawValue == bytes[EntryHeader.kindOffset] { return found }
+        scan.unknownKind = UInt32(bytes[EntryHeader.kindOffset])
+        return nil
     }
 
     private func isLive(_ found: EntryHeader) -> Bool {
@@ -221,7 +230,7 @@ struct SegmentScanner {
             for offset in SegmentScanner.magicOffsets(in: bytes) {
                 let place = start + UInt64(offset)
                 guard let candidate = try window.bytes(at: place, count: EntryHeader.size),
-                    let header = EntryHeader.decode(candidate), isLive(header)
+                    let header = liveHeader(candidate)
                 else { continue }
                 found.append(
                     HeaderTrace(

@@ -67,19 +67,20 @@ enum SnapshotFile {
     enum Content {
         case intact(SnapshotMetadata, state: ByteSlice)
         case damaged(String)
+        case unknownVersion(UInt32)
     }
 
-    /// Reads and verifies a whole file. The returned state is empty unless `keepsState` is true.
+    /// Reads and verifies a whole file. Returns only the first chunk of the state unless `keepsState` is true.
     static func read(
         _ disk: any Disk, path: String, group: UInt32, keepsState: Bool
     ) throws(DiskFailure) -> Content {
         let file = try disk.open(path, .readOnly)
         defer { disk.close(file) }
         var window = try FileWindow(disk, file)
-        guard let header = try window.bytes(at: 0, count: headerSize), header.uint32(at: 0) == magic,
-            header.uint32(at: 4) == CRC32C.checksum(header.slice(8, headerSize - 8)),
-            header.uint32(at: 8) == version
+        guard let header = try window.bytes(at: 0, count: headerSize),
+            let found = header.formatVersion(magic: magic, size: headerSize)
         else { return .damaged("header checksum") }
+        guard found == version else { return .unknownVersion(found) }
         guard header.uint32(at: 12) == group else { return .damaged("of another group") }
         let membershipLength = header.uint32(at: 52)
         guard membershipLength <= maximumMembership,
@@ -111,7 +112,7 @@ enum SnapshotFile {
                 let bytes = try window.bytes(at: offset + 8, count: Int(length)), CRC32C.checksum(bytes) == checksum
             else { return .damaged("chunk checksum at byte \(offset)") }
             sum = CRC32C.checksum(bytes, continuing: sum)
-            if keepsState { writer.bytes(bytes) }
+            if keepsState || total == 0 { writer.bytes(bytes) }
             total += UInt64(length)
             offset += 8 + UInt64(length)
         }

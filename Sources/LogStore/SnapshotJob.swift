@@ -19,4 +19,8 @@ extension DiskFailure {
     package static func badContents(_ path: String, _ what: String) -> DiskFailure {
         DiskFailure(operation: "verify", path: path, errno: 74, reason: what)
     }
+
+    static func unknownVersion(_ path: String, _ version: UInt32) -> DiskFailure {
+        badContents(path, "this build cannot read format version \(version); upgrade this node")
+    }
 }

@@ -52,7 +52,7 @@ extension Node {
         do {
             opened = try LogStore.open(
                 environment.disk, directory: groupDirectory, settings: environment.settings.log,
-                entropy: environment.entropy.next, mayLoseEnd: { !isAlone($0, identity) })
+                entropy: environment.entropy.next, formats: .broker, mayLoseEnd: { !isAlone($0, identity) })
         } catch {
             throw .log(error)
         }

@@ -75,6 +75,15 @@ package enum SegmentRowsFile {
         return headerSize + Int(header.uint32(at: 12)) * slotSize
     }
 
+    /// Version in `header` if this build cannot read it, and the number of bytes that `isIntact` must confirm. All
+    /// versions keep the meaning of the first 16 bytes.
+    package static func unknownVersion(_ header: ByteSlice) -> (version: UInt32, headLength: Int)? {
+        guard header.count >= headerSize, header.uint32(at: 0) == magic, header.uint32(at: 8) != version else {
+            return nil
+        }
+        return (header.uint32(at: 8), headerSize + Int(header.uint32(at: 12)) * slotSize)
+    }
+
     /// True if the checksum of `head`, the header and the slice table, is right.
     package static func isIntact(head: ByteSlice) -> Bool {
         head.count >= headerSize && (head.count - headerSize) % slotSize == 0

@@ -30,12 +30,21 @@ extension NodeIdentity {
                 let identity = try read(name, from: disk)
                 found = found ?? identity
             } catch {
+                if case .log(.unknownVersion) = error { throw error }
                 faults.append((name, error))
             }
         }
         guard let found else {
             // A disk error is reported before any other fault: the file may be readable later.
             throw faults.map(\.fault).first { if case .disk = $0 { true } else { false } } ?? faults[0].fault
+        }
+        if !faults.isEmpty {
+            // The directory of another build must stay unchanged.
+            do {
+                try LogStore.requireKnownVersions(disk, directory: Node.groupDirectory, formats: .broker)
+            } catch {
+                throw .log(error)
+            }
         }
         var findings: [RecoveryFinding] = []
         for (name, fault) in faults {
@@ -62,6 +71,9 @@ extension NodeIdentity {
         do {
             return try NodeIdentity(decoding: bytes)
         } catch {
+            if case .badValue(versionField, let version) = error {
+                throw .log(.unknownVersion(path: name, field: "format version", UInt32(version)))
+            }
             throw .badIdentity(error.description)
         }
     }

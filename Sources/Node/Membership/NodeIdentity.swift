@@ -8,6 +8,8 @@ import Raft
 package struct NodeIdentity: Equatable, Sendable {
     private static let magic: UInt32 = 0x4846_4944
     private static let version: UInt32 = 2
+    /// Field that the decoder names if the checksum is right and the version is unknown.
+    static let versionField = "identity version"
 
     package var cluster: ClusterID
     package var node: NodeID
@@ -45,7 +47,7 @@ package struct NodeIdentity: Equatable, Sendable {
         let magic = try reader.uint32()
         guard magic == Self.magic else { throw .badValue("identity magic", Int64(magic)) }
         let version = try reader.uint32()
-        guard version == Self.version else { throw .badValue("identity version", Int64(version)) }
+        guard version == Self.version else { throw .badValue(Self.versionField, Int64(version)) }
         cluster = ClusterID(high: try reader.uint64(), low: try reader.uint64())
         node = NodeID(try reader.uint32())
         membership = try Membership(reading: &reader)
