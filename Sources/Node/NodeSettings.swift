@@ -16,6 +16,8 @@ package struct NodeSettings: Sendable {
     package var cacheBytes = 64 << 20
     /// Number of accepted but uncommitted bytes above which the gateways stop reading from producers.
     package var maximumUncommittedBytes = 64 << 20
+    /// Number of bytes that wait for a leader's disk above which the gateways stop reading from producers.
+    package var maximumUnflushedBytes = 96 << 20
     /// Payload bytes and entries applied between two snapshots; whichever limit is reached first counts.
     package var snapshotIntervalBytes = 256 << 20
     package var snapshotIntervalEntries = 200_000

@@ -318,6 +318,8 @@ extension HoldfastServer {
         case .intakeResumed: logger.info("records are taken again")
         case .handingOverForSpace(let peer):
             logger.warning("leadership goes to a node with room on its disk", ["to": peer])
+        case .handingOverForSlowDisk(let peer, let bytes):
+            logger.warning("this disk is slow: leadership goes to another node", ["to": peer, "unflushed": bytes])
         case .cleaned(let key, let offset):
             logger.info("partition compacted", ["topic": key.topic, "partition": key.partition, "through": offset])
         case .rewritten(let bytes): logger.info("records moved out of old segments", ["bytes": bytes])

@@ -1,6 +1,6 @@
 import LogStore
 
-/// The newest log entries, in memory without gaps: all that are not flushed or not applied, and older ones if they fit.
+/// The newest log entries, in memory without gaps: all that are not flushed, and older ones if they fit.
 package struct EntryCache {
     private var entries: [LogEntry] = []
     private var head = 0

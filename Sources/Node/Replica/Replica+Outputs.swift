@@ -31,6 +31,7 @@ extension Replica {
         metrics.roleChanges += 1
         admission = nil
         proposals = OwnProposals()
+        backlog.pace = DiskPace()
         handOverProgressed()
         if change.role != .leader { endWaiters() }
         onRoleChange?(change)
@@ -75,23 +76,30 @@ extension Replica {
 
     /// Writes entries to the log. If all of them may be acknowledged before a sync, the sync is left to the next tick.
     private func write(_ entries: [LogEntry], through position: Position) {
+        let bytes = WriteBacklog.bytes(of: entries)
+        backlog.bytes += bytes
         guard entries.allSatisfy({ $0.kind == .relaxedCommand }) else {
             needsSync = false
-            return submitFlush(log.append(entries), through: position)
+            return submitFlush(log.append(entries), through: position, bytes: bytes)
         }
         metrics.relaxedEntries += UInt64(entries.count)
         let (operations, isSynced) = log.write(entries)
         needsSync = !isSynced
-        if isSynced { return submitFlush(operations, through: position) }
+        if isSynced { return submitFlush(operations, through: position, bytes: bytes) }
         let generation = raft.logGeneration
-        submit(operations) { $0.raft.onWritten(position, generation: generation) }
+        submit(operations) { replica in
+            // The sync of the next tick holds up all later writes, so written entries cannot pile up.
+            replica.backlog.bytes -= bytes
+            replica.raft.onWritten(position, generation: generation)
+        }
     }
 
     /// Submits operations that make everything through `position` durable. `generation` changes when the log is
     /// truncated, so that Raft ignores completions for entries that were replaced meanwhile.
-    private func submitFlush(_ operations: [DiskOperation], through position: Position) {
+    private func submitFlush(_ operations: [DiskOperation], through position: Position, bytes: Int = 0) {
         let generation = raft.logGeneration
         submit(operations) { replica in
+            replica.backlog.bytes -= bytes
             replica.raft.onFlushed(position, generation: generation)
             replica.log.onFlushed(through: replica.raft.flushedIndex)
         }

@@ -14,9 +14,9 @@ package enum ProposeOutcome {
 }
 
 extension Replica {
-    /// Whether `maximumUncommittedBytes` is exceeded. Gateways then stop reading from producers.
+    /// Whether `maximumUncommittedBytes` or `maximumUnflushedBytes` is exceeded. Gateways then stop reading.
     package var isCongested: Bool {
-        proposals.bytes + (admission?.openBytes ?? 0) > settings.maximumUncommittedBytes
+        proposals.bytes + (admission?.openBytes ?? 0) > settings.maximumUncommittedBytes || isBacklogFull
     }
 
     /// Proposes one command as an entry of its own, after the records accepted earlier in this turn of the event loop.

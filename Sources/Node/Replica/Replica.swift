@@ -29,6 +29,7 @@ package final class Replica {
 
     var cache = EntryCache()
     var diskWork = DiskWork()
+    var backlog = WriteBacklog()
     var coldApply = ColdApply.idle
     /// Whether the last entries of the log are written, but no sync for them was submitted yet.
     var needsSync = false
@@ -143,6 +144,7 @@ package final class Replica {
         tickScrub()
         tickClock()
         tickRoom()
+        tickBacklog()
         rewriter.tick()
         drain()
     }

@@ -33,6 +33,8 @@ package enum ReplicaEvent {
     case intakeStopped(low: [NodeID])
     case intakeResumed
     case handingOverForSpace(to: NodeID)
+    /// This leader's disk is much slower than the disks of a majority.
+    case handingOverForSlowDisk(to: NodeID, unflushedBytes: Int)
     /// This leader has compacted a partition up to this offset.
     case cleaned(PartitionKey, through: Int64)
     /// This leader has moved this many bytes of batches to the end of the log, so that old segments can be deleted.

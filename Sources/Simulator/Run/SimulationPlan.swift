@@ -95,6 +95,7 @@ package struct SimulationPlan: Sendable {
         }
         settings.scrubMilliseconds = 50 << random.below(5)
         settings.log.residentEntries = random.pick([1, 1, 100, 200_000])
+        settings.maximumUnflushedBytes = 32_768 << random.below(8)
     }
 
     /// Whether some topics have `holdfast.flush=async`. Not in runs with both power failures and membership changes:
