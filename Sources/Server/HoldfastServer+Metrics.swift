@@ -50,6 +50,7 @@ extension HoldfastServer {
 
     private func diskMetrics(into page: inout MetricsPage) {
         let disk = queue.metrics
+        page.gauge("holdfast_unflushed_bytes", "memory for entries that wait for the disk", node.replica.unflushedBytes)
         page.histogram("holdfast_fsync_seconds", "duration of fdatasync", disk.syncNanoseconds.snapshot(), .seconds)
         page.histogram("holdfast_write_bytes", "bytes of one gathered write", disk.writeBytes.snapshot(), .bytes)
         page.counter(

@@ -7,34 +7,40 @@ struct DiskPace {
     /// An entry is never late before this time.
     private static let lateMilliseconds = 100
 
-    /// Entry under observation, its age, and its age when a majority had flushed it, in milliseconds.
-    private var sample: (index: UInt64, age: Int, majority: Int?)?
-    /// Total age of the late entries that were observed directly before `sample`, in milliseconds.
-    private var lateBefore = 0
+    /// Entry under observation. Times are in milliseconds since it was appended.
+    private struct Sample {
+        var index: UInt64 = 0
+        var age = 0
+        /// Time that a majority needed to flush the entry; nil until then.
+        var majority: Int?
+
+        var isLate: Bool { majority.map { age >= max(lateMilliseconds, $0 * lateFactor) } ?? false }
+
+        mutating func tick(milliseconds: Int, majority flushed: UInt64) {
+            age += milliseconds
+            if majority == nil, flushed >= index { majority = age }
+        }
+    }
+
+    private var sample = Sample()
+    /// Last entry of the log. It becomes `sample` when the leader has flushed that one.
+    private var newest = Sample()
+    /// Time since the leader's disk was idle or flushed a sample in time, in milliseconds.
+    private var busy = 0
 
     /// Time for which the leader's disk has been late without a break; 0 unless it is late now.
-    var slowMilliseconds: Int {
-        guard let sample, let majority = sample.majority,
-            sample.age >= max(Self.lateMilliseconds, majority * Self.lateFactor)
-        else { return 0 }
-        return lateBefore + sample.age
-    }
+    var slowMilliseconds: Int { sample.isLate ? busy : 0 }
 
     /// Takes the indexes of the last entry, of the last one flushed here, and of the last one flushed by a majority.
     mutating func tick(milliseconds: Int, last: UInt64, own: UInt64, majority: UInt64) {
-        if var current = sample, own < current.index {
-            guard current.index <= last else {
-                // The next entry is not there yet. An idle disk ends the series of late entries.
-                if own == last { lateBefore = 0 }
-                return
-            }
-            current.age += milliseconds
-            if current.majority == nil, majority >= current.index { current.majority = current.age }
-            sample = current
-        } else {
-            lateBefore = slowMilliseconds
-            // The age of earlier entries is unknown.
-            sample = (last + 1, 0, nil)
+        if newest.index != last { newest = Sample(index: last) }
+        if own >= sample.index {
+            if !sample.isLate || own >= last { busy = 0 }
+            sample = newest
         }
+        guard own < last else { return }
+        busy += milliseconds
+        sample.tick(milliseconds: milliseconds, majority: majority)
+        newest.tick(milliseconds: milliseconds, majority: majority)
     }
 }
