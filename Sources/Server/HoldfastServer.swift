@@ -52,6 +52,7 @@ package final class HoldfastServer {
             try SystemDisk(root: configuration.data, creating: false)
         }
         queue = try Self.system { () throws(SystemError) in try SystemDiskQueue(loop: parts, disk: disk) }
+        queue.onDeletionFailed = { [logger] in logger.warning("a file stays until the next start", ["error": "\($0)"]) }
         let identity = try Self.identity(disk, configuration, logger)
         let key = try configuration.readKey()
         if key == nil {

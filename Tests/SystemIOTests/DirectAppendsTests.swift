@@ -13,7 +13,7 @@ import Testing
     @Test(arguments: 0..<20) func theFileHasWhatWasWritten(_ seed: UInt64) throws {
         let disk = try SystemDisk(root: directory.path + "/d")
         let metrics = DiskMetrics()
-        let writer = LogWriter(disk: disk, metrics: metrics)
+        let writer = LogWriter(disk: disk, metrics: metrics, deleter: FileDeleter(disk: disk))
         var random = seed
         func next(below bound: Int) -> Int {
             random = random &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
@@ -64,7 +64,7 @@ import Testing
     /// The rest of a page must stay unchanged if its content is unknown.
     @Test func unknownBytesOfAPageAreKept() throws {
         let disk = try SystemDisk(root: directory.path + "/d")
-        let writer = LogWriter(disk: disk, metrics: DiskMetrics())
+        let writer = LogWriter(disk: disk, metrics: DiskMetrics(), deleter: FileDeleter(disk: disk))
         let file = try disk.open("log", .createNew)
         try disk.write(file, offset: 0, [ByteSlice([UInt8](repeating: 5, count: 8192))])
         let page = ByteSlice([UInt8](repeating: 6, count: 4000))

@@ -56,7 +56,7 @@ import Testing
         let disk = try SystemDisk(root: directory.path + "/d")
         let file = try disk.open("log", .createNew)
         let metrics = DiskMetrics()
-        let writer = LogWriter(disk: disk, metrics: metrics)
+        let writer = LogWriter(disk: disk, metrics: metrics, deleter: FileDeleter(disk: disk))
         let batches = (0..<100).map { index in
             DiskBatch(
                 token: UInt64(index),
@@ -77,7 +77,7 @@ import Testing
     @Test func overlappingWritesKeepTheirOrder() throws {
         let disk = try SystemDisk(root: directory.path + "/d")
         let file = try disk.open("log", .createNew)
-        let writer = LogWriter(disk: disk, metrics: DiskMetrics())
+        let writer = LogWriter(disk: disk, metrics: DiskMetrics(), deleter: FileDeleter(disk: disk))
         func write(_ offset: UInt64, _ bytes: [UInt8]) -> DiskOperation {
             .write(file, offset: offset, [ByteSlice(bytes)])
         }
@@ -107,8 +107,26 @@ import Testing
         _ = try bench.disk.open("spare", .createNew)
         bench.queue.submit([.remove("spare")], token: 2)
         #expect(turn(bench.loop) { bench.completions.count == 2 })
+        bench.queue.shutDown()
         #expect(try bench.disk.list("") == [DirectoryEntry(name: "old", size: 2, isDirectory: false)])
         #expect(throws: DiskFailure.self) { try bench.disk.size(file) }
+    }
+
+    @Test func aLateDeletionSparesTheNextFileOfTheSameName() throws {
+        let disk = try SystemDisk(root: directory.path + "/d")
+        let deleter = FileDeleter(disk: disk)
+        let writer = LogWriter(disk: disk, metrics: DiskMetrics(), deleter: deleter)
+        let old = try disk.open("a", .createNew)
+        let new = try disk.open("b", .createNew)
+        try disk.write(new, offset: 0, [ByteSlice([1])])
+        let operations: [DiskOperation] = [.remove("gone"), .remove("a"), .rename(from: "b", to: "a")]
+        _ = writer.execute([DiskBatch(token: 1, operations: operations)])
+        #expect(!writer.hasFailed)
+        #expect(try disk.list("").map(\.name) == ["a", "a.deleted-2.tmp"])
+        deleter.close()
+        deleter.run { Issue.record($0) }
+        #expect(try disk.list("") == [DirectoryEntry(name: "a", size: 1, isDirectory: false)])
+        #expect(disk.renumber(old) == nil && disk.renumber(new) != nil, "a file that is gone is not used again")
     }
 
     @Test func nothingIsExecutedAfterAFailedWrite() throws {
@@ -135,7 +153,7 @@ import Testing
         // Writing to /dev/full fails with ENOSPC; fdatasync of /dev/null with EINVAL.
         let disk = try SystemDisk(root: "/dev", exclusive: false)
         let file = try disk.open(device, .readWrite)
-        let writer = LogWriter(disk: disk, metrics: DiskMetrics())
+        let writer = LogWriter(disk: disk, metrics: DiskMetrics(), deleter: FileDeleter(disk: disk))
         let completions = writer.execute([
             DiskBatch(token: 7, operations: [.write(file, offset: 0, [ByteSlice([1])]), .sync(file)]),
             DiskBatch(token: 8, operations: [.write(file, offset: 1, [ByteSlice([1])]), .sync(file)]),
