@@ -305,13 +305,14 @@ extension LogExamination {
 
 extension SegmentScan {
     /// Adds what the state file or a snapshot tells about the last entry, which is missing in the segment.
+    /// The chain checksum of `point` is 0 if neither knows it. A later entry must then prove the copy.
     mutating func nameLast(_ point: LogPoint) {
         guard !records.isEmpty, !damage.isEmpty else { return }
         records[records.count - 1].term = point.term
-        damage[damage.count - 1].chainAfter = point.chain
+        damage[damage.count - 1].chainAfter = point.chain == 0 ? nil : point.chain
         damage[damage.count - 1].identity = EntryIdentity(
             term: point.term, payloadLength: 0, payloadChecksum: 0, isKnown: false)
-        lastChain = point.chain
+        lastChain = damage[damage.count - 1].chainAfter
         lastTerm = point.term
     }
 }

@@ -144,6 +144,7 @@ import Testing
         for _ in 0..<2 {
             let recovered = try fixture.open().recovered
             #expect(recovered.damaged.map { $0.first...$0.last } == [6...7, 9...9] && recovered.lastIndex == 9)
+            #expect(recovered.damaged.last?.chainAfter == nil, "no copy would match a checksum of 0")
             fixture.disk.losePower()
         }
     }
