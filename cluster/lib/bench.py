@@ -18,6 +18,7 @@ from arguments import whole  # noqa: E402
 from comparison import FIGURES, compare  # noqa: E402
 from costs import Costs  # noqa: E402
 from neighbours import Neighbours  # noqa: E402
+from long_log import ENTRY_BYTES, LongLog  # noqa: E402
 from nodes import (REPOSITORY, ClusterError, default_root, ephemeral_cluster, lock, require_binary,  # noqa: E402
                    running_as, wait_until)
 from wire import WireError, create_topic, leader_port  # noqa: E402
@@ -36,6 +37,7 @@ SECTIONS = {
     "g": "committed offsets of 1,000 groups on 100 partitions each: memory and restart",
     "p": "1,000 to 100,000 partitions: memory, idle processor time, creation and restart",
     "n": "a producer beside 1,000 silent connections, 1,000 idle consumers, a slow leader disk: latency and memory",
+    "m": "one node with 100 million small entries in its log: restart and memory",
 }
 
 
@@ -65,7 +67,7 @@ def compile_programs(directory):
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
 
 
-class Bench(Costs, Neighbours):
+class Bench(Costs, LongLog, Neighbours):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"
@@ -310,8 +312,8 @@ class Bench(Costs, Neighbours):
     def measure(self):
         if set(self.arguments.sections) & set("acftbrde"):
             self.measure_speed()
-        self.play("gpn")
-        for section in [s for s in "abcftdergpn" if s in self.arguments.sections]:
+        self.play("gpnm")
+        for section in [s for s in "abcftdergpnm" if s in self.arguments.sections]:
             getattr(self, f"row_{section}")()
 
     def print_table(self):
@@ -385,6 +387,7 @@ def parse(arguments):
                         help="compare this build of holdfast with another one, run by run "
                              f"(sections {comparable()})")
     parser.add_argument("--gigabytes", type=positive, help="what section e writes (default 10, quick 0.2)")
+    parser.add_argument("--entries", type=whole, help="log entries of section m (default 100000000, quick 1000000)")
     parser.add_argument("--port-offset", type=whole, default=3000, help="first port offset to try (default 3000)")
     parser.add_argument("--keep", action="store_true", help="keep the cluster's data and logs in .cluster/bench.run")
     parsed = parser.parse_args(arguments)
@@ -394,6 +397,7 @@ def parse(arguments):
         parser.error(f"--beside compares sections {possible} only")
     parsed.runs = parsed.runs or (1 if parsed.quick else 3)
     parsed.gigabytes = parsed.gigabytes or (0.2 if parsed.quick else 10.0)
+    parsed.entries = parsed.entries or (1_000_000 if parsed.quick else 100_000_000)
     return parsed
 
 
@@ -405,11 +409,13 @@ def check_disk(arguments):
     if "e" in arguments.sections:
         written += arguments.gigabytes
     needed = 3 * written * 1.3 + 2
+    if "m" in arguments.sections:
+        needed = max(needed, arguments.entries * ENTRY_BYTES / 1e9 + 2)
     default_root().mkdir(parents=True, exist_ok=True)
     free = shutil.disk_usage(default_root()).free / 1e9
     if free < needed:
         raise ClusterError(f"about {needed:.0f} GB are needed in {default_root()}, but only {free:.0f} GB are free; "
-                           "write less with --gigabytes, --runs or --quick")
+                           "write less with --gigabytes, --entries, --runs or --quick")
 
 
 def main():

@@ -4,8 +4,8 @@ extension Command {
         format, serve, health, status, clusterAdd, clusterPromote, clusterRemove, clusterTransfer, topicCreate,
         topicList, topicDescribe, topicConfigure, topicDelete, groupList, groupDescribe, groupResetOffsets, groupDelete,
         quotaList, quotaSet, userList, userSet, userDelete, aclList, aclAdd, aclRemove, produce, consume, outcome,
-        bench, contextList, contextUse, contextShow, contextAdd, contextRemove, completion, verify, simulate, version,
-        token, help,
+        bench, fill, contextList, contextUse, contextShow, contextAdd, contextRemove, completion, verify, simulate,
+        version, token, help,
     ]
 
     /// Entry for `help` in the list of commands. `CommandLineTool` itself prints the help.
