@@ -108,6 +108,12 @@ int holdfast_mkdir(const char *path) { return mkdir(path, 0755) == 0 ? 0 : -errn
 int holdfast_rename(const char *from, const char *to) { return rename(from, to) == 0 ? 0 : -errno; }
 int holdfast_remove(const char *path) { return remove(path) == 0 ? 0 : -errno; }
 
+int holdfast_has_name(int descriptor) {
+    struct statx status;
+    if (statx(descriptor, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_NLINK, &status)) return -errno;
+    return status.stx_nlink > 0;
+}
+
 int holdfast_disk_space(const char *path, uint64_t *free_bytes, uint64_t *total_bytes) {
     struct statvfs buffer;
     if (statvfs(path, &buffer)) return -errno;

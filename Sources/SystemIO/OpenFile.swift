@@ -19,11 +19,7 @@ final class OpenFile: Sendable {
 
     deinit { holdfast_close(descriptor) }
 
-    /// Whether a directory still lists the file. The kernel answers from memory, because the file is open.
-    var hasName: Bool {
-        var status = stat()
-        return fstat(descriptor, &status) == 0 && status.st_nlink > 0
-    }
+    var hasName: Bool { holdfast_has_name(descriptor) == 1 }
 
     func failure(_ operation: String, _ code: Int) -> DiskFailure {
         diskFailure(operation, path, Int32(truncatingIfNeeded: -code))

@@ -142,6 +142,8 @@ int holdfast_is_written(int fd, uint64_t offset, uint64_t length, uint64_t *end)
 int holdfast_mkdir(const char *path);
 int holdfast_rename(const char *from, const char *to);
 int holdfast_remove(const char *path);
+/// Returns 1 if a directory still lists the open file, otherwise 0. The kernel answers from memory.
+int holdfast_has_name(int descriptor);
 int holdfast_disk_space(const char *path, uint64_t *free_bytes, uint64_t *total_bytes);
 
 struct holdfast_directory;
