@@ -45,7 +45,9 @@ package struct EntryCache {
 
     /// Drops the oldest entries while more than `limit` bytes are held, but none after entry `index`.
     package mutating func evict(through index: UInt64, downTo limit: Int) {
-        while bytes > limit, !isEmpty, firstIndex <= index {
+        // A small entry takes about a kilobyte with its buffers, far more than its payload.
+        let mostEntries = max(limit / 1024, 1024)
+        while bytes > limit || entries.count - head > mostEntries, !isEmpty, firstIndex <= index {
             bytes -= entries[head].payloadLength
             entries[head] = .released
             head += 1
