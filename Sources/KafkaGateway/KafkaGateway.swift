@@ -55,6 +55,7 @@ package final class KafkaGateway: Gateway {
     package func abandon() {
         gated = []
         awaitingDisks = []
+        fetches.abandon()
         transfers = []
     }
 
@@ -70,7 +71,7 @@ package final class KafkaGateway: Gateway {
 
     package func tick() {
         let now = hub.now
-        fetches.expire()
+        fetches.tick()
         settleTransfers()
         coordinator.tick()
         offsetsPublisher.tick(now: now)
@@ -80,8 +81,7 @@ package final class KafkaGateway: Gateway {
     }
 
     package func endTurn() {
-        // A busy node spreads the answers to idle consumers over its turns, so that no producer waits for many of them.
-        fetches.expire(limit: 1)
+        fetches.endTurn()
         noteCopies()
     }
 

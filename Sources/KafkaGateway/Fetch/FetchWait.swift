@@ -12,6 +12,8 @@ final class FetchWait {
     var number: UInt64 = 0
     /// Position in `FetchDeadlines`.
     var place = 0
+    /// Whether the fetch still waits, and is queued for a search because one of its partitions has changed.
+    var isWoken = false
     unowned let watch: FetchWatch
     /// Approximate memory that a waiting fetch needs for each partition of the request, in bytes.
     static let bytesPerPartition = 160

@@ -49,7 +49,7 @@ extension KafkaSession {
             return fill(fetch.ticket, [.memory(writer.finish())])
         }
         let reader = fetch.searchAgain()
-        // The watch learns of the entries of this turn only at its end.
+        // Only an answer without records and errors may be repeated.
         if reader.bytes > 0 || reader.isSatisfied(by: fetch.request) { return complete(fetch, reader) }
         replica.open([]) { [self] read in
             let pieces = reader.response(to: fetch.header, fetch.request, read, throttleTimeMs: 0)

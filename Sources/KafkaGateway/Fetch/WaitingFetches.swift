@@ -8,12 +8,18 @@ final class WaitingFetches {
     private static let unusedNanoseconds: UInt64 = 1_000_000_000
     /// Most partitions of a watch that is kept between two fetches. No other limit counts that memory.
     private static let maximumKeptPartitions = 2048
+    /// Time that one turn of the event loop spends on waiting fetches. One record can wake thousands of them.
+    private static let turnNanoseconds: UInt64 = 10_000_000
 
     private unowned let hub: GatewayHub
     private var watches: Set<FetchWatch> = []
     private(set) var byPartition: [PartitionKey: Set<FetchWatch>] = [:]
     private var deadlines = FetchDeadlines()
     private var arrivals: UInt64 = 0
+    /// Fetches that need a new search, in the order in which they get it.
+    private var woken: ArraySlice<FetchWait> = []
+    /// Time of the last tick, in monotonic nanoseconds.
+    private var tickedAt: UInt64 = 0
 
     init(_ hub: GatewayHub) { self.hub = hub }
 
@@ -43,7 +49,7 @@ final class WaitingFetches {
         if let spare = session.spareWatch { remove(spare) }
     }
 
-    /// Answers the fetches for which there are enough bytes now, and those whose topic is gone.
+    /// Wakes the fetches whose partitions have changed, and those whose topic is gone.
     func onApplied(_ changes: BrokerChanges) {
         guard !watches.isEmpty else { return }
         if changes.parts.contains(.access) { for watch in watches { watch.isQuiet = false } }
@@ -51,25 +57,44 @@ final class WaitingFetches {
         for watch in concerned(by: changes) {
             watch.isQuiet = false
             if let fetch = watch.fetch {
-                waiting.append(fetch)
+                if !fetch.isWoken { waiting.append(fetch) }
+                fetch.isWoken = true
             } else if watch.endedAt + Self.unusedNanoseconds < hub.now {
                 remove(watch)
             }
         }
-        for fetch in Self.inOrder(waiting) where !fetch.session.isClosed {
-            let found = fetch.searchAgain()
-            guard found.isSatisfied(by: fetch.request) else { continue }
-            end(fetch)
-            fetch.session.complete(fetch, found)
-        }
+        woken += Self.inOrder(waiting)
     }
 
-    /// Answers up to `limit` fetches whose deadline has come.
-    func expire(limit: Int = .max) {
-        for _ in 0..<limit {
-            guard let fetch = deadlines.heap.first, fetch.deadline <= hub.now else { return }
-            answer(fetch)
-        }
+    func tick() { tickedAt = hub.now }
+
+    /// Answers woken fetches that have enough bytes, and those that were due at the last tick. Of those due since, it
+    /// answers one: a busy node so spreads idle consumers over its turns, and no producer waits for many of them.
+    func endTurn() {
+        if let fetch = due(at: hub.now) { answer(fetch) }
+        guard !woken.isEmpty || due(at: tickedAt) != nil else { return }
+        let limit = (hub.stopwatch?() ?? 0) + Self.turnNanoseconds
+        repeat {
+            if let fetch = woken.popFirst(), fetch.isWoken { search(fetch) }
+            if let fetch = due(at: tickedAt) { answer(fetch) }
+        } while (!woken.isEmpty || due(at: tickedAt) != nil) && (hub.stopwatch?() ?? 0) < limit
+        // A slice keeps the elements that were removed from it alive.
+        if woken.isEmpty { woken = [] }
+    }
+
+    func abandon() { woken = [] }
+
+    private func due(at time: @autoclosure () -> UInt64) -> FetchWait? {
+        guard let fetch = deadlines.heap.first, fetch.deadline <= time() else { return nil }
+        return fetch
+    }
+
+    private func search(_ fetch: FetchWait) {
+        fetch.isWoken = false
+        let found = fetch.searchAgain()
+        guard found.isSatisfied(by: fetch.request) else { return }
+        end(fetch)
+        fetch.session.complete(fetch, found)
     }
 
     func answerAll() {
@@ -100,6 +125,7 @@ final class WaitingFetches {
     private func end(_ fetch: FetchWait) {
         let watch = fetch.watch
         deadlines.remove(fetch)
+        fetch.isWoken = false
         watch.fetch = nil
         watch.endedAt = hub.now
         guard watch.question.positions.count <= Self.maximumKeptPartitions else { return remove(watch) }

@@ -64,6 +64,20 @@ struct IdleFetchTests {
         #expect(try poll()[0].errorCode == .notLeaderOrFollower)
     }
 
+    @Test(arguments: [false, true]) func aTurnAnswersOnlyWhatItHasTimeFor(atTheDeadline: Bool) throws {
+        let clients = try (0..<40).map { _ in try cluster.connect() }
+        for client in clients { try client.send(.one("t", from: 0, maxWaitMs: 10)) }
+        var time: UInt64 = 0
+        consumer.link.hub.stopwatch = {
+            time += 10_000_000
+            return time
+        }
+        if atTheDeadline { cluster.stall(milliseconds: 10) } else { try produce(to: 0) }
+        #expect((1..<40).contains(clients.count(where: \.connection.isSilent)))
+        for _ in clients { cluster.turn() }
+        #expect(clients.allSatisfy { $0.connection.frameCount == 1 })
+    }
+
     @Test func everyFetchEndsAtItsOwnDeadline() throws {
         var waiting = try (0..<23).map { (steps: $0 * 7 % 23 + 1, client: try cluster.connect()) }
         for (steps, client) in waiting { try client.send(.one("t", from: 0, maxWaitMs: Int32(steps))) }
