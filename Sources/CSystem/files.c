@@ -79,6 +79,12 @@ int holdfast_status(int fd, struct holdfast_file_status *status) {
     return fstat(fd, &buffer) == 0 ? fill(&buffer, status) : -errno;
 }
 
+uint64_t holdfast_creation_time(int fd) {
+    struct statx buffer;
+    if (statx(fd, "", AT_EMPTY_PATH, STATX_BTIME, &buffer) != 0 || !(buffer.stx_mask & STATX_BTIME)) return 0;
+    return (uint64_t)buffer.stx_btime.tv_sec * 1000000000 + buffer.stx_btime.tv_nsec;
+}
+
 int holdfast_status_at(const char *path, struct holdfast_file_status *status) {
     struct stat buffer;
     return stat(path, &buffer) == 0 ? fill(&buffer, status) : -errno;

@@ -15,7 +15,7 @@ struct Truncation: Equatable, Sendable {
 /// 3. Node 3 asks for a vote in term 5 and gets it: the second vote in one term.
 struct LogState: Equatable, Sendable {
     static let slotOffsets: [UInt64] = [0, 4096]
-    static let slotSize = 768
+    static let slotSize = 1536
     /// Zeros that fill the disk block after a slot. If only a part were written, the kernel would first read the block.
     static let padding = ByteSlice([UInt8](repeating: 0, count: 4096 - slotSize))
     static let magic: UInt32 = 0x4846_7631
@@ -48,6 +48,16 @@ struct LogState: Equatable, Sendable {
     var isRejoining = false
     /// Number of times that the node may have lost acknowledged entries.
     var lossCount: UInt64 = 0
+    var starts = Starts()
+    /// `Disk.creationTime` of the state file at the last start; 0 if unknown.
+    var created: UInt64 = 0
+    /// True if the directory may be an older copy, and the node has not learned the cluster's term yet.
+    var isOldCopy = false
+
+    mutating func noteOldCopy() {
+        isOldCopy = true
+        noteLoss()
+    }
 
     mutating func noteLoss() {
         isRejoining = true
@@ -94,6 +104,9 @@ struct LogState: Equatable, Sendable {
         writer.uint64(lossCount)
         writer.uint32(isRejoining ? 1 : 0)
         writer.logPoint(begin)
+        writer.uint64(created)
+        writer.uint32(isOldCopy ? 1 : 0)
+        starts.encode(into: &writer)
         writer.bytes([UInt8](repeating: 0, count: LogState.slotSize - writer.count))
         writer.patch(writer.withWrittenBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[8...])) }, at: 4)
         return writer.finish()
@@ -136,6 +149,9 @@ struct LogState: Equatable, Sendable {
         state.lossCount = try reader.uint64()
         state.isRejoining = try reader.uint32() == 1
         state.begin = try reader.logPoint()
+        state.created = try reader.uint64()
+        state.isOldCopy = try reader.uint32() == 1
+        state.starts = try Starts(reading: &reader)
         guard state.baseEpoch <= state.epoch, state.logStart > 0 else {
             throw .badValue("base epoch", Int64(state.baseEpoch))
         }

@@ -60,6 +60,14 @@ extension Node {
             throw .unreadableEntry(index: damaged.first, damaged.description)
         }
         if let missing = opened.recovered.missingState, isAlone(opened.recovered, identity) { throw .log(missing) }
+        guard !RaftMessage.isTooFar(opened.store.term, aheadOf: opened.store.lastTerm) else {
+            throw .impossibleTerm(opened.store.term, ofLastEntry: opened.store.lastTerm)
+        }
+        do {
+            try opened.store.recordStart()
+        } catch {
+            throw .log(error)
+        }
         let restored = try restore(opened.store, opened.recovered, environment, identity)
         let replica = Replica(group: GroupID(0), identity: identity, environment: environment, restored: restored)
         let node = Node(identity: identity, replica: replica, environment: environment)

@@ -20,6 +20,8 @@ package final class Node {
     private var ticks = 0
     package var onPeerEvent: ((PeerEvent) -> Void)?
     package private(set) var rejectedFrames: UInt64 = 0
+    /// Peers whose impossible term was reported. It is reported once for each link.
+    private var peersWithRefusedTerm: Set<NodeID> = []
 
     init(identity: NodeIdentity, replica: Replica, environment: NodeEnvironment) {
         self.identity = identity
@@ -67,6 +69,7 @@ package final class Node {
             replica.onConnected(peer)
         case .disconnected(let peer):
             connectedPeers.remove(peer)
+            peersWithRefusedTerm.remove(peer)
             onPeerEvent?(.disconnected(peer))
             for answer in forwards.takeAll(of: peer) { answer(nil) }
             replica.onDisconnected(peer)
@@ -81,6 +84,12 @@ package final class Node {
         } catch {
             rejectedFrames += 1
             onPeerEvent?(.rejectedFrame(peer, error))
+            return
+        }
+        let term = decoded.frame.term
+        guard !RaftMessage.isTooFar(term, aheadOf: replica.term) else {
+            rejectedFrames += 1
+            if peersWithRefusedTerm.insert(peer).inserted { onPeerEvent?(.refusedTerm(peer, term)) }
             return
         }
         switch decoded.frame {
@@ -158,6 +167,8 @@ package enum PeerEvent {
     case connected(NodeID)
     case disconnected(NodeID)
     case rejectedFrame(NodeID, DecodeError)
+    /// The peer's term is more than 2^32 ahead of this node's. Frames with such a term are dropped.
+    case refusedTerm(NodeID, UInt64)
     case unknownGroup(NodeID, GroupID)
 }
 

@@ -32,6 +32,8 @@ package enum NodeFault: Error, Sendable {
     case badSnapshot(String)
     /// The cluster knows another data directory for this node's id. This node's own may lack acknowledged entries.
     case foreignData(NodeID)
+    /// The saved term is more than 2^32 ahead of the term of the last log entry.
+    case impossibleTerm(UInt64, ofLastEntry: UInt64)
 }
 
 extension NodeFault {
@@ -79,6 +81,9 @@ extension NodeFault: CustomStringConvertible {
             """
         case .badIdentity(let reason): "bad identity file: \(reason)"
         case .badSnapshot(let reason): "bad snapshot: \(reason)"
+        case .impossibleTerm(let term, let last):
+            "term-and-vote has term \(term), more than 2^32 ahead of the log's term \(last); this data cannot be used. "
+                + Self.seedAgain
         case .foreignData(let node):
             """
             the cluster knows node \(node) with another data directory than this one, and entries that it has \

@@ -45,6 +45,7 @@ extension PeerFrame {
             .introduction(Introduction(
                 incarnation: try reader.uint64(), isFounder: try flag(&reader),
                 advertisement: try Advertisement(reading: &reader)))
+        case .starts: .starts(try StartReport(reading: &reader))
         case .notMember: .notMember(configuration: try reader.uint64())
         case .otherData: .otherData(configuration: try reader.uint64())
         case .forwardReply: .forwardReply(id: try reader.uint64(), reply: try reader.bytes(reader.remaining))
@@ -82,7 +83,7 @@ extension PeerFrame {
         return entries
     }
 
-    private static func position(_ reader: inout ByteReader) throws(DecodeError) -> Position {
+    static func position(_ reader: inout ByteReader) throws(DecodeError) -> Position {
         Position(index: try reader.uint64(), term: try reader.uint64())
     }
 
@@ -93,7 +94,7 @@ extension PeerFrame {
         return milliseconds
     }
 
-    private static func flag(_ reader: inout ByteReader) throws(DecodeError) -> Bool {
+    static func flag(_ reader: inout ByteReader) throws(DecodeError) -> Bool {
         let value = try reader.uint8()
         guard value <= 1 else { throw .badValue("flag", Int64(value)) }
         return value == 1

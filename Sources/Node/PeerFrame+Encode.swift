@@ -27,6 +27,7 @@ extension PeerFrame {
             writer.bytes.uint64(introduction.incarnation)
             writer.bytes.uint8(introduction.isFounder ? 1 : 0)
             introduction.advertisement.encode(into: &writer.bytes)
+        case .starts(let report): report.encode(into: &writer)
         case .notMember(let number), .otherData(let number): writer.bytes.uint64(number)
         case .snapshotRead(let snapshot, let offset, let length):
             writer.bytes.uint64(snapshot)
@@ -63,6 +64,7 @@ extension PeerFrame {
         case .forward: .forward
         case .forwardReply: .forwardReply
         case .introduction: .introduction
+        case .starts: .starts
         case .notMember: .notMember
         case .otherData: .otherData
         case .snapshotRead: .snapshotRead

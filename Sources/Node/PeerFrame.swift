@@ -31,12 +31,24 @@ enum PeerFrame {
     case notMember(configuration: UInt64)
     /// The configuration at this log index records another data directory for the receiver's id.
     case otherData(configuration: UInt64)
+    case starts(StartReport)
+
+    /// Term that the receiver may enter because of this frame; 0 if the frame has none.
+    var term: Term {
+        switch self {
+        case .raft(let message, _): message.term
+        case .snapshotOffer(let offer, _): offer.term
+        case .snapshotPart(let term, _, _, _, _): term
+        case .starts(let report): report.term
+        default: 0
+        }
+    }
 }
 
 enum PeerFrameKind: UInt8 {
     case preVoteRequest = 1, preVoteReply, voteRequest, voteReply, append, appendReply, heartbeat, heartbeatReply
     case snapshot, snapshotReply, timeoutNow
     case forward = 32, forwardReply, snapshotRead, snapshotPart
-    case introduction = 37, notMember, otherData
+    case introduction = 37, notMember, otherData, starts
     case repairRead = 48, repairEntries, repairAbsent, repairDamaged, chain, clock, space, repairDeleted
 }

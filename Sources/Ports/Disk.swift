@@ -68,6 +68,8 @@ package protocol Disk: AnyObject, Sendable {
     /// Never blocks. Call it on the event loop, after all operations with the old id have finished.
     func renumber(_ file: DiskFile) -> DiskFile?
     func size(_ file: DiskFile) throws(DiskFailure) -> UInt64
+    /// Time at which the file was created, in nanoseconds; 0 if the system does not tell. A copy has another time.
+    func creationTime(_ file: DiskFile) -> UInt64
     /// Reads `count` bytes, or fewer if the file ends earlier.
     func read(_ file: DiskFile, offset: UInt64, count: Int) throws(DiskFailure) -> ByteSlice
     func write(_ file: DiskFile, offset: UInt64, _ pieces: [ByteSlice]) throws(DiskFailure)

@@ -86,9 +86,11 @@ extension Raft {
         send(.appendReply(reply), to: leader)
     }
 
-    /// Handles a heartbeat. The commit index can be above `log.written` if entries were lost here. It is then ignored.
+    /// Handles a heartbeat. Its commit index counts only if this log provably has the leader's entry there. After a
+    /// loss, the log may be shorter than the leader believes. An older copy may even have other entries.
     mutating func stepHeartbeat(_ beat: Heartbeat, from sender: MemberID) {
-        if beat.commit <= log.written { commit(through: beat.commit) }
+        let isLeadersEntry = beat.commit <= verified || log.term(at: beat.commit) == term && !isGuess(beat.commit)
+        if beat.commit <= log.written, isLeadersEntry { commit(through: beat.commit) }
         if let goal = beat.rejoin { aim(at: goal) }
         send(.heartbeatReply(HeartbeatReply(term: term, round: beat.round)), to: sender)
     }

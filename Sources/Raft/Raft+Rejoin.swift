@@ -14,6 +14,20 @@ extension Raft {
         rejoinGoal = nil
     }
 
+    /// Makes this member a follower without a leader, at least in term `newTerm`. For a member that runs from an older
+    /// copy of its data, and so may have forgotten terms.
+    package mutating func standDown(term newTerm: Term) {
+        defer { settle() }
+        becomeFollower(term: max(term, newTerm), leader: nil)
+    }
+
+    /// Whether this log certainly does not have the entry at `position`. Term 0 stands for any term.
+    package func lacks(_ position: Position) -> Bool {
+        if position.index > log.last { return true }
+        guard position.term > 0, !isGuess(position.index), let own = log.term(at: position.index) else { return false }
+        return own != position.term
+    }
+
     /// Index up to which a follower with lost entries must catch up; nil if it has lost none. Also nil until this
     /// leader has committed an entry of its own term: earlier leaders may have committed more than it knows.
     func rejoinGoal(of number: Int) -> RejoinGoal? {

@@ -1,6 +1,10 @@
 extension RaftMessage {
     /// Upper bound of all terms and indexes. No real group reaches it, and sums of smaller numbers cannot overflow.
-    static let limit: UInt64 = 1 << 62
+    package static let limit: UInt64 = 1 << 62
+
+    /// Whether `term` is more than 2^32 ahead of `known`. No cluster has so many elections. A member that entered such
+    /// terms could reach `limit`, after which nobody can be elected.
+    package static func isTooFar(_ term: Term, aheadOf known: Term) -> Bool { term > known && term - known > 1 << 32 }
 
     package var term: Term {
         switch self {

@@ -97,7 +97,7 @@ extension HoldfastServer {
             ("role", .string("\(status.role)")), ("term", number(status.term)),
             ("leader", status.leader.map { number($0.rawValue) } ?? .null),
             ("ready", .bool(status.isReady)), ("rejoining", .bool(status.isRejoining)),
-            ("disk", status.diskSpace.map(document) ?? .null),
+            ("oldCopy", .bool(node.replica.isOldCopy)), ("disk", status.diskSpace.map(document) ?? .null),
             ("intakeStopped", .bool(status.isIntakeStopped)), ("first", number(status.firstIndex)),
             ("last", number(status.lastIndex)), ("flushed", number(status.flushedIndex)),
             ("commit", number(status.commitIndex)), ("applied", number(status.appliedIndex)),

@@ -19,7 +19,7 @@ extension HoldfastServer {
         page.gauge("holdfast_leader", "node id of the leader, 0 if unknown", status.leader?.rawValue ?? 0)
         page.gauge("holdfast_ready", "1 when the node can serve", status.isReady ? 1 : 0)
         page.gauge(
-            "holdfast_rejoining", "1 while the node may lack entries that it had before its machine crashed",
+            "holdfast_rejoining", "1 while the node may lack entries that it has acknowledged",
             status.isRejoining ? 1 : 0)
         page.counter(
             "holdfast_relaxed_entries_total", "entries written whose acknowledgement did not wait for fsync",

@@ -241,6 +241,8 @@ extension HoldfastServer {
         }
     }
 
+    private static let oldCopyAdvice = "this node neither votes nor acknowledges until the other nodes answer"
+
     private static func openNode(
         _ environment: NodeEnvironment, _ identity: NodeIdentity, _ configuration: Configuration, _ logger: LineLogger
     ) throws(ServerFault) -> Node {
@@ -252,9 +254,11 @@ extension HoldfastServer {
                 "first": replica.log.firstIndex, "last": replica.log.lastIndex, "term": replica.term,
                 "applied": replica.appliedIndex, "topics": replica.broker.topicCount,
             ])
-            if replica.raft.isRejoining {
+            if replica.isOldCopy {
+                logger.warning("the data directory is a copy and may be out of date; \(oldCopyAdvice)")
+            } else if replica.raft.isRejoining {
                 logger.warning(
-                    "the machine has crashed since entries were written, and some may be lost: rejoining",
+                    "acknowledged entries may be lost, for example because the machine has crashed: rejoining",
                     ["losses": replica.raft.lossCount])
             }
             return opened.node
@@ -327,7 +331,14 @@ extension HoldfastServer {
         case .replacementRefused(let keys):
             logger.info("records were changed while they were being moved", ["partitions": keys.count])
         case .rejoined:
-            logger.info("node has again what was lost when the machine crashed", ["applied": node.replica.appliedIndex])
+            logger.info("node has rejoined: it has all committed entries again", ["applied": node.replica.appliedIndex])
+        case .oldCopy(let peer):
+            logger.warning("the data directory is an older copy; \(Self.oldCopyAdvice)", ["known-by": peer])
+        case .termLearned(let term): logger.info("the other nodes have answered: rejoining", ["term": term])
+        case .followerLostEntries(let peer, let acknowledged, let last):
+            logger.warning(
+                "a follower has lost entries that it had acknowledged; it must rejoin",
+                ["peer": peer, "acknowledged": acknowledged, "last": last])
         case .strangerRefused(let peer):
             logger.error("peer uses another data directory than before; its messages are ignored", ["peer": peer])
         case .awaitingMembership:
@@ -345,6 +356,10 @@ extension HoldfastServer {
         case .disconnected(let peer): logger.info("peer disconnected", ["peer": peer])
         case .rejectedFrame(let peer, let error):
             logger.warning("peer frame rejected", ["peer": peer, "reason": error.description])
+        case .refusedTerm(let peer, let term):
+            logger.error(
+                "a peer's term is more than 2^32 ahead; its messages are ignored",
+                ["peer": peer, "term": term, "own": node.replica.term])
         case .unknownGroup(let peer, let group):
             logger.warning("peer frame for an unknown group", ["peer": peer, "group": group])
         }

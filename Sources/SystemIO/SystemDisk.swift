@@ -100,6 +100,10 @@ package final class SystemDisk: Disk {
         try openFile(file, "size").fileSize()
     }
 
+    package func creationTime(_ file: DiskFile) -> UInt64 {
+        table.withLock { $0.files[file.id] }.map { holdfast_creation_time($0.descriptor) } ?? 0
+    }
+
     package func read(_ file: DiskFile, offset: UInt64, count: Int) throws(DiskFailure) -> ByteSlice {
         try openFile(file, "read").read(offset: offset, count: count)
     }

@@ -30,6 +30,9 @@ extension FuzzTarget {
         let append = AppendRequest(
             term: 3, previous: position, last: 7,
             runs: [TermRun(term: 2, first: 6), TermRun(term: 3, first: 7)], commit: 4)
+        var starts = Starts()
+        starts.add(tag: 1)
+        starts.remember(starts, of: 8)
         return [
             .space(SpaceReport(space: DiskSpace(free: 1 << 30, total: 1 << 40), isLow: true)),
             .raft(.preVoteRequest(VoteRequest(term: 3, last: position, isTransfer: false)), entries: []),
@@ -48,6 +51,8 @@ extension FuzzTarget {
                 incarnation: 7, isFounder: true, advertisement: Advertisement(rack: "r", listeners: [
                     ListenerAddress("kafka", Endpoint(host: "h", port: 9092))
                 ]))),
+            .starts(StartReport(
+                directory: 7, starts: starts, term: 3, isOldCopy: false, last: position, membership: members)),
             .notMember(configuration: 8), .otherData(configuration: 9),
             .forward(.admin, id: 2, request: ByteSlice([4])),
             .forward(.kafka, id: 1, request: ByteSlice([1, 2])), .forwardReply(id: 1, reply: ByteSlice([3])),

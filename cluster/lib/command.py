@@ -244,12 +244,16 @@ def start(arguments, directory):
 
     def ready():
         cluster.fail_if_ended([node])
-        return node.ready()
+        return node.ready() or (running < len(cluster.nodes) and is_old_copy())
+
+    def is_old_copy():
+        return (node.status() or {}).get("oldCopy")
 
     running = len(cluster.running())
     if 2 * running > len(cluster.nodes):
         wait_until(ready, 30, f"node {node.number} to be ready (its log: {node.log})")
-        print(f"node {node.number} runs (pid {node.pid}) and is ready")
+        state = "and is ready" if not is_old_copy() else "from a copy of its data, and waits for the other nodes"
+        print(f"node {node.number} runs (pid {node.pid}) {state}")
     else:
         print(f"node {node.number} runs (pid {node.pid}); {running} of {len(cluster.nodes)} nodes are no majority, "
               "so there is no leader yet")

@@ -126,6 +126,8 @@ int holdfast_reopen_direct(int fd);
 ssize_t holdfast_write_zeros(int fd, uint64_t offset, size_t length);
 int holdfast_ftruncate(int fd, uint64_t size);
 int holdfast_status(int fd, struct holdfast_file_status *status);
+/// Creation time of an open file, in nanoseconds since 1970; 0 if the system does not tell.
+uint64_t holdfast_creation_time(int fd);
 int holdfast_status_at(const char *path, struct holdfast_file_status *status);
 /// Returns the offset of the first data at or after `offset`, or -ENXIO if there is none. Holes and reserved blocks
 /// that were never written are not data.

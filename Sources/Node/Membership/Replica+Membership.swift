@@ -45,9 +45,9 @@ extension Replica {
         (raft.membership.voters + raft.membership.learners).map { NodeID($0) }.filter { $0 != node }
     }
 
-    /// Whether this node must not stand for election: its id belongs to another data directory, or its log lacks
-    /// applied entries. Such a log may also lack the newest configuration, so that votes could be counted wrongly.
-    var mustNotCampaign: Bool { members.isOtherData || appliedIndex > log.lastIndex }
+    /// Whether this node must not stand for election: its id belongs to another data directory, it is an old copy, or
+    /// its log lacks applied entries. Such a log may lack the newest configuration, and so count votes wrongly.
+    var mustNotCampaign: Bool { members.isOtherData || isOldCopy || appliedIndex > log.lastIndex }
 
     // MARK: Changes
 

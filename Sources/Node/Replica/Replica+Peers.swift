@@ -8,6 +8,7 @@ extension Replica {
     func onFrame(_ frame: PeerFrame, from peer: NodeID) {
         guard fault == nil, !restart.isDeaf else { return }
         switch frame {
+        case .raft where isOldCopy, .snapshotOffer where isOldCopy: return
         case .raft(let message, let entries):
             if members.isStranger(peer), !Self.isHeardFromStrangers(message) { return }
             if case .preVoteRequest = message { perform(members.notices(to: [peer.rawValue], applied: appliedIndex)) }
@@ -34,6 +35,7 @@ extension Replica {
             if !members.isStranger(peer) { clocks.note(milliseconds, of: peer, now: clock.monotonicNanoseconds) }
         case .space(let report): if !members.isStranger(peer) { room.note(report, of: peer) }
         case .introduction(let introduction): introduced(peer, as: introduction)
+        case .starts(let report): onStarts(report, from: peer)
         case .notMember(let index): perform(members.onNotMember(by: peer, configuration: index))
         case .otherData(let index): perform(members.onOtherData(configuration: index))
         case .forward, .forwardReply:
@@ -147,6 +149,7 @@ extension Replica {
 
     func onConnected(_ peer: NodeID) {
         perform([members.introduction(to: peer)])
+        reportStarts(to: peer)
         perform(room.reports(to: [peer]))
         raft.onPeerConnected(peer.rawValue)
         drain()
@@ -155,6 +158,7 @@ extension Replica {
     func onDisconnected(_ peer: NodeID) {
         _ = followerReads.take(for: peer.rawValue)
         members.remove(peer)
+        startReports.received[peer.rawValue] = nil
         perform(download.interrupt(from: peer))
         raft.onPeerDisconnected(peer.rawValue)
         drain()

@@ -46,6 +46,7 @@ package final class Replica {
     var handOverTicks: Int?
 
     var members: Members
+    var startReports: StartReports
     var rows: RowIndexes
     var snapshots: SnapshotSchedule
     var download: SnapshotDownload
@@ -99,6 +100,7 @@ package final class Replica {
         appliedIndex = restored.appliedIndex
         members = Members(
             identity, settings.advertisement, restored.configurations, lastIndex: restored.raft.lastIndex)
+        startReports = StartReports(durable: restored.log.starts, renewedAt: restored.log.lastIndex)
         rows = RowIndexes(cacheBytes: settings.rowCacheBytes)
         snapshots = SnapshotSchedule(settings, newest: restored.snapshot)
         download = SnapshotDownload(pieceBytes: settings.snapshotPieceBytes)
@@ -136,6 +138,7 @@ package final class Replica {
         tickSync()
         tickHandOver()
         recordIntroductions()
+        tickStarts()
         restartLogIfPossible()
         maintainLog()
         tickUpkeep()

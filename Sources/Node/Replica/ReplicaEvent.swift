@@ -43,6 +43,12 @@ package enum ReplicaEvent {
     case replacementRefused([PartitionKey])
     /// This node has again all entries that it had acknowledged and then lost, for example in a crash of its machine.
     case rejoined
+    /// The peer remembers something that this node has forgotten, so this node's data is an older copy.
+    case oldCopy(knownBy: NodeID)
+    /// This old copy has learned the cluster's term, and takes part again.
+    case termLearned(UInt64)
+    /// A follower's log ends before the last entry that it has acknowledged.
+    case followerLostEntries(NodeID, acknowledged: UInt64, last: UInt64)
     /// The other nodes do not know this node as a member yet.
     case awaitingMembership
     /// A member with this node's id has another data directory. That member must be removed before this node can join.

@@ -20,6 +20,8 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
     }
 
     package private(set) var cacheIdentity: UInt64 = 1
+    /// Creation time of all files. It changes when they are restored one by one.
+    private var created: UInt64 = 1
     var tree = SimulatedDiskTree()
     private var handles: [Int64: (file: SimulatedDiskFile, path: String)] = [:]
     private var nextHandle: Int64 = 1
@@ -61,7 +63,16 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
         let copy = SimulatedDisk(seed: seed)
         copy.tree = tree.duplicate()
         copy.capacity = capacity
+        copy.created = created
         return copy
+    }
+
+    /// Replaces all files by those of `copy`. An image of the whole disk also restores their creation times.
+    package func restore(_ copy: SimulatedDisk, asImage: Bool) {
+        closeAll()
+        tree = copy.tree.duplicate()
+        cacheIdentity += 1
+        created = asImage ? copy.created : cacheIdentity
     }
 
     private func closeAll() {
@@ -206,6 +217,8 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
     package func size(_ file: DiskFile) throws(DiskFailure) -> UInt64 {
         UInt64(try resolve(file, "size").0.size)
     }
+
+    package func creationTime(_ file: DiskFile) -> UInt64 { created }
 
     package func read(_ file: DiskFile, offset: UInt64, count: Int) throws(DiskFailure) -> ByteSlice {
         let (found, path) = try resolve(file, "read")

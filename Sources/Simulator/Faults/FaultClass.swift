@@ -101,6 +101,9 @@ package enum FaultClass: String, CaseIterable, Sendable {
     // With `holdfast.acks.leader=allow`: records that the leader alone has acknowledged, and those of them lost later.
     case acknowledgedByLeader = "acknowledged-by-leader"
     case leaderAckLost = "leader-ack-lost"
+    // A node's data is replaced by an older copy of its files, or by an older image of its whole disk.
+    case oldCopy = "old-copy"
+    case oldImage = "old-image"
 }
 
 /// Number of times that each fault has taken effect.

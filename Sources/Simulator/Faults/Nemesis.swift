@@ -95,6 +95,7 @@ final class Nemesis {
             .truncatedFile:
             damage(fault, in: simulation)
         case .helix: damageEverywhere(in: simulation)
+        case .oldCopy, .oldImage: copyAndRestore(fault, in: simulation)
         case .bitRot: turnBits(in: simulation)
         case .lostBlock: random.chance(perMille: 700) ? damage(fault, in: simulation) : loseBlock(in: simulation)
         case .forgetfulMinority:

@@ -37,8 +37,8 @@ extension Simulation: FrameCarrier {
         }
     }
 
-    /// Kinds of the first frame on a connection: a node introduces itself, or refuses the other one.
-    private static let greetings: ClosedRange<UInt8> = 37...39
+    /// Kinds of the first frames on a connection: a node introduces itself, reports its starts, or refuses the peer.
+    private static let greetings: ClosedRange<UInt8> = 37...40
 
     /// Size in bytes of the longest frame that `LinkPair.narrowings` does not drop: heartbeats pass, records do not.
     private static let longestNarrowed = 160

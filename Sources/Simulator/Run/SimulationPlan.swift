@@ -96,6 +96,10 @@ package struct SimulationPlan: Sendable {
         settings.scrubMilliseconds = 50 << random.below(5)
         settings.log.residentEntries = random.pick([1, 1, 100, 200_000])
         settings.maximumUnflushedBytes = 32_768 << random.below(8)
+        settings.startRenewalMilliseconds = 250 << random.below(5)
+        if random.chance(perMille: 200), !faults.contains(.helix) {
+            faults += [.oldCopy, .oldCopy, .oldImage, .oldImage]
+        }
     }
 
     /// Whether some topics have `holdfast.flush=async`. Not in runs with both power failures and membership changes:
@@ -144,7 +148,7 @@ extension FaultClass {
     /// Faults that are drawn first. The excluded ones are newer and drawn later, or are only effects of other faults.
     static let injected: [FaultClass] = allCases.filter {
         !consequences.contains($0) && !added.contains($0)
-            && ![.lowSpace, .forgetfulMinority, .lostBlock, .truncatedFile, .helix].contains($0)
+            && ![.lowSpace, .forgetfulMinority, .lostBlock, .truncatedFile, .helix, .oldCopy, .oldImage].contains($0)
     }
 
     static let added: [FaultClass] = [.bitRot, .leaderRelay]
@@ -174,7 +178,8 @@ extension FaultClass {
     /// Faults that can destroy stored data. They hit only a fixed minority of the machines.
     static let ofVictims: [FaultClass] = [
         .syncError, .writeError, .readError, .damagedLog, .damagedSidecar, .damagedSnapshot, .damagedVoteSlot,
-        .staleSector, .misdirectedWrite, .lostDisk, .lostDiskAsFounder, .lostBlock, .truncatedFile, .bitRot,
+        .staleSector, .misdirectedWrite, .lostDisk, .lostDiskAsFounder, .lostBlock, .truncatedFile, .bitRot, .oldCopy,
+        .oldImage,
     ]
 
     /// Power failures. In runs with `holdfast.flush=async`, they can destroy data, and so hit only a fixed minority.

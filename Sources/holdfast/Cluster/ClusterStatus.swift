@@ -121,6 +121,7 @@ struct ClusterStatus {
     }
 
     private func role(of document: JSONValue) -> String {
+        if document["oldCopy"]?.flag == true { return "old copy (waits for the others)" }
         if document["learners"]?.elements.contains(document["node"] ?? .null) == true { return "learner" }
         if document["member"]?.flag == false { return "no member" }
         return (document["role"]?.text ?? "?") + (document["rejoining"]?.flag == true ? " (rejoining)" : "")

@@ -162,7 +162,7 @@ def flip_vote(round_):
     node.kill()
     path = group_files(node, "term-and-vote")[0]
     slot = round_.random.choice((0, 4096))
-    at = flip(round_, path, slot, slot + 768)
+    at = flip(round_, path, slot, slot + 1536)
     round_.injected(f"bit flipped at {at} of term-and-vote of node {node.number}")
     round_.await_failover()
     start_and_notice(node, path)

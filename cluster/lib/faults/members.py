@@ -2,7 +2,9 @@
 
 import shutil
 import threading
+import time
 
+from copies import copy_data, restart_and_meet, restore_data
 from faults.catalogue import fault
 from faults.cuts import both_ways, place
 from nodes import wait_until
@@ -21,6 +23,30 @@ def lost_disk(round_):
     round_.await_failover()
     round_.cluster.reseed(node)
     round_.say("its data is back")
+
+
+@fault("old-copy", "one node is restored from an older copy, while the only other node with the newest records is down")
+def old_copy(round_):
+    behind, restored, keeper = round_.random.sample(round_.cluster.nodes, 3)
+    # With an image of the disk, only the peers can recognise the copy. They must have seen a later start.
+    as_image = round_.random.random() < 0.5
+    round_.injected(f"node {restored.number} restored from an older {'image' if as_image else 'copy'}, "
+                    f"node {behind.number} lacks records, node {keeper.number} is down")
+    copy = copy_data(restored)
+    if as_image:
+        restart_and_meet(restored, behind)
+    behind.stop()
+    round_.stage.wait_written(time.monotonic(), 30)
+    restored.kill()
+    keeper.kill()
+    restore_data(restored, copy, as_image)
+    restored.start()
+    behind.start()
+    # The two nodes get time for an election, which must fail.
+    time.sleep(2)
+    round_.heal()
+    wait_until(lambda: (restored.status() or {}).get("rejoining") is False, 30,
+               f"node {restored.number} to rejoin")
 
 
 class Nuisance(threading.Thread):

@@ -1,0 +1,87 @@
+import Bytes
+
+/// Start numbers of this node and of its peers. They reveal a node that runs from an older copy of its data: a peer
+/// then remembers a start that the node does not know. See "Old copies" in `Node.docc/Node.md`.
+package struct Starts: Equatable, Sendable {
+    package struct Start: Equatable, Sendable {
+        package let number: UInt32
+        /// Random value. A restored copy uses the numbers of its lost starts again, but with other tags.
+        package let tag: UInt32
+    }
+
+    struct Sighting: Equatable, Sendable {
+        /// Random number that names the peer's data directory.
+        let directory: UInt64
+        let start: Start
+    }
+
+    /// Largest number of own starts, and of peers, that are kept.
+    static let capacity = 32
+
+    /// This node's latest starts, oldest first.
+    private(set) var own: [Start] = []
+    /// Newest known start of each peer. The one that changed last is at the end.
+    private(set) var sightings: [Sighting] = []
+
+    package init() {}
+
+    /// Whether `start` belongs to this node's past. A start from before all kept ones does: the data is newer than it.
+    package func includes(_ start: Start) -> Bool { own.contains(start) || start.number < own.first?.number ?? 0 }
+
+    /// Newest known start of the peer with this data directory; nil if none is known.
+    package func newest(of directory: UInt64) -> Start? { sightings.first { $0.directory == directory }?.start }
+
+    /// Adds a start. `lost` is a start that only a peer remembers; afterwards it belongs to the past, too.
+    package mutating func add(tag: UInt64, after lost: Start? = nil) {
+        let last = max(own.last?.number ?? 0, lost?.number ?? 0)
+        own = lost == nil ? own.suffix(Self.capacity - 1) : []
+        own.append(Start(number: last + 1, tag: UInt32(truncatingIfNeeded: tag)))
+    }
+
+    /// Remembers the newest start of a peer. An old copy changes nothing, so it is recognised again after a restart.
+    package mutating func remember(_ peer: Starts, of directory: UInt64) {
+        guard let start = peer.own.last else { return }
+        if let known = newest(of: directory), known == start || !peer.includes(known) { return }
+        sightings = sightings.filter { $0.directory != directory }.suffix(Self.capacity - 1)
+        sightings.append(Sighting(directory: directory, start: start))
+    }
+}
+
+/// Byte layout: count u8, own starts; count u8, for each peer its directory u64 and a start. Start: number u32, tag u32.
+extension Starts {
+    package init(reading reader: inout ByteReader) throws(DecodeError) {
+        for _ in 0..<(try Self.count(&reader)) { own.append(try Start(reading: &reader)) }
+        for _ in 0..<(try Self.count(&reader)) {
+            sightings.append(Sighting(directory: try reader.uint64(), start: try Start(reading: &reader)))
+        }
+    }
+
+    private static func count(_ reader: inout ByteReader) throws(DecodeError) -> Int {
+        let count = Int(try reader.uint8())
+        guard count <= capacity else { throw .badValue("number of starts", Int64(count)) }
+        return count
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.uint8(UInt8(own.count))
+        for start in own { start.encode(into: &writer) }
+        writer.uint8(UInt8(sightings.count))
+        for sighting in sightings {
+            writer.uint64(sighting.directory)
+            sighting.start.encode(into: &writer)
+        }
+    }
+}
+
+extension Starts.Start {
+    fileprivate init(reading reader: inout ByteReader) throws(DecodeError) {
+        self.init(number: try reader.uint32(), tag: try reader.uint32())
+        // A node needs centuries to reach this limit, and additions to smaller numbers cannot overflow.
+        guard number <= Int32.max else { throw .badValue("start number", Int64(number)) }
+    }
+
+    fileprivate func encode(into writer: inout ByteWriter) {
+        writer.uint32(number)
+        writer.uint32(tag)
+    }
+}

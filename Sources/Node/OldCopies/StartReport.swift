@@ -1,0 +1,55 @@
+import Bytes
+import LogStore
+import Raft
+
+/// Facts by which the receiver finds out whether its data is an older copy, and learns the cluster's term. A node sends
+/// them on each new link before any Raft message, and again with each new start number.
+struct StartReport: Equatable, Sendable {
+    /// The receiver's acknowledgements, as a leader remembers them.
+    struct Promise: Equatable, Sendable {
+        /// Data directory that the log records for the receiver (`NodeIdentity.incarnation`); 0 if there is no promise.
+        var directory: UInt64 = 0
+        /// Last entry that the receiver has reported as durable. Its term is 0 if the leader has deleted the entry.
+        var matched = Position.zero
+        var lossCount: UInt64 = 0
+    }
+
+    /// The sender's data directory (`NodeIdentity.incarnation`).
+    var directory: UInt64
+    var starts: Starts
+    var term: Term
+    /// True if the sender is an old copy itself, so that its term may be too low.
+    var isOldCopy: Bool
+    /// The sender's last log entry, and the members that its log names.
+    var last: Position
+    var membership: Membership
+    var promise = Promise()
+}
+
+/// Byte layout: the fields in declaration order.
+extension StartReport {
+    init(reading reader: inout ByteReader) throws(DecodeError) {
+        self.init(
+            directory: try reader.uint64(), starts: try Starts(reading: &reader), term: try reader.uint64(),
+            isOldCopy: try PeerFrame.flag(&reader), last: try PeerFrame.position(&reader),
+            membership: try Membership(reading: &reader),
+            promise: Promise(
+                directory: try reader.uint64(), matched: try PeerFrame.position(&reader),
+                lossCount: try reader.uint64()))
+        guard promise.lossCount < RaftMessage.limit else {
+            throw .badValue("number of losses", Int64(truncatingIfNeeded: promise.lossCount))
+        }
+    }
+
+    func encode(into writer: inout FrameWriter) {
+        writer.bytes.uint64(directory)
+        starts.encode(into: &writer.bytes)
+        writer.bytes.uint64(term)
+        writer.bytes.uint8(isOldCopy ? 1 : 0)
+        writer.position(last)
+        membership.encode(into: &writer.bytes)
+        writer.bytes.uint64(promise.directory)
+        writer.position(promise.matched)
+        writer.bytes.uint64(promise.lossCount)
+    }
+}

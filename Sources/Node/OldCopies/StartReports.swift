@@ -1,0 +1,26 @@
+import LogStore
+import Raft
+
+/// State of the exchange of start numbers with the connected peers.
+struct StartReports {
+    /// Start numbers that are durable here. Only these are sent: after a crash, a peer must not know a newer one.
+    var durable: Starts
+    /// Index of the last log entry when this node took its newest start number.
+    var renewedAt: UInt64
+    /// Newest report of each connected peer.
+    var received: [MemberID: StartReport] = [:]
+
+    /// Term in which an old copy may take part again; nil until enough voters have reported. The node may have helped
+    /// any majority to elect a leader, so one other member of each majority must report. Other old copies count only
+    /// if all voters have reported. The newest log names the voters, because the copy's own list may be out of date.
+    static func currentTerm(by reports: [MemberID: StartReport]) -> Term? {
+        let newest = reports.sorted { $0.key < $1.key }.map(\.value).max {
+            ($0.last.term, $0.last.index) < ($1.last.term, $1.last.index)
+        }
+        guard let voters = newest?.membership.voters, !voters.isEmpty else { return nil }
+        let sure = voters.count { reports[$0]?.isOldCopy == false }
+        guard sure > voters.count - Quorum.size(voters: voters.count) || voters.allSatisfy({ reports[$0] != nil })
+        else { return nil }
+        return reports.values.map(\.term).max()
+    }
+}
