@@ -39,6 +39,7 @@ extension BrokerState {
     }
 
     fileprivate mutating func perform(_ command: Command, _ changes: inout BrokerChanges) -> ApplyResult {
+        if let refusal = command.refusal(at: level) { return .refused(refusal) }
         changes.parts.formUnion(command.changedParts)
         return switch command {
         case .records(let command): apply(command, &changes)

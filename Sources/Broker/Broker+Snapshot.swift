@@ -26,18 +26,19 @@ extension Broker {
 }
 
 extension BrokerState {
-    static let snapshotVersion: UInt16 = 15
+    static let snapshotVersion: UInt16 = 16
 
     fileprivate func encode(hasIndex: Bool) -> [ByteSlice] {
         var snapshot = SnapshotWriter(hasIndex: hasIndex)
         snapshot.writer.uint16(Self.snapshotVersion)
         snapshot.writer.write(appliedIndex, appliedTerm, clock, doubtedSince, storageTimes)
+        snapshot.writer.uint16(level.rawValue)
         producers.encode(into: &snapshot)
         directory.encode(into: &snapshot)
         offsets.encode(into: &snapshot)
         groups.encode(into: &snapshot)
         configs.encode(into: &snapshot)
-        quotas.encode(into: &snapshot)
+        if level >= .quotas { quotas.encode(into: &snapshot) }
         transactions.encode(into: &snapshot)
         access.acls.encode(into: &snapshot)
         access.users.encode(into: &snapshot)
@@ -56,12 +57,16 @@ extension BrokerState {
         clock = try reader.read()
         doubtedSince = try reader.read()
         storageTimes = try reader.read()
+        level = ClusterLevel(rawValue: try reader.uint16())
+        guard ClusterLevel.supported.contains(level) else {
+            throw .badValue("cluster level, for this program,", Int64(level.rawValue))
+        }
         producers = try ProducerRegistry(from: &reader)
         directory = try TopicDirectory(from: &reader)
         offsets = try NameTable(from: &reader)
         groups = try NameTable(from: &reader)
         configs = try ConfigTable(from: &reader)
-        quotas = try QuotaTable(from: &reader)
+        if level >= .quotas { quotas = try QuotaTable(from: &reader) }
         transactions = try TransactionDirectory(from: &reader)
         access.acls = try AclTable(from: &reader)
         access.users = try ScramUsers(from: &reader)

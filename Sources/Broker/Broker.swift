@@ -14,6 +14,11 @@ package struct Broker: Sendable {
 }
 
 extension Broker {
+    /// Level at which the next entry is applied and snapshots are written. The node sets it from configuration entries.
+    package var level: ClusterLevel {
+        get { state.level }
+        set { state.level = newValue }
+    }
     /// Log index of the last entry applied; 0 before the first.
     package var appliedIndex: UInt64 { state.appliedIndex }
     package var appliedTerm: UInt64 { state.appliedTerm }

@@ -42,6 +42,8 @@ extension BrokerError: CustomStringConvertible {
         case .unknownGroup: "there is no such group"
         case .groupNotEmpty: "the group has members"
         case .offsetsExhausted: "the partition has used up all offsets"
+        case .levelTooLow(let needed, let current):
+            "this needs cluster level \(needed), but the cluster is at level \(current); see 'holdfast cluster upgrade'"
         case .entryFull: "the node is busy with a full entry; try again"
         case .replacedMeanwhile: "the batches have been replaced in the meantime"
         case .offsetMismatch(let expected, let found): "end offset \(found) where the leader had \(expected)"

@@ -48,6 +48,7 @@ package enum BrokerError: Error, Equatable, Sendable {
     case unknownGroup
     case groupNotEmpty
     case offsetsExhausted
+    case levelTooLow(needed: ClusterLevel, current: ClusterLevel)
     /// The log entry that the leader is filling has no room for the batches, or the request has too many compressed
     /// records to check. The client should try again.
     case entryFull

@@ -1,4 +1,5 @@
 struct BrokerState: Sendable {
+    var level = ClusterLevel.supported.upperBound
     var appliedIndex: UInt64 = 0
     var appliedTerm: UInt64 = 0
     /// For `clock` and `doubtedSince`, see the properties of `Broker`.

@@ -42,8 +42,7 @@ package final class CommandBatch: ProposalWaiter {
         switch outcome {
         case .accepted: break
         case .notLeading: settle(position, .notLeading)
-        case .tooLarge(let size, let limit):
-            settle(position, .applied(.refused(.messageTooLarge(size: size, limit: limit))))
+        case .refused(let error): settle(position, .applied(.refused(error)))
         }
     }
 

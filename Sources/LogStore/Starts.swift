@@ -47,7 +47,8 @@ package struct Starts: Equatable, Sendable {
     }
 }
 
-/// Byte layout: count u8, own starts; count u8, for each peer its directory u64 and a start. Start: number u32, tag u32.
+/// Byte layout: count u8, own starts; count u8, for each peer its directory u64 and a start. Start: number u32, tag
+/// u32.
 extension Starts {
     package init(reading reader: inout ByteReader) throws(DecodeError) {
         for _ in 0..<(try Self.count(&reader)) { own.append(try Start(reading: &reader)) }

@@ -95,6 +95,7 @@ extension Node {
         _ log: LogStore, _ recovered: RecoveredLog, _ environment: NodeEnvironment, _ identity: NodeIdentity
     ) throws(NodeFault) -> RestoredReplica {
         var broker = Broker()
+        broker.level = environment.settings.levels.upperBound
         var history = ConfigurationLog(base: identity.membership)
         if let snapshot = recovered.snapshot {
             (broker, history) = try SnapshotCodec.load(snapshot, of: log, from: environment.disk)
@@ -106,6 +107,7 @@ extension Node {
                 throw .undecodableEntry(index: configuration.index, error)
             }
         }
+        if let fault = environment.settings.fault(at: history.newest.level) { throw fault }
         let base = log.base
         // Without a snapshot, nothing is applied yet: the log begins with entry 1, or a peer must send a snapshot.
         let applied = recovered.snapshot?.index ?? base.index

@@ -34,6 +34,7 @@ package enum NodeFault: Error, Sendable {
     case foreignData(NodeID)
     /// The saved term is more than 2^32 ahead of the term of the last log entry.
     case impossibleTerm(UInt64, ofLastEntry: UInt64)
+    case unsupportedLevel(ClusterLevel, supported: ClosedRange<ClusterLevel>)
 }
 
 extension NodeFault {
@@ -84,6 +85,9 @@ extension NodeFault: CustomStringConvertible {
         case .impossibleTerm(let term, let last):
             "term-and-vote has term \(term), more than 2^32 ahead of the log's term \(last); this data cannot be used. "
                 + Self.seedAgain
+        case .unsupportedLevel(let level, let supported):
+            "the cluster is at level \(level), but this node supports only \(supported.words). Start it with a build "
+                + "that supports level \(level) ('holdfast version'), and without a lower max-cluster-level"
         case .foreignData(let node):
             """
             the cluster knows node \(node) with another data directory than this one, and entries that it has \

@@ -1,9 +1,12 @@
+import Broker
 import LogStore
 import Raft
 
 /// Settings of one node. Sizes are in bytes, times in the unit of their names.
 package struct NodeSettings: Sendable {
     package var advertisement = Advertisement()
+    /// Cluster levels that this node supports. With fewer than all, it behaves like an older build.
+    package var levels = ClusterLevel.supported
     package var raft = RaftSettings()
     package var log = LogStoreSettings()
     package var duties = DutySettings()

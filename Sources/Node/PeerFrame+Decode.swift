@@ -1,3 +1,4 @@
+import Broker
 import Bytes
 import LogStore
 import Ports
@@ -41,11 +42,9 @@ extension PeerFrame {
             .forward(
                 ForwardChannel(rawValue: try reader.uint8()), id: try reader.uint64(),
                 request: try reader.bytes(reader.remaining))
-        case .introduction:
-            .introduction(Introduction(
-                incarnation: try reader.uint64(), isFounder: try flag(&reader),
-                advertisement: try Advertisement(reading: &reader)))
+        case .introduction: .introduction(try Introduction(reading: &reader))
         case .starts: .starts(try StartReport(reading: &reader))
+        case .level: .level(ClusterLevel(rawValue: try reader.uint16()))
         case .notMember: .notMember(configuration: try reader.uint64())
         case .otherData: .otherData(configuration: try reader.uint64())
         case .forwardReply: .forwardReply(id: try reader.uint64(), reply: try reader.bytes(reader.remaining))

@@ -23,11 +23,9 @@ extension PeerFrame {
         case .forwardReply(let id, let reply):
             writer.bytes.uint64(id)
             writer.payload(reply)
-        case .introduction(let introduction):
-            writer.bytes.uint64(introduction.incarnation)
-            writer.bytes.uint8(introduction.isFounder ? 1 : 0)
-            introduction.advertisement.encode(into: &writer.bytes)
+        case .introduction(let introduction): introduction.encode(into: &writer.bytes)
         case .starts(let report): report.encode(into: &writer)
+        case .level(let level): writer.bytes.uint16(level.rawValue)
         case .notMember(let number), .otherData(let number): writer.bytes.uint64(number)
         case .snapshotRead(let snapshot, let offset, let length):
             writer.bytes.uint64(snapshot)
@@ -65,6 +63,7 @@ extension PeerFrame {
         case .forwardReply: .forwardReply
         case .introduction: .introduction
         case .starts: .starts
+        case .level: .level
         case .notMember: .notMember
         case .otherData: .otherData
         case .snapshotRead: .snapshotRead

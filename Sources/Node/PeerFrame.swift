@@ -1,3 +1,4 @@
+import Broker
 import Bytes
 import LogStore
 import Raft
@@ -32,6 +33,8 @@ enum PeerFrame {
     /// The configuration at this log index records another data directory for the receiver's id.
     case otherData(configuration: UInt64)
     case starts(StartReport)
+    /// The cluster's level, for a receiver that does not support it.
+    case level(ClusterLevel)
 
     /// Term that the receiver may enter because of this frame; 0 if the frame has none.
     var term: Term {
@@ -49,6 +52,6 @@ enum PeerFrameKind: UInt8 {
     case preVoteRequest = 1, preVoteReply, voteRequest, voteReply, append, appendReply, heartbeat, heartbeatReply
     case snapshot, snapshotReply, timeoutNow
     case forward = 32, forwardReply, snapshotRead, snapshotPart
-    case introduction = 37, notMember, otherData, starts
+    case introduction = 37, notMember, otherData, starts, level
     case repairRead = 48, repairEntries, repairAbsent, repairDamaged, chain, clock, space, repairDeleted
 }

@@ -1,3 +1,4 @@
+import Broker
 import Bytes
 import Node
 import Raft
@@ -47,6 +48,15 @@ struct AdminProblem: Error {
                 409, "no-quorum",
                 "after this change only \(reachable) voters could be reached, but \(needed) are needed to store "
                     + "anything; start the others first")
+        }
+    }
+
+    init(_ obstacle: UpgradeObstacle) {
+        switch obstacle {
+        case .absent(let node):
+            self.init(409, "member-absent", "node \(node) is not connected; start it, or remove it from the cluster")
+        case .olderBuild(let node, let levels):
+            self.init(409, "older-build", "node \(node) supports only \(levels.words); restart it with the new build")
         }
     }
 

@@ -1,3 +1,4 @@
+import Broker
 import Glibc
 import GatewayCore
 import KafkaGateway
@@ -14,6 +15,7 @@ extension Configuration {
         settings.minimumFreeBytes = UInt64(minimumFreeBytes)
         settings.cacheBytes = cacheBytes
         settings.snapshotIntervalBytes = snapshotBytes
+        settings.levels = levels
         settings.rewriteCheckMilliseconds = rewriteCheckMilliseconds
         settings.duties.retentionCheckMilliseconds = retentionCheckMilliseconds
         settings.duties.offsetRetentionMilliseconds = Int64(offsetRetentionMinutes) * 60_000

@@ -1,3 +1,4 @@
+import Broker
 import Ports
 import SystemIO
 
@@ -41,6 +42,7 @@ package struct Configuration: Sendable {
     package var minimumFreeBytes: Int
     package var cacheBytes: Int
     package var snapshotBytes: Int
+    package var levels: ClosedRange<ClusterLevel>
     package var electionMilliseconds: Int
     package var heartbeatMilliseconds: Int
     package var logLevel: LogLevel
@@ -82,6 +84,9 @@ package struct Configuration: Sendable {
         minimumFreeBytes = try values.integer("min-free-bytes", in: 0...(1 << 60), default: 2 * segmentBytes)
         cacheBytes = try values.integer("cache-bytes", in: 0...(1 << 40))
         snapshotBytes = try values.integer("snapshot-bytes", in: (1 << 20)...(1 << 40))
+        let (lowest, highest) = (ClusterLevel.supported.lowerBound, ClusterLevel.supported.upperBound)
+        let limit = try values.integer("max-cluster-level", in: Int(lowest.rawValue)...Int(highest.rawValue))
+        levels = lowest...ClusterLevel(rawValue: UInt16(limit))
         electionMilliseconds = try values.integer("election-ms", in: 50...60_000)
         heartbeatMilliseconds = try values.integer("heartbeat-ms", in: 10...10_000)
         let level = try values.text("log-level")

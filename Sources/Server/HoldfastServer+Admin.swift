@@ -97,6 +97,8 @@ extension HoldfastServer {
             ("role", .string("\(status.role)")), ("term", number(status.term)),
             ("leader", status.leader.map { number($0.rawValue) } ?? .null),
             ("ready", .bool(status.isReady)), ("rejoining", .bool(status.isRejoining)),
+            ("version", .string(Version.text)), ("level", number(node.replica.level.rawValue)),
+            ("maxLevel", number(node.settings.levels.upperBound.rawValue)),
             ("oldCopy", .bool(node.replica.isOldCopy)), ("disk", status.diskSpace.map(document) ?? .null),
             ("intakeStopped", .bool(status.isIntakeStopped)), ("first", number(status.firstIndex)),
             ("last", number(status.lastIndex)), ("flushed", number(status.flushedIndex)),

@@ -1,3 +1,4 @@
+import Broker
 import Bytes
 import KafkaGateway
 import Node
@@ -150,6 +151,7 @@ extension HoldfastServer {
         case .promote(let member): change(.promote(member.rawValue), of: member, nil, answer)
         case .remove(let member): change(.remove(member.rawValue), of: member, nil, answer)
         case .transfer(let target): transfer(to: target, answer)
+        case .upgrade: upgrade(answer)
         }
     }
 
@@ -158,12 +160,28 @@ extension HoldfastServer {
         _ answer: @escaping (HTTPResponse) -> Void
     ) {
         logger.info("change of the membership requested", ["change": "\(change)"])
+        node.replica.change(change, record: record, respond(about: member, answer))
+    }
+
+    /// Writes a configuration with the highest level that all members support, also if the cluster has it already.
+    private func upgrade(_ answer: @escaping (HTTPResponse) -> Void) {
+        do throws(UpgradeObstacle) {
+            let level = try node.replica.commonLevel()
+            logger.info("upgrade requested", ["from": node.replica.level, "to": level])
+            node.replica.change(.restate, level: level, respond(about: configuration.node, answer))
+        } catch {
+            answer(AdminProblem(error).response)
+        }
+    }
+
+    private func respond(about member: NodeID, _ answer: @escaping (HTTPResponse) -> Void) -> (ChangeOutcome) -> Void {
         let own = configuration.node
-        node.replica.change(change, record: record) { [memberList] outcome in
+        return { [unowned self, memberList] outcome in
             switch outcome {
             case .committed(let index):
                 let document = JSONValue.object([
                     ("index", .integer(Int64(clamping: index))), ("leader", .integer(Int64(own.rawValue))),
+                    ("level", .integer(Int64(node.replica.level.rawValue))),
                 ])
                 answer(.json(document.encoded + "\n"))
             case .refused(let refusal):

@@ -17,6 +17,7 @@ extension HoldfastServer {
         }
         page.gauge("holdfast_term", "current Raft term", status.term)
         page.gauge("holdfast_leader", "node id of the leader, 0 if unknown", status.leader?.rawValue ?? 0)
+        page.gauge("holdfast_cluster_level", "version of what the cluster writes", node.replica.level.rawValue)
         page.gauge("holdfast_ready", "1 when the node can serve", status.isReady ? 1 : 0)
         page.gauge(
             "holdfast_rejoining", "1 while the node may lack entries that it has acknowledged",

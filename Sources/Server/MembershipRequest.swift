@@ -2,13 +2,14 @@ import Bytes
 import Node
 import Ports
 
-/// Request of the admin port that changes the membership or the leader.
+/// Request of the admin port that changes the membership, the leader or the cluster level.
 enum MembershipRequest {
     /// `kafka` is the new node's Kafka address; nil if it is not known yet. The node announces it after joining.
     case add(NodeID, peer: Endpoint, kafka: Endpoint?)
     case promote(NodeID)
     case remove(NodeID)
     case transfer(NodeID)
+    case upgrade
 
     init(path: String, body: ByteSlice) throws(AdminProblem) {
         let text = body.withUnsafeBytes { String(validating: $0, as: UTF8.self) }
@@ -20,17 +21,17 @@ enum MembershipRequest {
             throw .badRequest("the body is \(error)")
         }
         guard case .object(let members) = document else { throw .badRequest("the body is not a JSON object") }
-        let node = try Self.node(document)
         let known: [String]
         switch path {
         case "/cluster/add":
             known = ["node", "peer", "kafka"]
             self = .add(
-                node, peer: try Self.endpoint("peer", document),
+                try Self.node(document), peer: try Self.endpoint("peer", document),
                 kafka: document["kafka"] == nil ? nil : try Self.endpoint("kafka", document))
-        case "/cluster/promote": (self, known) = (.promote(node), ["node"])
-        case "/cluster/remove": (self, known) = (.remove(node), ["node"])
-        case "/cluster/transfer": (self, known) = (.transfer(node), ["node"])
+        case "/cluster/promote": (self, known) = (.promote(try Self.node(document)), ["node"])
+        case "/cluster/remove": (self, known) = (.remove(try Self.node(document)), ["node"])
+        case "/cluster/transfer": (self, known) = (.transfer(try Self.node(document)), ["node"])
+        case "/cluster/upgrade": (self, known) = (.upgrade, [])
         default: throw AdminProblem(404, "not-found", "there is no \(path)")
         }
         if let other = members.first(where: { !known.contains($0.0) }) {

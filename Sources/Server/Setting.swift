@@ -1,3 +1,5 @@
+import Broker
+
 /// Setting of `holdfast serve`: a flag `--name`, a line `name = value` in the configuration file, and an environment
 /// variable HOLDFAST_NAME. Flags take precedence over the environment, and the environment over the file.
 package struct Setting: Sendable {
@@ -63,6 +65,9 @@ package struct Setting: Sendable {
             "free disk space below which no records are taken, 0 for no limit (default: twice segment-bytes)"),
         Setting("cache-bytes", "BYTES", "newest log entries kept in memory", "67108864"),
         Setting("snapshot-bytes", "BYTES", "log bytes between two snapshots of the state", "268435456"),
+        Setting(
+            "max-cluster-level", "N", "behave like an older build, which supports no higher cluster level",
+            "\(ClusterLevel.supported.upperBound)"),
         Setting("election-ms", "MS", "silence after which a follower asks for votes (up to twice this)", "300"),
         Setting("heartbeat-ms", "MS", "interval of the leader's heartbeats", "50"),
         Setting("log-level", "debug|info|warn|error", "least severe log line that is printed", "info"),

@@ -132,7 +132,8 @@ import Testing
         #expect(cluster.members.allSatisfy { $0.node?.replica.log.lossCount == 0 })
     }
 
-    @Test(arguments: [(1 << 32) + 10, (1 << 62) - 1, UInt64.max]) func anImpossibleTermIsRefused(_ term: UInt64) throws {
+    @Test(arguments: [0x1_0000_0010, 0x3fff_ffff_ffff_ffff, .max] as [UInt64])
+    func anImpossibleTermIsRefused(_ term: UInt64) throws {
         let node = try #require(restored.node)
         let before = node.replica.term
         var refused: [UInt64] = []

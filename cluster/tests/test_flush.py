@@ -99,7 +99,7 @@ def test_a_node_whose_machine_has_crashed_rejoins(cluster, tmp_path):
         node.start()
 
     def rejoined(node):
-        return "has again what was lost" in node.log.read_text()
+        return "node has rejoined" in node.log.read_text()
 
     leader = cluster.leader()
     follower = next(node for node in cluster.nodes if node is not leader)

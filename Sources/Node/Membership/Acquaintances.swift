@@ -1,13 +1,5 @@
+import Broker
 import Raft
-
-/// Facts that a node tells each of its peers about itself.
-struct Introduction: Equatable, Sendable {
-    /// Random number of the node's data directory (`NodeIdentity.incarnation`); 0 after the node was removed.
-    var incarnation: UInt64
-    /// Whether the data directory was formatted for a new cluster, not to join one.
-    var isFounder: Bool
-    var advertisement = Advertisement()
-}
 
 /// Facts that the connected peers have told about themselves, compared with the members in the log.
 struct Acquaintances {
@@ -20,10 +12,13 @@ struct Acquaintances {
     /// Whether the leader must compare the member records in the log with `introductions`, and write what is missing.
     var isRecordDue = true
 
-    init(_ identity: NodeIdentity, _ advertisement: Advertisement = Advertisement()) {
+    init(
+        _ identity: NodeIdentity, _ advertisement: Advertisement = Advertisement(),
+        levels: ClosedRange<ClusterLevel> = ClusterLevel.supported
+    ) {
         own = Introduction(
             incarnation: identity.incarnation, isFounder: identity.membership.contains(identity.node.rawValue),
-            advertisement: advertisement)
+            advertisement: advertisement, levels: levels)
     }
 
     mutating func add(_ peer: MemberID, _ introduction: Introduction, _ configuration: GroupConfiguration) {
@@ -80,7 +75,7 @@ struct Acquaintances {
         }
         let completed = GroupConfiguration(
             membership: configuration.membership, records: records.filter { $0 != MemberRecord(id: $0.id) })
-        return completed == configuration ? nil : completed.records
+        return completed.records == configuration.records ? nil : completed.records
     }
 
     /// Nil if the member has not introduced itself, or if the peer with its id has another data directory.

@@ -1,15 +1,19 @@
+import Broker
 import Bytes
 import Raft
 
-/// The contents of a configuration entry: the members, and a record of each.
+/// The contents of a configuration entry: the members, a record of each, and the cluster level.
 /// Payload: membership (see `Membership.encode`), record count u16. Each record: member u32, incarnation u64, then 0,
-/// or 1 and the endpoint for peers, then the advertisement (see `Advertisement.encode`).
+/// or 1 and the endpoint for peers, then the advertisement (see `Advertisement.encode`). Last: level u16, or 0.
 package struct GroupConfiguration: Hashable, Sendable {
     package let membership: Membership
     /// Details of the members, ascending by id. A member without any details is left out.
     package let records: [MemberRecord]
+    /// Level of all later entries; nil until the cluster's first leader has set it.
+    package let level: ClusterLevel?
 
-    package init(membership: Membership, records: [MemberRecord] = []) {
+    package init(membership: Membership, records: [MemberRecord] = [], level: ClusterLevel? = nil) {
+        self.level = level
         self.membership = membership
         self.records = records.filter { membership.contains($0.id) }.sorted { $0.id < $1.id }
     }
@@ -48,7 +52,8 @@ extension GroupConfiguration {
             }
             records.append(record)
         }
-        self.init(membership: membership, records: records)
+        let level = try reader.uint16()
+        self.init(membership: membership, records: records, level: level == 0 ? nil : ClusterLevel(rawValue: level))
     }
 
     init(decoding payload: [ByteSlice]) throws(DecodeError) {
@@ -77,6 +82,7 @@ extension GroupConfiguration {
             record.peer?.encode(into: &writer)
             record.advertisement.encode(into: &writer)
         }
+        writer.uint16(level?.rawValue ?? 0)
     }
 
     func encoded() -> ByteSlice {

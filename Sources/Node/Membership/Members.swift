@@ -13,13 +13,11 @@ struct Members {
     /// Log index of the newest configuration without this node, as reported by peers; nil if none was reported.
     private var outsideSince: UInt64?
 
-    init(
-        _ identity: NodeIdentity, _ advertisement: Advertisement, _ configurations: ConfigurationLog, lastIndex: UInt64
-    ) {
+    init(_ identity: NodeIdentity, _ settings: NodeSettings, _ configurations: ConfigurationLog, lastIndex: UInt64) {
         node = identity.node.rawValue
         recoveredIndex = lastIndex
         self.configurations = configurations
-        acquaintances = Acquaintances(identity, advertisement)
+        acquaintances = Acquaintances(identity, settings.advertisement, levels: settings.levels)
     }
 
     var newest: GroupConfiguration { configurations.newest }

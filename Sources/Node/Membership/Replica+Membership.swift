@@ -1,3 +1,4 @@
+import Broker
 import LogStore
 import Ports
 import Raft
@@ -51,9 +52,11 @@ extension Replica {
 
     // MARK: Changes
 
-    /// `record` has the member's new details; nil keeps the old ones. `answer` is called once, with the outcome.
+    /// `record` has the member's new details, `level` the new cluster level; nil keeps the old ones. `answer` is called
+    /// once, with the outcome.
     package func change(
-        _ change: MembershipChange, record: MemberRecord? = nil, _ answer: @escaping (ChangeOutcome) -> Void
+        _ change: MembershipChange, record: MemberRecord? = nil, level: ClusterLevel? = nil,
+        _ answer: @escaping (ChangeOutcome) -> Void
     ) {
         sealTurn()
         // A voter needs a recorded data directory. Otherwise another machine with the same id could vote in its place.
@@ -62,7 +65,8 @@ extension Replica {
         {
             return answer(.refused(.notCaughtUp(matched: progress.matched, last: log.lastIndex)))
         }
-        switch propose(change, records: record.map(configuration.records(with:)) ?? configuration.records) {
+        let records = record.map(configuration.records(with:)) ?? configuration.records
+        switch propose(change, records: records, level: level) {
         case .refused(.alreadyMember): answerIfLeader(.alreadyMember, answer)
         case .refused(.unknownMember): answerIfLeader(.unknownMember, answer)
         case .refused(let refusal): answer(.refused(refusal))
@@ -79,10 +83,12 @@ extension Replica {
         }
     }
 
-    private func propose(_ change: MembershipChange, records: [MemberRecord]) -> ChangeResult {
+    private func propose(
+        _ change: MembershipChange, records: [MemberRecord], level: ClusterLevel? = nil
+    ) -> ChangeResult {
         let result = raft.change(change)
         guard case .accepted(let position, let membership) = result else { return result }
-        let configuration = GroupConfiguration(membership: membership, records: records)
+        let configuration = GroupConfiguration(membership: membership, records: records, level: level ?? self.level)
         appendOwn(kind: .configuration, payload: [configuration.encoded()], at: position)
         remember(configuration, at: position.index)
         return result
@@ -106,7 +112,9 @@ extension Replica {
     /// Decodes and remembers the configuration in `entry`. False if that fails and the node has to stop.
     func remember(_ entry: LogEntry) -> Bool {
         do {
-            remember(try GroupConfiguration(decoding: entry.payload), at: entry.index)
+            let configuration = try GroupConfiguration(decoding: entry.payload)
+            guard requireSupport(of: configuration.level) else { return false }
+            remember(configuration, at: entry.index)
             return true
         } catch {
             stop(.undecodableEntry(index: entry.index, error))
@@ -119,6 +127,7 @@ extension Replica {
     }
 
     func configurationApplied(at index: UInt64) {
+        if let level = configurations.entry(at: index).configuration.level { broker.level = level }
         perform(members.onApplied(index))
         guard isLeader, !configuration.membership.contains(node.rawValue) else { return }
         // This leader was removed, and Raft has told another member to take over.
@@ -127,6 +136,7 @@ extension Replica {
     }
 
     func introduced(_ peer: NodeID, as introduction: Introduction) {
+        tellLevel(to: peer, supporting: introduction.levels)
         perform(members.onIntroduction(introduction, of: peer, applied: appliedIndex))
     }
 }

@@ -36,6 +36,7 @@ extension Replica {
         case .space(let report): if !members.isStranger(peer) { room.note(report, of: peer) }
         case .introduction(let introduction): introduced(peer, as: introduction)
         case .starts(let report): onStarts(report, from: peer)
+        case .level(let level): requireSupport(of: level)
         case .notMember(let index): perform(members.onNotMember(by: peer, configuration: index))
         case .otherData(let index): perform(members.onOtherData(configuration: index))
         case .forward, .forwardReply:

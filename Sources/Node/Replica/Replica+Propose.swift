@@ -9,8 +9,8 @@ package enum ProposeOutcome {
     case accepted(index: UInt64)
     /// This node does not lead, has not applied the first entry of its term yet, or hands over leadership. Retriable.
     case notLeading(leader: NodeID?)
-    /// The command does not fit into an entry; sizes in bytes.
-    case tooLarge(size: Int, limit: Int)
+    /// The command does not fit into an entry, or the cluster's level does not have it.
+    case refused(BrokerError)
 }
 
 extension Replica {
@@ -23,8 +23,9 @@ extension Replica {
     package func propose(_ command: Command, waiter: any ProposalWaiter, ticket: UInt64) -> ProposeOutcome {
         let payload = command.encode()
         if payload.count > settings.maximumProposalBytes {
-            return .tooLarge(size: payload.count, limit: settings.maximumProposalBytes)
+            return .refused(.messageTooLarge(size: payload.count, limit: settings.maximumProposalBytes))
         }
+        if admission != nil, let refusal = command.refusal(at: broker.level) { return .refused(refusal) }
         sealTurn()
         guard admission != nil, case .accepted(let position, _) = raft.propose(count: 1) else {
             return .notLeading(leader: leader)

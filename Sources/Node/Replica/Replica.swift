@@ -98,8 +98,7 @@ package final class Replica {
         broker = restored.broker
         lastTimestamp = restored.lastTimestamp
         appliedIndex = restored.appliedIndex
-        members = Members(
-            identity, settings.advertisement, restored.configurations, lastIndex: restored.raft.lastIndex)
+        members = Members(identity, settings, restored.configurations, lastIndex: restored.raft.lastIndex)
         startReports = StartReports(durable: restored.log.starts, renewedAt: restored.log.lastIndex)
         rows = RowIndexes(cacheBytes: settings.rowCacheBytes)
         snapshots = SnapshotSchedule(settings, newest: restored.snapshot)

@@ -103,7 +103,18 @@ struct ClusterStatus {
         }
         let isStopped = best?["intakeStopped"]?.flag == true
         return "leader: node \(leader), term \(term); \(answered) of \(nodes.count) nodes answered"
-            + (isStopped ? "\nno records are taken: disks are low on space" : "")
+            + (isStopped ? "\nno records are taken: disks are low on space" : "") + upgradeAdvice
+    }
+
+    /// Line that names the next step of an upgrade; empty if no node supports a higher level than the cluster has.
+    private var upgradeAdvice: String {
+        let documents = nodes.compactMap(\.document)
+        guard let level = best?["level"]?.int else { return "" }
+        let older = documents.filter { $0["maxLevel"]?.int ?? 0 <= level }.map { Self.number($0["node"]) }
+        if older.count == documents.count { return "" }
+        let step = older.isEmpty
+            ? "'holdfast cluster upgrade' raises it" : "nodes with an older build: \(older.joined(separator: ", "))"
+        return "\ncluster level \(level); \(step)"
     }
 
     private func row(_ report: NodeReport) -> [String] {

@@ -1,7 +1,8 @@
 extension Command {
     /// All commands, in the order in which `holdfast help` lists them.
     static let all: [Command] = [
-        format, serve, health, status, clusterAdd, clusterPromote, clusterRemove, clusterTransfer, topicCreate,
+        format, serve, health, status, clusterAdd, clusterPromote, clusterRemove, clusterTransfer, clusterUpgrade,
+        topicCreate,
         topicList, topicDescribe, topicConfigure, topicDelete, groupList, groupDescribe, groupResetOffsets, groupDelete,
         quotaList, quotaSet, userList, userSet, userDelete, aclList, aclAdd, aclRemove, produce, consume, outcome,
         bench, fill, contextList, contextUse, contextShow, contextAdd, contextRemove, completion, verify, simulate,

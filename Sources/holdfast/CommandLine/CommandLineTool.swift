@@ -1,3 +1,5 @@
+import Server
+
 /// Runs the command that the arguments name and prints errors. Exit codes: 0 success, 1 failure, 2 wrong arguments.
 struct CommandLineTool {
     let commands: [Command]

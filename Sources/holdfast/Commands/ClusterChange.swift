@@ -28,9 +28,21 @@ struct ClusterChange {
     mutating func post(
         _ action: String, _ node: Int, _ addresses: [(String, String)] = [], settledBy settled: String
     ) throws(CommandFailure) {
+        let fields = [("node", JSONValue.integer(Int64(node)))] + addresses.map { ($0.0, JSONValue.string($0.1)) }
+        try post(action, fields, settledBy: settled)
+    }
+
+    /// Raises the cluster level. Returns the level that the nodes report afterwards; nil if none answers.
+    mutating func upgrade() throws(CommandFailure) -> Int64? {
+        try post("upgrade", [], settledBy: nil)
+        return statuses().compactMap { $0["level"]?.int }.max()
+    }
+
+    private mutating func post(
+        _ action: String, _ fields: [(String, JSONValue)], settledBy settled: String?
+    ) throws(CommandFailure) {
         nodes.restart()
         Progress.show("waiting for the cluster")
-        let fields = [("node", JSONValue.integer(Int64(node)))] + addresses.map { ($0.0, JSONValue.string($0.1)) }
         let body = JSONValue.object(fields).encoded
         var mayBeDone = false
         while true {

@@ -79,6 +79,22 @@ extension Command {
         return 0
     }
 
+    static let clusterUpgrade = Command(
+        "cluster upgrade", "raise the cluster level after all nodes have got a new build",
+        flags: Flag.adminCluster,
+        details: """
+            The cluster level says which formats and features the cluster uses. This command raises it to the highest
+            level that all nodes support. All nodes must be running.
+
+            Until then, any node can go back to its old build. Afterwards, an old build refuses to start.
+            """
+    ) { arguments throws(CommandFailure) in
+        var run = try ClusterChange(arguments)
+        let level = try run.upgrade().map { "level \($0), the highest" } ?? "the highest level"
+        Console.error("the cluster is at \(level) that all nodes support")
+        return 0
+    }
+
     private static func number(_ flag: String, _ arguments: Arguments) throws(CommandFailure) -> Int {
         try arguments.integer(flag, in: 1...Int(Int32.max))
     }

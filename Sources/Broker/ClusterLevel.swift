@@ -1,0 +1,38 @@
+/// Version of the commands and snapshots that a cluster writes. The log sets it, so all nodes apply an entry at the
+/// same level. `Server.docc/Upgrades.md` says how to add one.
+package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
+    package let rawValue: UInt16
+
+    package init(rawValue: UInt16) { self.rawValue = rawValue }
+
+    /// Topics, producers, groups, transactions, users and settings.
+    package static let first = ClusterLevel(rawValue: 1)
+    /// Adds client quotas.
+    package static let quotas = ClusterLevel(rawValue: 2)
+
+    /// Levels that this build reads and writes.
+    package static let supported = first...quotas
+
+    package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
+    package var description: String { "\(rawValue)" }
+}
+
+extension ClosedRange<ClusterLevel> {
+    /// Text for messages: "level 1", or "levels 1 to 2".
+    package var words: String {
+        lowerBound == upperBound ? "level \(lowerBound)" : "levels \(lowerBound) to \(upperBound)"
+    }
+}
+
+extension Command {
+    /// Refusal if a cluster at `level` must not write this command, because some of its nodes may not know it.
+    package func refusal(at level: ClusterLevel) -> BrokerError? {
+        let needed: ClusterLevel =
+            switch self {
+            case .records, .topics, .producers, .transactions, .offsets, .groups, .access, .configuration, .clock:
+                .first
+            case .quotas: .quotas
+            }
+        return needed > level ? .levelTooLow(needed: needed, current: level) : nil
+    }
+}

@@ -1,0 +1,8 @@
+import Broker
+
+/// Version of this build. `Server.docc/Changelog.md` lists all versions.
+package enum Version {
+    package static let text = "0.1.0"
+    /// Supported cluster levels, as "levels 1 to 2".
+    package static let levels = ClusterLevel.supported.words
+}

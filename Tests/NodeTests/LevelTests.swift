@@ -1,0 +1,80 @@
+import Broker
+import Bytes
+import Raft
+import Simulator
+import Testing
+
+@testable import Node
+
+/// Clusters whose nodes support different levels. Each test begins with three nodes of a build that has only level 1.
+@Suite struct LevelTests {
+    private static let old = ClusterLevel.first...ClusterLevel.first
+    private let cluster: SimulatedCluster
+    private let writer: Writer
+
+    init() throws {
+        var settings = NodeSettings()
+        settings.log.segmentBytes = 64 << 10
+        settings.snapshotIntervalEntries = 5
+        settings.levels = Self.old
+        cluster = try SimulatedCluster(count: 3, seed: 1, settings: settings)
+        writer = try Writer(cluster)
+        cluster.run(milliseconds: 100)
+    }
+
+    /// Restarts the members one by one with another build. Returns the leader.
+    @discardableResult private func roll(_ members: [Machine], _ levels: ClosedRange<ClusterLevel>) throws -> Replica {
+        cluster.settings.levels = levels
+        for member in members {
+            try cluster.restart(member)
+            try #require(cluster.run(until: { cluster.leader != nil }))
+            try writer.produce(["a", "b", "c", "d", "e", "f"])
+        }
+        return try #require(cluster.leader?.node?.replica)
+    }
+
+    @Test func theLevelRisesOnlyIfAllMembersSupportIt() throws {
+        #expect(try roll([], Self.old).commonLevel() == .first)
+        var leader = try roll(Array(cluster.members.prefix(2)), ClusterLevel.supported)
+        #expect(throws: UpgradeObstacle.olderBuild(cluster.member(3).id, Self.old)) { try leader.commonLevel() }
+        leader = try roll([cluster.member(3)], ClusterLevel.supported)
+        #expect(try leader.commonLevel() == ClusterLevel.supported.upperBound)
+        #expect(cluster.members.allSatisfy { $0.node?.replica.broker.level == .first })
+        let follower = try #require(cluster.members.first { $0.id != leader.node })
+        cluster.crash(follower, losesPower: false)
+        #expect(throws: UpgradeObstacle.absent(follower.id)) { try leader.commonLevel() }
+    }
+
+    @Test func aCommandOfAHigherLevelIsNeitherWrittenNorApplied() throws {
+        let leader = try roll(cluster.members, ClusterLevel.supported)
+        let change = QuotaChange(kind: .producerByteRate, bits: Double(1_000).bitPattern)
+        let command = Command.quotas(.set(QuotaEntity(user: .standard, client: nil), changes: [change]))
+        let last = leader.log.lastIndex
+        _ = leader.propose(command, waiter: writer, ticket: 0)
+        #expect(leader.log.lastIndex == last)
+        #expect(leader.broker.preview(command) == .refused(.levelTooLow(needed: .quotas, current: .first)))
+        leader.change(.restate, level: .quotas) { _ in }
+        cluster.settle()
+        _ = leader.propose(command, waiter: writer, ticket: 0)
+        cluster.settle()
+        try roll(cluster.members, ClusterLevel.supported)
+        #expect(cluster.members.allSatisfy { $0.node?.replica.broker.quotas.entries.count == 1 })
+    }
+
+    /// One node misses the entry that raises the level, one has it, and one is new.
+    @Test func anOlderBuildStopsAfterTheLevelWasRaised() throws {
+        let leader = try roll(cluster.members, ClusterLevel.supported)
+        let followers = cluster.members.filter { $0.id != leader.node }
+        cluster.crash(followers[0], losesPower: false)
+        leader.change(.restate, level: .quotas) { _ in }
+        cluster.settle()
+        cluster.settings.levels = Self.old
+        try cluster.start(followers[0])
+        let joining = try cluster.addMachine()
+        cluster.settle()
+        let atStart = #expect(throws: NodeFault.self) { try cluster.restart(followers[1]) }
+        for fault in [followers[0].fault, joining.fault, atStart] {
+            #expect(fault?.description.hasPrefix("the cluster is at level 2, but this node supports only") == true)
+        }
+    }
+}
