@@ -291,7 +291,7 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
 
     package func rename(_ from: String, to: String) throws(DiskFailure) {
         let isLast = try beginChange("rename", from)
-        guard tree.file(from) != nil else { throw failure("rename", from, 2, "No such file or directory") }
+        guard tree.exists(from) else { throw failure("rename", from, 2, "No such file or directory") }
         guard SimulatedDiskTree.parent(from) == SimulatedDiskTree.parent(to) else {
             throw failure("rename", from, 18, "Invalid cross-device link")
         }
@@ -301,7 +301,8 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
 
     package func remove(_ path: String) throws(DiskFailure) {
         let isLast = try beginChange("remove", path)
-        guard tree.file(path) != nil else { throw failure("remove", path, 2, "No such file or directory") }
+        guard tree.exists(path) else { throw failure("remove", path, 2, "No such file or directory") }
+        guard tree.list(path)?.isEmpty ?? true else { throw failure("remove", path, 39, "Directory not empty") }
         tree.remove(path)
         try endChange("remove", path, isLast: isLast)
     }

@@ -7,11 +7,12 @@ struct SimulatedDiskTree {
         case unlink(String)
         case rename(from: String, to: String, SimulatedDiskFile)
         case directory(String)
+        case renameDirectory(from: String, to: String)
 
         var parent: String {
             switch self {
             case .link(let path, _), .unlink(let path), .directory(let path): SimulatedDiskTree.parent(path)
-            case .rename(let from, _, _): SimulatedDiskTree.parent(from)
+            case .rename(let from, _, _), .renameDirectory(let from, _): SimulatedDiskTree.parent(from)
             }
         }
     }
@@ -23,7 +24,14 @@ struct SimulatedDiskTree {
         mutating func apply(_ change: Change) {
             switch change {
             case .link(let path, let file): files[path] = file
-            case .unlink(let path): files[path] = nil
+            case .unlink(let path):
+                if files.removeValue(forKey: path) == nil { directories.remove(path) }
+            case .renameDirectory(let from, let to):
+                directories.remove(from)
+                directories.insert(to)
+                for path in files.keys where SimulatedDiskTree.parent(path) == from {
+                    files[to + path.dropFirst(from.count)] = files.removeValue(forKey: path)
+                }
             case .rename(let from, let to, let file):
                 files[from] = nil
                 files[to] = file
@@ -87,8 +95,9 @@ struct SimulatedDiskTree {
     mutating func createDirectory(_ path: String) { change(.directory(path)) }
     mutating func remove(_ path: String) { change(.unlink(path)) }
 
+    /// Renames a file, or a synced directory that holds only files.
     mutating func rename(_ from: String, to: String) {
-        guard let file = current.files[from] else { fatalError("SimulatedDisk: no file \(from)") }
+        guard let file = current.files[from] else { return change(.renameDirectory(from: from, to: to)) }
         change(.rename(from: from, to: to, file))
     }
 
