@@ -3,9 +3,11 @@ import Ports
 
 extension LogStore {
     /// Creates an empty log in `directory`, which may be missing or empty. The state file is written last: `open`
-    /// refuses a directory without it, so a log that is only half created is never used.
+    /// refuses a directory without it, so a log that is only half created is never used. The first entry will follow
+    /// `base`.
     package static func format(
-        _ disk: any Disk, directory: String, settings: LogStoreSettings, entropy: () -> UInt64
+        _ disk: any Disk, directory: String, after base: LogPoint = .zero, settings: LogStoreSettings,
+        entropy: () -> UInt64
     ) throws(LogStoreError) {
         let salt = entropy()
         let isEmpty = try onDisk { () throws(DiskFailure) in
@@ -14,13 +16,16 @@ extension LogStore {
         }
         guard isEmpty else { throw .notEmpty(directory: directory) }
         try onDisk { () throws(DiskFailure) in
+            let unknown = EntryIdentity(term: base.term, payloadLength: 0, payloadChecksum: 0, isKnown: false)
             let header = SegmentHeader(
-                group: settings.group, first: 1, salt: salt, previousChain: 0, previous: .none, epoch: 0,
-                previousFirst: 0)
+                group: settings.group, first: base.index + 1, salt: salt, previousChain: base.chain,
+                previous: base == .zero ? .none : unknown, epoch: 0, previousFirst: 0)
             disk.close(try createSegment(disk, directory: directory, header: header, size: settings.segmentBytes))
             var state = LogState()
             state.group = settings.group
             state.sequence = 1
+            state.logStart = base.index + 1
+            state.flushed = base
             let slot = state.encode()
             let block = [slot, LogState.padding]
             try disk.replace(directory + "/" + FileNames.state, with: block + block, directory: directory)
