@@ -34,7 +34,7 @@ let package = Package(
         .target(name: "Server", dependencies: ["SystemIO", "GatewayCore", "KafkaGateway", "KafkaWire", "Node", "LogStore", "Broker", "Records", "Raft", "Ports", "Bytes"]),
         .target(name: "HoldfastClient", dependencies: ["KafkaWire", "Records", "Compression", "SystemIO", "Digests", "Bytes"]),
         .target(name: "Simulator", dependencies: ["Bytes", "Ports", "Raft", "Records", "Compression", "Broker", "LogStore", "Node", "KafkaWire", "GatewayCore", "KafkaGateway"]),
-        .executableTarget(name: "holdfast", dependencies: ["Server", "HoldfastClient", "Simulator", "Node", "Raft", "LogStore", "SystemIO", "Bytes", "Ports", "KafkaWire", "Records"]),
+        .executableTarget(name: "holdfast", dependencies: ["Server", "HoldfastClient", "Simulator", "Node", "Raft", "Broker", "LogStore", "SystemIO", "Bytes", "Ports", "KafkaWire", "Records"]),
         .target(name: "TestSupport", dependencies: ["Bytes", "Records"], path: "Tests/TestSupport"),
         .testTarget(name: "BytesTests", dependencies: ["Bytes", "CSystem", "TestSupport"]),
         .testTarget(name: "RaftTests", dependencies: ["Raft", "TestSupport"], exclude: ["Scripts"]),

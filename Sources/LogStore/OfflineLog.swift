@@ -51,6 +51,7 @@ package struct OfflineLog {
         try maintain()
         try store.execute(store.append(batch))
         store.onFlushed(through: last.index)
+        store.releaseSlots(before: last.index)
         (batch, bytes) = ([], 0)
     }
 

@@ -27,7 +27,7 @@ extension Node {
         try onDisk { () throws(DiskFailure) in try identity.write(to: disk) }
     }
 
-    private static func onDisk<Result>(
+    static func onDisk<Result>(
         _ body: () throws(DiskFailure) -> Result
     ) throws(NodeFault) -> Result {
         do {
@@ -68,7 +68,7 @@ extension Node {
         } catch {
             throw .log(error)
         }
-        let restored = try restore(opened.store, opened.recovered, environment, identity)
+        let restored = try restore(opened.store, opened.recovered, environment.disk, environment.settings, identity)
         let replica = Replica(group: GroupID(0), identity: identity, environment: environment, restored: restored)
         let node = Node(identity: identity, replica: replica, environment: environment)
         return (node, opened.recovered.findings)
@@ -91,14 +91,15 @@ extension Node {
         return history.newest.membership.voters == [identity.node.rawValue]
     }
 
-    private static func restore(
-        _ log: LogStore, _ recovered: RecoveredLog, _ environment: NodeEnvironment, _ identity: NodeIdentity
+    static func restore(
+        _ log: LogStore, _ recovered: RecoveredLog, _ disk: any Disk, _ settings: NodeSettings,
+        _ identity: NodeIdentity
     ) throws(NodeFault) -> RestoredReplica {
         var broker = Broker()
-        broker.level = environment.settings.levels.upperBound
+        broker.level = settings.levels.upperBound
         var history = ConfigurationLog(base: identity.membership)
         if let snapshot = recovered.snapshot {
-            (broker, history) = try SnapshotCodec.load(snapshot, of: log, from: environment.disk)
+            (broker, history) = try SnapshotCodec.load(snapshot, of: log, from: disk)
         }
         for configuration in recovered.configurations where configuration.index > history.lastIndex {
             do {
@@ -107,7 +108,7 @@ extension Node {
                 throw .undecodableEntry(index: configuration.index, error)
             }
         }
-        if let fault = environment.settings.fault(at: history.newest.level) { throw fault }
+        if let fault = settings.fault(at: history.newest.level) { throw fault }
         let base = log.base
         // Without a snapshot, nothing is applied yet: the log begins with entry 1, or a peer must send a snapshot.
         let applied = recovered.snapshot?.index ?? base.index

@@ -5,9 +5,9 @@ import Ports
 import SystemIO
 
 extension HoldfastServer {
-    /// Answers a request of the admin port with JSON or text. Only changes of the members and of the leader use POST.
+    /// Answers a request of the admin port. Only backups and changes of the cluster use POST.
     func answerAdmin(_ request: HTTPRequest, _ reply: HTTPReply) {
-        if request.path.hasPrefix("/cluster/") {
+        if request.path.hasPrefix("/cluster/") || request.path.hasPrefix("/backup/") {
             guard request.method == "POST" else {
                 return reply.send(.text("\(request.path) takes POST\n", status: 405))
             }
@@ -17,6 +17,7 @@ extension HoldfastServer {
                 let words = "\(request.path) takes Content-Type: application/json"
                 return reply.send(AdminProblem(415, "bad-request", words).response)
             }
+            if request.path.hasPrefix("/backup/") { return answerBackup(request) { reply.send($0) } }
             return answerMembership(request.path, request.body) { reply.send($0) }
         }
         guard request.method != "POST" else { return reply.send(.text("\(request.path) takes GET\n", status: 405)) }
@@ -103,7 +104,7 @@ extension HoldfastServer {
             ("intakeStopped", .bool(status.isIntakeStopped)), ("first", number(status.firstIndex)),
             ("last", number(status.lastIndex)), ("flushed", number(status.flushedIndex)),
             ("commit", number(status.commitIndex)), ("applied", number(status.appliedIndex)),
-            ("snapshot", number(status.snapshotIndex)),
+            ("snapshot", number(status.snapshotIndex)), ("lastTerm", number(node.replica.log.lastTerm)),
             ("voters", .array(status.voters.map { number($0.rawValue) })),
             ("learners", .array(status.learners.map { number($0.rawValue) })),
             ("configuration", number(status.configurationIndex)), ("member", .bool(status.isMember)),

@@ -115,6 +115,7 @@ extension HoldfastServer {
             var reader = ByteReader(request)
             let path = try reader.text(Int(try reader.uint16()))
             let body = try reader.bytes(reader.remaining)
+            if path == Self.backupIndexPath { return answerBackupIndex(relay) }
             if path == "/outcome" { return answerOutcome(forwarded: body, relay) }
             answerMembership(path, body, relay)
         } catch {

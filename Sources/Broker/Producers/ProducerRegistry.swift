@@ -38,6 +38,12 @@ struct ProducerRegistry: Sendable {
         entries.removeFirst(entries.lowerBound { $0.allocatedAt <= index })
     }
 
+    /// Leaves out the next `count` ids. All earlier ids then count as expired; partitions still know their sequences.
+    mutating func skip(_ count: Int64) {
+        nextId = nextId.saturatingAdding(count)
+        entries = []
+    }
+
     func hasExpired(through index: UInt64) -> Bool { entries.first.map { $0.allocatedAt <= index } ?? false }
 
     init() {}

@@ -35,6 +35,9 @@ extension NodeIdentity {
             }
         }
         guard let found else {
+            if try Node.onDisk({ () throws(DiskFailure) in try disk.has(ClusterImage.draftIdentity) }) {
+                throw .badIdentity("'holdfast recover' or 'holdfast restore' was interrupted; run that command again")
+            }
             // A disk error is reported before any other fault: the file may be readable later.
             throw faults.map(\.fault).first { if case .disk = $0 { true } else { false } } ?? faults[0].fault
         }

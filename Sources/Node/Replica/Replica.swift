@@ -50,6 +50,7 @@ package final class Replica {
     var rows: RowIndexes
     var snapshots: SnapshotSchedule
     var download: SnapshotDownload
+    var backups = BackupSessions()
     var repair = Repair()
     var replacement = StateReplacement()
     var restart = ProcessRestart.notNeeded

@@ -77,6 +77,8 @@ extension Replica {
     func deleteObsoleteSegments(damaged: UInt64 = 0) {
         guard let snapshot = log.newestSnapshot else { return }
         var keep = min(broker.lowestLiveIndex ?? UInt64.max, min(snapshot.index, raft.appliedIndex) + 1)
+        // A backup must not fill the disk. If its entries are deleted, it continues with a newer state.
+        if !room.isLow(node) { keep = min(keep, backups.firstNeeded) }
         if isLeader {
             for member in raft.membership.voters + raft.membership.learners {
                 guard let matched = raft.progress(of: member)?.matched, matched >= damaged else { continue }

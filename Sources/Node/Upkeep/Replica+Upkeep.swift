@@ -28,6 +28,7 @@ extension Replica {
             // Most background jobs fail because the disk is full. It may have room by now.
             log.retryMaintenance()
             rows.forgetFailures()
+            backups.expire(at: ticks)
         }
         if isDue(every: settings.rewriteCheckMilliseconds) { deleteFirstSegment() }
         if isDue(every: Self.releaseMilliseconds) { releaseSlots() }

@@ -6,7 +6,7 @@ extension Command {
         topicList, topicDescribe, topicConfigure, topicDelete, groupList, groupDescribe, groupResetOffsets, groupDelete,
         quotaList, quotaSet, userList, userSet, userDelete, aclList, aclAdd, aclRemove, produce, consume, outcome,
         bench, fill, contextList, contextUse, contextShow, contextAdd, contextRemove, completion, verify, simulate,
-        version, token, help,
+        backup, restore, recover, version, token, help,
     ]
 
     /// Entry for `help` in the list of commands. `CommandLineTool` itself prints the help.

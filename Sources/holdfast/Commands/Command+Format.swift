@@ -34,7 +34,7 @@ extension Command {
             """
     ) { arguments throws(CommandFailure) in
         let path = try arguments.text("data")
-        let (identity, peers) = try identity(arguments)
+        let (identity, peers) = try identity(arguments, cluster: try clusterID(arguments))
         let segmentBytes = try arguments.integer("segment-bytes", in: (1 << 20)...(1 << 31))
         let given = try givenKey(arguments)
         var origin = ""
@@ -64,9 +64,9 @@ extension Command {
     }
 
     /// Key for a new node, and a sentence that tells the user where it comes from.
-    private typealias ChosenKey = (key: ClusterKey, origin: String)
+    typealias ChosenKey = (key: ClusterKey, origin: String)
 
-    private static func givenKey(_ arguments: Arguments) throws(CommandFailure) -> ChosenKey? {
+    static func givenKey(_ arguments: Arguments) throws(CommandFailure) -> ChosenKey? {
         let variable = Environment.variables[ClusterChoice.variable("key-file")].flatMap { $0.isEmpty ? nil : $0 }
         if let file = arguments.given("key-file") ?? variable {
             return (try KeyFile.read(file), "copied the cluster key from \(file)")
@@ -75,22 +75,28 @@ extension Command {
         return nil
     }
 
-    private static func defaultKey(_ path: String, _ cluster: ClusterID, _ peers: [Address]) throws -> ChosenKey {
+    static func defaultKey(_ path: String, _ cluster: ClusterID, _ peers: [Address]) throws -> ChosenKey {
         let own = path + "/" + ClusterKey.fileName
         if let key = try ClusterKey.read(inDirectory: path) { return (key, "kept the cluster key in \(own)") }
         let isLocal = peers.allSatisfy { isLoopbackAddress($0.host) }
         if isLocal, let file = try KeyFile.ofSibling(of: path, cluster: cluster) {
             return (try KeyFile.read(file), "copied the cluster key from \(file), which belongs to the same cluster")
         }
-        return (.random(), "created the cluster key \(own); format all other nodes with a copy of it (--key-file)")
+        return (.random(), "created the cluster key \(own); give all other nodes a copy of it (--key-file)")
     }
 
-    /// Identity of the new node, and the addresses in `--peers`.
-    private static func identity(_ arguments: Arguments) throws(CommandFailure) -> (NodeIdentity, [Address]) {
+    static func clusterID(_ arguments: Arguments) throws(CommandFailure) -> ClusterID {
         let text = try arguments.text("cluster-id")
         guard let cluster = ClusterID(text) else {
             throw .usage("--cluster-id '\(text)' is not a UUID (32 hexadecimal digits)")
         }
+        return cluster
+    }
+
+    /// Identity of the new node, and the addresses in `--peers`.
+    static func identity(
+        _ arguments: Arguments, cluster: ClusterID
+    ) throws(CommandFailure) -> (NodeIdentity, [Address]) {
         let node = NodeID(UInt32(try arguments.integer("node-id", in: 1...Int(Int32.max))))
         if arguments.has("join") {
             if arguments.has("peers") { throw .usage("give --join or --peers, not both") }

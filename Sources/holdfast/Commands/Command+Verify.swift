@@ -5,18 +5,18 @@ import SystemIO
 
 extension Command {
     static let verify = Command(
-        "verify", "check the logs of stopped nodes for damage", operands: "DIR [DIR...]",
+        "verify", "check the logs of stopped nodes, or backups, for damage", operands: "DIR [DIR...]",
         details: """
             DIR is the data directory of a stopped node (--data of 'holdfast serve'). The command changes nothing. It
             prints the size of each log and a checksum of its whole history, or the first problem, with exit code 1.
 
             Give the directories of several nodes to compare them: logs that end at the same entry must have the same
-            checksum.
+            checksum. DIR may also be a directory that 'holdfast backup' has written.
             """
     ) { arguments throws(CommandFailure) in
         guard !arguments.operands.isEmpty else { throw .usage("name at least one directory; see --help") }
         var intact: [(path: String, summary: LogVerifier.Summary)] = []
-        for path in arguments.operands {
+        for path in arguments.operands where try !verifyBackup(path) {
             for log in try logs(in: path) {
                 Progress.show("checking \(log.path)")
                 intact.append((log.path, try check(log)))

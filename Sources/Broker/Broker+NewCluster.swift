@@ -1,0 +1,17 @@
+/// Changes to a state from which a new cluster starts. They are no commands, so they must be made before any node runs,
+/// and all nodes must get the result as a snapshot.
+extension Broker {
+    /// Skips the producer ids that the old cluster may have given out after this state. If a new producer got the id of
+    /// one that still runs, the records of one would be dropped as duplicates of the other's.
+    package mutating func skipProducerIDs() { state.producers.skip(1 << 32) }
+
+    /// Sets `retention.ms` of all topics to -1, so that no record is deleted because of its age.
+    package mutating func keepOldRecords() {
+        let (index, defaults) = (appliedIndex, configs.topicDefaults)
+        let change = ConfigChange(name: "retention.ms", value: "-1")
+        for topic in topicNumbers {
+            _ = state.directory.apply(
+                .configure(topic: topic, changes: [change], replacesAll: false), index: index, defaults: defaults)
+        }
+    }
+}

@@ -1,0 +1,68 @@
+import Bytes
+import LogStore
+import Ports
+
+/// Reason why a backup, a restore or a recovery cannot go on, in words for the operator.
+package struct BackupError: Error, CustomStringConvertible {
+    package let description: String
+
+    package init(_ description: String) { self.description = description }
+}
+
+/// Describes a backup: the broker's state after entry `last`, and the log entries `first ... last` with its records.
+///
+/// Layout, big-endian: magic "HFBK", version u32, cluster id 2 × u64, first u64, last (index, term, chain) 3 × u64,
+/// state length u64, state CRC-32C u32, configuration (see `GroupConfiguration`), CRC-32C of all before it.
+package struct BackupManifest: Equatable, Sendable {
+    private static let magic: UInt32 = 0x4846_424B
+    private static let version: UInt32 = 1
+
+    package let cluster: ClusterID
+    /// First entry with live records; `last.index + 1` if there are none.
+    package let first: UInt64
+    package let last: LogPoint
+    package let stateLength: UInt64
+    let stateChecksum: UInt32
+    let configuration: GroupConfiguration
+
+    package func encoded() -> ByteSlice {
+        var writer = ByteWriter()
+        writer.uint32(Self.magic)
+        writer.uint32(Self.version)
+        for field in [cluster.high, cluster.low, first, last.index, last.term, last.chain, stateLength] {
+            writer.uint64(field)
+        }
+        writer.uint32(stateChecksum)
+        configuration.encode(into: &writer)
+        writer.uint32(writer.withWrittenBytes { CRC32C.checksum($0) })
+        return writer.finish()
+    }
+}
+
+extension BackupManifest {
+    package init(decoding bytes: ByteSlice) throws(BackupError) {
+        let end = bytes.count - 4
+        guard end >= 8, bytes.uint32(at: 0) == Self.magic, CRC32C.checksum(bytes.slice(0, end)) == bytes.uint32(at: end)
+        else { throw BackupError("the manifest is damaged: its checksum is wrong") }
+        guard bytes.uint32(at: 4) == Self.version else {
+            throw BackupError(
+                "the backup has format version \(bytes.uint32(at: 4)), and this build reads version \(Self.version); "
+                    + "use a newer build")
+        }
+        do throws(DecodeError) {
+            var reader = ByteReader(bytes.slice(8, end - 8))
+            cluster = ClusterID(high: try reader.uint64(), low: try reader.uint64())
+            first = try reader.uint64()
+            last = LogPoint(index: try reader.uint64(), term: try reader.uint64(), chain: try reader.uint64())
+            stateLength = try reader.uint64()
+            stateChecksum = try reader.uint32()
+            configuration = try GroupConfiguration(reading: &reader)
+            try reader.requireEnd()
+        } catch {
+            throw BackupError("the manifest cannot be decoded: \(error)")
+        }
+        guard max(last.index, last.term, stateLength) < 1 << 62, first > 1, first <= last.index + 1 else {
+            throw BackupError("the manifest is damaged: it names entries \(first) to \(last.index), term \(last.term)")
+        }
+    }
+}

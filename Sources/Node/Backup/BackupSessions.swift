@@ -1,0 +1,41 @@
+import Bytes
+
+/// The backups that read from this node. Each keeps the entries that it has not read yet from being deleted.
+struct BackupSessions {
+    /// A session ends if its backup asks for nothing during this time.
+    static let leaseMilliseconds = 60_000
+    /// Most sessions at a time. Each may hold an encoded state and one answer in memory.
+    static let limit = 4
+
+    struct Session {
+        let id: UInt64
+        /// First entry that the backup still needs.
+        var next: UInt64
+        let last: UInt64
+        /// Tick at which the session ends.
+        var expiry: Int
+        /// Encoded state after entry `last`; empty once the backup asks for entries.
+        var state = ByteSlice.empty
+        var isReading = false
+    }
+
+    /// Sessions in the order of their last use.
+    private var sessions: [Session] = []
+    /// Whether a state is being encoded for a new session.
+    var isBeginning = false
+
+    /// First entry that any backup needs; `UInt64.max` if there is none.
+    var firstNeeded: UInt64 { sessions.map(\.next).min() ?? .max }
+
+    /// Above the limit, the session that was unused for the longest time ends: its backup was probably killed.
+    subscript(id: UInt64) -> Session? {
+        get { sessions.first { $0.id == id } }
+        set {
+            sessions.removeAll { $0.id == id }
+            if let newValue { sessions.append(newValue) }
+            if sessions.count > Self.limit { sessions.removeFirst() }
+        }
+    }
+
+    mutating func expire(at tick: Int) { sessions.removeAll { $0.expiry <= tick } }
+}
