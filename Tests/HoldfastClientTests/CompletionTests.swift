@@ -8,7 +8,7 @@ struct CompletionTests {
     }
 
     @Test func commandsAreCompletedWordByWord() {
-        #expect(offered("to") == ["topic"])
+        #expect(offered("to") == ["topic", "token"])
         #expect(offered("topic", "d") == ["describe", "delete"])
         #expect(offered("help", "topic", "cr") == ["create"])
         #expect(offered("nonsense", "").isEmpty)
