@@ -5,8 +5,12 @@ import Testing
 
 /// The identity of a data directory, which is kept in two copies.
 @Suite struct IdentityTests {
+    private var settings = NodeSettings()
+
+    init() { settings.log.segmentBytes = 16 * 1024 }
+
     @Test(arguments: NodeIdentity.fileNames) func oneOfTwoCopiesMayBeLost(_ name: String) throws {
-        let cluster = try SimulatedCluster(count: 3, seed: 1, settings: NodeSettings())
+        let cluster = try SimulatedCluster(count: 3, seed: 1, settings: settings)
         let disk = cluster.members[0].disk
         cluster.crash(cluster.members[0], losesPower: false)
         let before = try Node.readIdentity(disk)
@@ -25,7 +29,7 @@ import Testing
     }
 
     @Test func withoutEitherCopyThereIsNoStart() throws {
-        let cluster = try SimulatedCluster(count: 3, seed: 1, settings: NodeSettings())
+        let cluster = try SimulatedCluster(count: 3, seed: 1, settings: settings)
         let disk = cluster.members[0].disk
         for name in NodeIdentity.fileNames { disk.flip(name, byte: 20, mask: 1) }
         #expect { _ = try Node.readIdentity(disk) } throws: { error in
