@@ -8,7 +8,7 @@ from costs import restart_seconds
 from nodes import ClusterError, ephemeral_cluster
 
 # Disk space for one entry and its share of the index files, in bytes.
-ENTRY_BYTES = 280
+ENTRY_BYTES = 300
 
 
 def holdfast(cluster, *words):

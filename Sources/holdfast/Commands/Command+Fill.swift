@@ -6,7 +6,7 @@ extension Command {
         "fill", "write a long log into a new data directory, for measurements",
         flags: [
             Flag("data", "DIR", "data directory of a one-node cluster that has never run", need: .required),
-            Flag("entries", "N", "number of log entries; each takes about 280 bytes of disk", default: "1000000"),
+            Flag("entries", "N", "number of log entries; each takes about 300 bytes of disk", default: "1000000"),
         ],
         details: """
             The first entry creates the topic '\(LogFiller.topic)'. Each other entry has one record of one byte.
