@@ -100,6 +100,13 @@ struct CommandCodingTests {
         .producers(.expire(before: 8)),
     ]
 
+    @Test func commandsOfReleasedBuildsKeepTheirMeaning() throws {
+        for released in try FormatFiles.samples("level-2/commands", present: commands.map { $0.encode() }) {
+            let command = try Command.decode(released)
+            #expect(commands.contains(command) && command.encode() == released)
+        }
+    }
+
     private static let markedEnd: TransactionEnd = {
         var end = TransactionEnd(name: "t", producer: ProducerIdentity(id: 9, epoch: 4), commits: false, next: .fence)
         var item = ProduceItem(

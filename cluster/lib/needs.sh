@@ -211,7 +211,7 @@ require_fuzzer() {
 # Tests/Fuzz/checksum.c replaces CRC-32C.
 build_fuzzer() {
     local folder="$1" build objects sources target products checks="fuzzer,address" package
-    sources=(Tests/Fuzz Tests/KafkaWireTests Tests/KafkaGatewayTests)
+    sources=(Tests/Fuzz Tests/KafkaWireTests Tests/KafkaGatewayTests Tests/NodeTests)
     package="$(basename "$repository" | tr '[:upper:]' '[:lower:]' | tr -c '[:alnum:]\n' _)"
     discard_stale_build "$folder" release Package.swift Sources Tests/TestSupport
     build=(swift build --package-path "$repository" --scratch-path "$folder" -c release -Xswiftc -enable-testing
@@ -241,7 +241,8 @@ build_fuzzer() {
             -Xcc -fmodule-map-file=Sources/CZstd/module.modulemap \
             -Xcc -fmodule-map-file=Sources/CSnappy/module.modulemap -lssl -lcrypto -lpcre2-8 -lz -llz4 -lzstd -lsnappy \
             Tests/Fuzz/*.swift Tests/KafkaWireTests/{Samples+*,Messages,TestValues}.swift \
-            Tests/KafkaGatewayTests/Support/*.swift "$folder/checksum.o" "${objects[@]}" \
+            Tests/KafkaGatewayTests/Support/*.swift Tests/NodeTests/PeerFrame+Samples.swift \
+            "$folder/checksum.o" "${objects[@]}" \
             -o "$CLUSTER_FUZZER" 2>&1 | sed '/warning: Cannot export local symbol/d' >&2
     ) || fail "linking the fuzzer failed"
 }

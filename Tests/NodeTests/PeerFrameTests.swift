@@ -1,0 +1,21 @@
+import Bytes
+import Ports
+import TestSupport
+import Testing
+
+@testable import Node
+
+@Suite struct PeerFrameTests {
+    private let encoded = PeerFrame.samples.map { ByteSlice.joined($0.encode(group: GroupID(0))) }
+
+    @Test func eachKindHasASample() {
+        #expect(Set(encoded.map { $0[0] }) == Set((0...UInt8.max).filter { PeerFrameKind(rawValue: $0) != nil }))
+    }
+
+    @Test func framesOfReleasedBuildsKeepTheirMeaning() throws {
+        for released in try FormatFiles.samples("level-2/peer-frames", present: encoded) {
+            #expect(encoded.contains(released), "kind \(released[0]) is written differently now")
+            #expect(ByteSlice.joined(try PeerFrame.decode(released).frame.encode(group: GroupID(0))) == released)
+        }
+    }
+}
