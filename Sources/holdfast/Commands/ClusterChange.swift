@@ -98,7 +98,12 @@ struct ClusterChange {
             guard let answer = ask("promote", body), answer.code != "already-member" else { return }
             let isWaiting = answer.code == "not-caught-up" || Self.passing.contains(answer.code)
                 || Self.uncertain.contains(answer.code)
-            guard isWaiting, SystemClock.monotonicNanoseconds < deadline else { throw .failed(answer.words) }
+            guard isWaiting else { throw .failed(answer.words) }
+            guard SystemClock.monotonicNanoseconds < deadline else {
+                throw .failed(
+                    "\(answer.words)\nnode \(node) stays a learner; check that it runs, then use "
+                        + "'holdfast cluster promote --node \(node)'")
+            }
             if answer.words != shown, SystemClock.monotonicNanoseconds >= nextLine {
                 shown = answer.words
                 nextLine = SystemClock.monotonicNanoseconds + 1_000_000_000
