@@ -7,6 +7,7 @@ enum FileNames {
     static let snapshotSuffix = ".snapshot"
     static let receivedSuffix = ".received"
     static let spareSuffix = ".spare"
+    static let startSuffix = ".start"
     /// Suffix of files that are still being written. `LogStore.open` removes those that a crash has left.
     static let temporarySuffix = ".tmp"
 
@@ -16,6 +17,7 @@ enum FileNames {
     static func snapshot(_ index: UInt64) -> String { digits(index) + snapshotSuffix }
     static func received(_ index: UInt64) -> String { digits(index) + receivedSuffix }
     static func spare(_ number: UInt64) -> String { digits(number) + spareSuffix }
+    static func start(_ number: UInt64) -> String { digits(number) + startSuffix }
 
     /// Number in a file name such as `00000000000000000042.log`; nil if `name` does not have 20 digits and `suffix`.
     static func number(of name: String, suffix: String) -> UInt64? {

@@ -49,6 +49,9 @@ struct LogState: Equatable, Sendable {
     /// Number of times that the node may have lost acknowledged entries.
     var lossCount: UInt64 = 0
     var starts = Starts()
+    /// True if no peer was met since the last start. The next start then keeps its number: otherwise, a loop of
+    /// restarts would push out the numbers by which peers recognise a copy.
+    var isStartUnseen = false
     /// `Disk.creationTime` of the state file at the last start; 0 if unknown.
     var created: UInt64 = 0
     /// True if the directory may be an older copy, and the node has not learned the cluster's term yet.
@@ -106,6 +109,7 @@ struct LogState: Equatable, Sendable {
         writer.logPoint(begin)
         writer.uint64(created)
         writer.uint32(isOldCopy ? 1 : 0)
+        writer.uint32(isStartUnseen ? 1 : 0)
         starts.encode(into: &writer)
         writer.bytes([UInt8](repeating: 0, count: LogState.slotSize - writer.count))
         writer.patch(writer.withWrittenBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[8...])) }, at: 4)
@@ -151,6 +155,7 @@ struct LogState: Equatable, Sendable {
         state.begin = try reader.logPoint()
         state.created = try reader.uint64()
         state.isOldCopy = try reader.uint32() == 1
+        state.isStartUnseen = try reader.uint32() == 1
         state.starts = try Starts(reading: &reader)
         guard state.baseEpoch <= state.epoch, state.logStart > 0 else {
             throw .badValue("base epoch", Int64(state.baseEpoch))

@@ -25,6 +25,9 @@ package struct Starts: Equatable, Sendable {
 
     package init() {}
 
+    /// Number of this node's newest start; 0 before the first.
+    var newestNumber: UInt32 { own.last?.number ?? 0 }
+
     /// Whether `start` belongs to this node's past. A start from before all kept ones does: the data is newer than it.
     package func includes(_ start: Start) -> Bool { own.contains(start) || start.number < own.first?.number ?? 0 }
 
@@ -33,7 +36,7 @@ package struct Starts: Equatable, Sendable {
 
     /// Adds a start. `lost` is a start that only a peer remembers; afterwards it belongs to the past, too.
     package mutating func add(tag: UInt64, after lost: Start? = nil) {
-        let last = max(own.last?.number ?? 0, lost?.number ?? 0)
+        let last = max(newestNumber, lost?.number ?? 0)
         own = lost == nil ? own.suffix(Self.capacity - 1) : []
         own.append(Start(number: last + 1, tag: UInt32(truncatingIfNeeded: tag)))
     }

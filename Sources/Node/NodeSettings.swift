@@ -35,7 +35,7 @@ package struct NodeSettings: Sendable {
     package var scrubMilliseconds = 1_000
     /// How often replicas compare the chain checksums of their logs.
     package var chainMilliseconds = 5_000
-    /// How often a node whose log grows takes a new start number. Peers recognise any copy that is older than this.
+    /// How often a running node takes a new start number. Peers recognise any copy that is older than this.
     package var startRenewalMilliseconds = 10_000
     /// How often a follower sends the leader the time, and nodes report their free space.
     package var clockMilliseconds = 1_000

@@ -332,7 +332,11 @@ extension HoldfastServer {
             logger.info("records were changed while they were being moved", ["partitions": keys.count])
         case .rejoined:
             logger.info("node has rejoined: it has all committed entries again", ["applied": node.replica.appliedIndex])
-        case .oldCopy(let peer):
+        case .oldCopy(let peer, isLate: true):
+            logger.error(
+                "the data directory is an older copy, and was in use before that was known; acknowledged records may "
+                    + "be lost", ["known-by": peer])
+        case .oldCopy(let peer, _):
             logger.warning("the data directory is an older copy; \(Self.oldCopyAdvice)", ["known-by": peer])
         case .termLearned(let term): logger.info("the other nodes have answered: rejoining", ["term": term])
         case .followerLostEntries(let peer, let acknowledged, let last):

@@ -43,9 +43,11 @@ import Testing
 
     enum Evidence: CaseIterable { case newFiles, laterStart, renewedStart }
 
-    /// The copy starts several times, so that its start number passes the one that the peer remembers.
-    @Test(arguments: Evidence.allCases, [0, 3])
+    /// Many starts of the copy must not hide the number that the peer remembers.
+    @Test(arguments: Evidence.allCases, [0, 40])
     func aCopyAndANodeThatIsBehindElectNobody(_ evidence: Evidence, restarts: Int) throws {
+        // The log is idle long before the copy is made.
+        cluster.run(milliseconds: 11_000)
         let copy = restored.disk.duplicate(seed: 1)
         if evidence == .laterStart { try cluster.restart(restored) }
         cluster.run(milliseconds: evidence == .renewedStart ? 5_000 : 100)
@@ -117,6 +119,16 @@ import Testing
         try expectEverywhere(["a"])
     }
 
+    @Test func aCopyOfTheOnlyVoterWaitsForLaterMembers() throws {
+        let single = try SimulatedCluster(count: 1, seed: 1, settings: cluster.settings)
+        let member = single.member(1)
+        single.crash(member, losesPower: false)
+        member.disk.restore(member.disk.duplicate(seed: 1), asImage: false)
+        try single.start(member)
+        #expect(!single.run(until: { single.leader != nil }, limit: 6_000))
+        #expect(single.run(until: { single.leader != nil }))
+    }
+
     @Test func aWholeClusterCanBeMovedToOtherDisks() throws {
         try writer.produce(["a"])
         for member in cluster.members { cluster.crash(member, losesPower: false) }
@@ -126,7 +138,10 @@ import Testing
 
     @Test func manyStartsThatAPeerHasMissedAreNoEvidence() throws {
         cluster.crash(third, losesPower: true)
-        for _ in 0..<40 { try cluster.restart(restored) }
+        for _ in 0..<40 {
+            try cluster.restart(restored)
+            cluster.settle()
+        }
         try cluster.start(third)
         cluster.run(milliseconds: 100)
         #expect(cluster.members.allSatisfy { $0.node?.replica.log.lossCount == 0 })

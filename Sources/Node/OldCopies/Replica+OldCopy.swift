@@ -4,6 +4,10 @@ import Raft
 
 /// Recognises that this node runs from an older copy of its data; see "Old copies" in `Node.docc/Node.md`.
 extension Replica {
+    /// Time that a copy of the only voter waits for peers. The cluster may have grown since the copy was made, and the
+    /// new members need up to five seconds to connect.
+    private static let aloneMilliseconds = 7_000
+
     /// Whether this node ignores Raft's messages, because it may have forgotten terms and votes.
     package var isOldCopy: Bool { log.isOldCopy }
     package var savedStarts: Starts { startReports.durable }
@@ -35,7 +39,7 @@ extension Replica {
         let operations = log.remember(report.starts, of: report.directory)
         if !operations.isEmpty { saveStarts(operations) }
         guard provesOldCopy(report) else { return }
-        if !isOldCopy { onEvent?(.oldCopy(knownBy: peer)) }
+        if !isOldCopy { onEvent?(.oldCopy(knownBy: peer, isLate: raft.leader != nil && !raft.isRejoining)) }
         let lossCount = report.promise.directory == directory ? report.promise.lossCount : 0
         announceStarts(after: log.noteOldCopy(start: report.starts.newest(of: directory), lossCount: lossCount))
         noteLoss()
@@ -54,12 +58,14 @@ extension Replica {
     }
 
     func tickStarts() {
+        if ticks == 1 { markStart() }
         if isOldCopy { return learnTerm() }
-        // A copy of a running node has the number of the present start, so the number also changes as the log grows.
-        guard isDue(every: settings.startRenewalMilliseconds), log.lastIndex != startReports.renewedAt,
-            !startReports.received.isEmpty
+        // A copy of a running node has the number of the present start, so the number also changes while it runs.
+        if isDue(every: settings.startRenewalMilliseconds) { startReports.isRenewalDue = true }
+        guard startReports.isRenewalDue, raft.leader != nil, !startReports.received.isEmpty,
+            startReports.durable == log.starts
         else { return }
-        startReports.renewedAt = log.lastIndex
+        startReports.isRenewalDue = false
         announceStarts(after: log.renewStart())
     }
 
@@ -68,6 +74,7 @@ extension Replica {
         guard startReports.durable == log.starts else { return }
         // A founder's directory that was formatted again knows no terms, either.
         var reports = startReports.received.filter { $0.value.term > 0 || !members.isStranger(NodeID($0.key)) }
+        guard !reports.isEmpty || ticks * settings.tickMilliseconds >= Self.aloneMilliseconds else { return }
         reports[node.rawValue] = ownReport
         guard let term = StartReports.currentTerm(by: reports) else { return }
         raft.standDown(term: term)
@@ -83,8 +90,11 @@ extension Replica {
         }
     }
 
+    private func markStart() { run(log.markerJob(startReports.durable)) { _, _ in } }
+
     private func announceStarts(after operations: [DiskOperation]) {
         saveStarts(operations) { replica in
+            replica.markStart()
             for peer in replica.members.acquaintances.peers { replica.reportStarts(to: NodeID(peer)) }
         }
     }

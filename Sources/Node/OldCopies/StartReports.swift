@@ -5,10 +5,15 @@ import Raft
 struct StartReports {
     /// Start numbers that are durable here. Only these are sent: after a crash, a peer must not know a newer one.
     var durable: Starts
-    /// Index of the last log entry when this node took its newest start number.
-    var renewedAt: UInt64
+    /// Whether this node takes a new start number as soon as it knows a leader.
+    var isRenewalDue = false
     /// Newest report of each connected peer.
     var received: [MemberID: StartReport] = [:]
+
+    /// From now on, the peer misses entries. A new number lets this node itself recognise any earlier copy.
+    mutating func onDisconnected(_ peer: MemberID) {
+        if received.removeValue(forKey: peer) != nil { isRenewalDue = true }
+    }
 
     /// Term in which an old copy may take part again; nil until enough voters have reported. The node may have helped
     /// any majority to elect a leader, so one other member of each majority must report. Other old copies count only

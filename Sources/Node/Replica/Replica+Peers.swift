@@ -159,7 +159,7 @@ extension Replica {
     func onDisconnected(_ peer: NodeID) {
         _ = followerReads.take(for: peer.rawValue)
         members.remove(peer)
-        startReports.received[peer.rawValue] = nil
+        startReports.onDisconnected(peer.rawValue)
         perform(download.interrupt(from: peer))
         raft.onPeerDisconnected(peer.rawValue)
         drain()

@@ -100,7 +100,7 @@ package final class Replica {
         lastTimestamp = restored.lastTimestamp
         appliedIndex = restored.appliedIndex
         members = Members(identity, settings, restored.configurations, lastIndex: restored.raft.lastIndex)
-        startReports = StartReports(durable: restored.log.starts, renewedAt: restored.log.lastIndex)
+        startReports = StartReports(durable: restored.log.starts)
         rows = RowIndexes(cacheBytes: settings.rowCacheBytes)
         snapshots = SnapshotSchedule(settings, newest: restored.snapshot)
         download = SnapshotDownload(pieceBytes: settings.snapshotPieceBytes)

@@ -44,7 +44,8 @@ package enum ReplicaEvent {
     /// This node has again all entries that it had acknowledged and then lost, for example in a crash of its machine.
     case rejoined
     /// The peer remembers something that this node has forgotten, so this node's data is an older copy.
-    case oldCopy(knownBy: NodeID)
+    /// `isLate`: the node has already worked with a leader, which it may have helped to elect.
+    case oldCopy(knownBy: NodeID, isLate: Bool)
     /// This old copy has learned the cluster's term, and takes part again.
     case termLearned(UInt64)
     /// A follower's log ends before the last entry that it has acknowledged.
