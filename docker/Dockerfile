@@ -17,7 +17,9 @@ COPY Package.swift ./
 COPY Sources Sources
 # Package.swift names the test targets, so the build needs their folders. Nothing of them gets into the image.
 COPY Tests Tests
+# --icf=safe stores equal functions only once.
 RUN swift build -c release --static-swift-stdlib -Xswiftc -static-executable --product holdfast \
+        -Xlinker --icf=safe \
     && install -D -m 0755 .build/release/holdfast /out/holdfast \
     && strip /out/holdfast \
     && install -d /out/data

@@ -60,7 +60,8 @@ def static_binary(tmp_path_factory):
         pytest.skip(f"{require_binary()} was not built here: {objects} is missing")
     binary = tmp_path_factory.mktemp("static") / "holdfast"
     # The package manager gives main another name, so that tests can be linked with the executable's module.
-    linker = [word for option in ("--gc-sections", "--defsym=main=holdfast_main") for word in ("-Xlinker", option)]
+    options = ("--gc-sections", "--icf=safe", "--defsym=main=holdfast_main")
+    linker = [word for option in options for word in ("-Xlinker", option)]
     done = subprocess.run(["swiftc", "-static-executable", *linker, f"@{objects}", "-o", str(binary)],
                           capture_output=True, text=True, timeout=120)
     assert done.returncode == 0, done.stderr
@@ -71,6 +72,7 @@ def static_binary(tmp_path_factory):
 def test_the_image_is_a_static_binary_and_runs_as_a_user(static_binary):
     build = " ".join(words for stage, instruction, words in instructions() if stage == 1 and instruction == "RUN")
     assert "--static-swift-stdlib -Xswiftc -static-executable --product holdfast" in build
+    assert "-Xlinker --icf=safe" in build
     stated = image()
     assert stated["FROM"] == "scratch" and "RUN" not in stated, "there is no shell in the image"
     assert re.fullmatch(r"[1-9]\d*:[1-9]\d*", stated["USER"])
