@@ -1,4 +1,4 @@
-"""This build reads the data directories and backups of released builds; see Tests/Formats/README.md."""
+"""This build reads the data directories and backups of released builds; see Upgrades.md."""
 
 import os
 import shutil
