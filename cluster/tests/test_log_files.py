@@ -23,7 +23,9 @@ def test_a_segment_is_deleted_although_its_index_file_is_gone(new_cluster):
     index = wait_until(lambda: write("old") or min(node.data.glob("group-0/*.idx"), default=None), 60, "an index file")
     index.unlink()
     admin.delete_topics(["old"])["old"].result(30)
-    wait_until(lambda: not list(index.parent.glob(index.stem + ".*")), 30, "all files of the segment to be deleted")
+    # The marker of the first start has the same number as the first segment.
+    wait_until(lambda: set(index.parent.glob(index.stem + ".*")) <= {index.with_suffix(".start")}, 30,
+               "all files of the segment to be deleted")
     write("new")
 
 
