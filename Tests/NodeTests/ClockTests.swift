@@ -40,6 +40,14 @@ import Testing
         #expect(replica.latestMilliseconds == own)
     }
 
+    /// Seed 703499: the slow clock of one of two voters made the leader refuse good timestamps.
+    @Test func oneSlowClockOfTwoRefusesNoTimestamp() throws {
+        let (cluster, replica) = try leader(count: 2, seed: 1)
+        replica.onFrame(.clock(milliseconds: 5), from: replica.otherMembers[0])
+        #expect(replica.plausibleMilliseconds?.lowerBound == 5)
+        #expect(replica.plausibleMilliseconds?.upperBound == cluster.clock.wallMilliseconds)
+    }
+
     @Test func withoutAMajorityThereIsNoTime() throws {
         let (cluster, replica) = try leader(count: 3, seed: 2)
         #expect(cluster.run(until: { replica.agreedMilliseconds == cluster.clock.wallMilliseconds }, limit: 3_000))

@@ -67,9 +67,8 @@ extension Replica {
         guard case .rejected(.timestampOutOfRange) = outcome else { return outcome }
         // The leader's clock alone must not refuse a record for its timestamp. If too few other clocks are known, the
         // client has to send the record again.
-        guard let earliest = agreedMilliseconds, let latest = latestMilliseconds else { return nil }
-        return admission?.admit(
-            batches, to: key, broker: broker, now: now, time: earliest...max(earliest, latest), earlier: earlier)
+        guard let time = plausibleMilliseconds else { return nil }
+        return admission?.admit(batches, to: key, broker: broker, now: now, time: time, earlier: earlier)
     }
 
     /// Log index of the last entry, including the one that is still being filled with records.

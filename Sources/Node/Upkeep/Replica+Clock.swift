@@ -19,6 +19,12 @@ extension Replica {
         knownTimes.map { times, needed in times[raft.membership.voters.count - needed] }
     }
 
+    /// Times that no majority of the voters' clocks contradicts; nil if too few are known. With an even number of
+    /// voters, the range ends after `latestMilliseconds`: half of the clocks may be slow.
+    var plausibleMilliseconds: ClosedRange<Int64>? {
+        knownTimes.map { times, needed in times[times.count - needed]...times[needed - 1] }
+    }
+
     /// The known times of the voters, ascending, and how many clocks make a majority. Nil if fewer are known.
     private var knownTimes: (times: [Int64], needed: Int)? {
         let now = clock.monotonicNanoseconds
