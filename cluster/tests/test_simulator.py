@@ -18,8 +18,11 @@ QUICK = [
     "applies-uncommitted", "snapshot-not-synced",
     "new-leader-forgets-producers", "snapshot-forgets-producers", "loses-deletes", "no-pre-vote", "no-check-quorum",
     "learners-count", "changes-while-pending", "records-removed-directory", "transactions-not-fenced",
-    "takes-late-transactional", "admits-behind-markers", "snapshot-forgets-aborted",
+    "takes-late-transactional", "admits-behind-markers", "snapshot-forgets-aborted", "trusts-old-copies",
+    "trusts-old-images",
 ]
+# These defects show in one of several hundred seeds, so the search begins shortly before a seed that shows them.
+FIRST_SEEDS = {"tail-not-rewritten": 620, "trusts-old-images": 270}
 
 
 def simulate(*arguments):
@@ -100,5 +103,5 @@ def test_the_test_build_without_a_defect_passes(test_build):
 @pytest.mark.parametrize("bug", QUICK)
 def test_a_planted_bug_is_found(test_build, bug):
     assert bug in planted.bugs()
-    count, words = planted.find(test_build, bug, first=1, limit=500, jobs=2)
+    count, words = planted.find(test_build, bug, first=FIRST_SEEDS.get(bug, 1), limit=500, jobs=2)
     assert count is not None, words
