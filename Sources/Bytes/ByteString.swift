@@ -1,0 +1,53 @@
+/// A name or a text that is compared as bytes, and owns its memory. `String` would take two encodings of "é" for
+/// equal, and cannot hold bytes that are not UTF-8.
+package struct ByteString: Hashable, Comparable, Sendable, ExpressibleByStringLiteral, CustomStringConvertible {
+    package var bytes: [UInt8]
+
+    @inlinable package init(_ bytes: [UInt8]) { self.bytes = bytes }
+    package init(_ slice: ByteSlice) { bytes = slice.isEmpty ? [] : slice.array }
+    package init(_ text: String) { bytes = Array(text.utf8) }
+    package init(stringLiteral text: String) { self.init(text) }
+
+    @inlinable package var isEmpty: Bool { bytes.isEmpty }
+    @inlinable package var count: Int { bytes.count }
+
+    /// The bytes as UTF-8 text. Invalid bytes become U+FFFD.
+    package var description: String { String(decoding: bytes, as: UTF8.self) }
+
+    package func hasPrefix(_ prefix: ByteString) -> Bool { bytes.starts(with: prefix.bytes) }
+
+    package func hash(into hasher: inout Hasher) {
+        hasher.combine(count)
+        bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
+    }
+
+    package static func < (left: ByteString, right: ByteString) -> Bool {
+        left.bytes.lexicographicallyPrecedes(right.bytes)
+    }
+}
+
+extension ByteReader {
+    /// Reads bytes that follow their count (u8).
+    package mutating func shortString() throws(DecodeError) -> ByteString {
+        let count = Int(try uint8())
+        return count == 0 ? ByteString([]) : ByteString(try bytes(count))
+    }
+
+    /// Reads bytes that follow their count (u32).
+    package mutating func longString() throws(DecodeError) -> ByteString { ByteString(try bytes(Int(try uint32()))) }
+}
+
+extension ByteWriter {
+    /// Writes the count (u8) and the bytes. A text of more than 255 bytes is cut.
+    package mutating func shortString(_ text: ByteString) {
+        let count = min(text.count, 255)
+        uint8(UInt8(count))
+        text.bytes.withUnsafeBytes { bytes(UnsafeRawBufferPointer(rebasing: $0[..<count])) }
+    }
+
+    /// Writes the count (u32) and the bytes.
+    package mutating func longString(_ text: ByteString) {
+        uint32(UInt32(text.count))
+        bytes(text.bytes)
+    }
+}
