@@ -67,6 +67,9 @@ def add_up_arguments(parser):
         parser.add_argument(f"--{kind}-port", type=whole,
                             help=f"{words}; node N uses this + N - 1 "
                                  f"(default {getattr(Ports, kind)}, or CLUSTER_{kind.upper()}_PORT)")
+    parser.add_argument("--amqp-port", type=whole,
+                        help="AMQP port of node 1; node N uses this + N - 1 "
+                             f"(default {Ports().amqp}, moved as far as the Kafka port is; or CLUSTER_AMQP_PORT)")
     parser.add_argument("--port-offset", type=whole,
                         help="added to every port (default 0, or CLUSTER_PORT_OFFSET)")
 
@@ -93,12 +96,13 @@ def wanted_ports(arguments, existing):
     def pick(flag, variable, field):
         if flag is not None:
             return flag
-        return environment_number(variable, getattr(existing.ports if existing else Ports(), field))
+        return environment_number(variable, getattr(existing.ports if existing else Ports, field))
 
     return Ports(pick(arguments.kafka_port, "CLUSTER_KAFKA_PORT", "kafka"),
                  pick(arguments.peer_port, "CLUSTER_PEER_PORT", "peer"),
                  pick(arguments.admin_port, "CLUSTER_ADMIN_PORT", "admin"),
-                 pick(arguments.port_offset, "CLUSTER_PORT_OFFSET", "offset"))
+                 pick(arguments.port_offset, "CLUSTER_PORT_OFFSET", "offset"),
+                 pick(arguments.amqp_port, "CLUSTER_AMQP_PORT", "amqp"))
 
 
 def check_unchanged(arguments, shape, ports):
@@ -144,7 +148,7 @@ def report_used_ports(cluster):
     taken = []
     for node in cluster.nodes:
         if node.pid is None:
-            for kind, port in (("Kafka", node.kafka_port), ("peer", node.peer_port), ("admin", node.admin_port)):
+            for kind, port in node.named_ports():
                 if not port_is_free(port):
                     taken.append(f"{port} ({kind} port of node {node.number})")
     if taken:
@@ -153,10 +157,10 @@ def report_used_ports(cluster):
 
 
 def print_endpoints(cluster, leader):
-    print(f"\n{'node':<6}{'Kafka':<18}{'peers':<18}{'admin (/metrics, /status)':<28}pid")
+    print(f"\n{'node':<6}{'Kafka':<18}{'AMQP':<18}{'peers':<18}{'admin (/metrics, /status)':<28}pid")
     for node in cluster.nodes:
         mark = "  leader" if node is leader else ""
-        print(f"{node.number:<6}{node.bootstrap:<18}{'127.0.0.1:' + str(node.peer_port):<18}"
+        print(f"{node.number:<6}{node.bootstrap:<18}{node.amqp:<18}{'127.0.0.1:' + str(node.peer_port):<18}"
               f"{'http://' + node.admin:<28}{node.pid}{mark}")
     name = name_flag(cluster.directory)
     print(f"\nLogs and data: {cluster.directory}\n\nTry next:\n"

@@ -16,23 +16,21 @@ import json
 import os
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import time
 import uuid
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, field
+from functools import cache
 from pathlib import Path
 
+from errors import ClusterError
 from keys import keyed_environment, link_key
+from ports import KINDS, Ports, free_ports, port_is_free
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 POLL_SECONDS = 0.02
-
-
-class ClusterError(Exception):
-    """An error that the user can correct. Commands print it without a traceback."""
 
 
 def wait_until(condition, seconds, what):
@@ -57,47 +55,10 @@ def start_time(pid):
     return None if fields[0] in "ZX" else fields[19]
 
 
-def port_is_free(port):
-    with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            probe.bind(("127.0.0.1", port))
-        except OSError:
-            return False
-        return True
-
-
-@dataclass(frozen=True)
-class Ports:
-    """Ports of node 1. Node N uses these plus N - 1. `offset` is added to every port."""
-    kafka: int = 9092
-    peer: int = 7001
-    admin: int = 8081
-    offset: int = 0
-
-    def of(self, kind, node):
-        return getattr(self, kind) + self.offset + node - 1
-
-    def all(self, nodes):
-        return [(kind, n, self.of(kind, n)) for n in range(1, nodes + 1) for kind in ("kafka", "peer", "admin")]
-
-    def check(self, nodes):
-        seen = {}
-        for kind, node, port in self.all(nodes):
-            if not 1 <= port <= 65535:
-                raise ClusterError(f"the {kind} port of node {node} would be {port}: not between 1 and 65535")
-            if port in seen:
-                raise ClusterError(f"port {port} would be both the {kind} port of node {node} and {seen[port]}")
-            seen[port] = f"the {kind} port of node {node}"
-
-
-def free_ports(nodes, offset):
-    """Ports for `nodes` nodes on which nothing listens. Tries offsets from `offset` on in steps of 20."""
-    for candidate in range(offset, offset + 2000, 20):
-        ports = Ports(offset=candidate)
-        if all(port_is_free(port) for _, _, port in ports.all(nodes)):
-            return ports
-    raise ClusterError(f"no free ports found from offset {offset} on; choose another --port-offset")
+@cache
+def speaks_amqp(binary):
+    """Whether a build of holdfast has the setting amqp-listen. Older builds would refuse the flag."""
+    return "--amqp-listen" in subprocess.run([str(binary), "serve", "--help"], capture_output=True, text=True).stdout
 
 
 class Node:
@@ -112,6 +73,7 @@ class Node:
         self.pid_file = self.directory / "pid"
         ports = cluster.shape.ports
         self.kafka_port = ports.of("kafka", number)
+        self.amqp_port = ports.of("amqp", number)
         self.peer_port = ports.of("peer", number)
         self.admin_port = ports.of("admin", number)
         self.child = None
@@ -127,6 +89,10 @@ class Node:
     @property
     def bootstrap(self):
         return f"{self.host}:{self.kafka_port}"
+
+    @property
+    def amqp(self):
+        return f"{self.host}:{self.amqp_port}"
 
     @property
     def admin(self):
@@ -150,8 +116,12 @@ class Node:
         return [
             str(self.cluster.binary), "serve", "--data", str(self.data), "--node-id", str(self.number),
             "--kafka-listen", self.bootstrap, "--peer-listen", f"{self.host}:{self.peer_port}",
-            "--admin-listen", self.admin, "--peers", shape.address_list("peer"), *self.cluster.serve_options,
+            "--admin-listen", self.admin, "--peers", shape.address_list("peer"), *self.amqp_options(),
+            *self.cluster.serve_options,
         ]
+
+    def amqp_options(self):
+        return ["--amqp-listen", f"{self.host}:{self.amqp_port}"] if speaks_amqp(self.cluster.binary) else []
 
     def format(self):
         """Formats the node if that was never done. A node whose data has gone since is not formatted again, because it
@@ -197,9 +167,12 @@ class Node:
                                           start_new_session=True, env=self.cluster.environment())
         self.pid_file.write_text(f"{self.child.pid} {start_time(self.child.pid)}\n")
 
+    def named_ports(self):
+        return [(name, self.cluster.shape.ports.of(kind, self.number)) for kind, name in KINDS.items()]
+
     def check_ports(self):
         """Raises ClusterError if one of the node's ports is in use."""
-        for kind, port in (("Kafka", self.kafka_port), ("peer", self.peer_port), ("admin", self.admin_port)):
+        for kind, port in self.named_ports():
             if not port_is_free(port):
                 raise ClusterError(f"port {port} (the {kind} port of node {self.number}) is in use. Choose others with "
                                    f"--port-offset, or see which process uses it: ss -ltnp 'sport = :{port}'")

@@ -47,7 +47,7 @@ class PlacedNode(Node):
             *network.prefix(f"n{self.number}"), *self.wrapper, str(self.cluster.binary), "serve",
             "--data", str(self.data), "--node-id", str(self.number), "--kafka-listen", f"{self.host}:{self.kafka_port}",
             "--peer-listen", f"{self.host}:{self.peer_port}", "--admin-listen", self.admin, "--peers", peers,
-            "--kafka-advertise", self.bootstrap, *self.cluster.serve_options,
+            "--kafka-advertise", self.bootstrap, *self.amqp_options(), *self.cluster.serve_options,
         ]
 
     def metric(self, name):

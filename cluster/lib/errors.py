@@ -1,0 +1,5 @@
+"""The error that the commands in cluster/ report."""
+
+
+class ClusterError(Exception):
+    """An error that the user can correct. Commands print it without a traceback."""

@@ -1,0 +1,58 @@
+"""Ports of the nodes of a local cluster."""
+
+import socket
+from dataclasses import dataclass
+
+from errors import ClusterError
+
+# Names of the ports in messages, by field of `Ports`
+KINDS = {"kafka": "Kafka", "amqp": "AMQP", "peer": "peer", "admin": "admin"}
+
+
+def port_is_free(port):
+    with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind(("127.0.0.1", port))
+        except OSError:
+            return False
+        return True
+
+
+@dataclass(frozen=True)
+class Ports:
+    """Ports of node 1. Node N uses these plus N - 1. `offset` is added to every port."""
+    kafka: int = 9092
+    peer: int = 7001
+    admin: int = 8081
+    offset: int = 0
+    # None keeps the usual distance to the Kafka port, so clusters with different Kafka ports do not collide.
+    amqp: int | None = None
+
+    def __post_init__(self):
+        if self.amqp is None:
+            object.__setattr__(self, "amqp", self.kafka - Ports.kafka + 5672)
+
+    def of(self, kind, node):
+        return getattr(self, kind) + self.offset + node - 1
+
+    def all(self, nodes):
+        return [(kind, n, self.of(kind, n)) for n in range(1, nodes + 1) for kind in KINDS]
+
+    def check(self, nodes):
+        seen = {}
+        for kind, node, port in self.all(nodes):
+            if not 1 <= port <= 65535:
+                raise ClusterError(f"the {kind} port of node {node} would be {port}: not between 1 and 65535")
+            if port in seen:
+                raise ClusterError(f"port {port} would be both the {kind} port of node {node} and {seen[port]}")
+            seen[port] = f"the {kind} port of node {node}"
+
+
+def free_ports(nodes, offset):
+    """Ports for `nodes` nodes on which nothing listens. Tries offsets from `offset` on in steps of 20."""
+    for candidate in range(offset, offset + 2000, 20):
+        ports = Ports(offset=candidate)
+        if all(port_is_free(port) for _, _, port in ports.all(nodes)):
+            return ports
+    raise ClusterError(f"no free ports found from offset {offset} on; choose another --port-offset")
