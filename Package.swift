@@ -26,6 +26,7 @@ let package = Package(
         .target(name: "LogStore", dependencies: ["Bytes", "Ports"]),
         .target(name: "Node", dependencies: ["Bytes", "Ports", "Raft", "Records", "Compaction", "Broker", "LogStore"]),
         .target(name: "KafkaWire", dependencies: ["Bytes", "Records"]),
+        .target(name: "AMQPWire", dependencies: ["Bytes", "Records"]),
         .target(name: "GatewayCore", dependencies: ["Bytes", "Ports", "Digests", "Broker", "Node"]),
         .target(name: "KafkaGateway", dependencies: ["KafkaWire", "GatewayCore", "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Compression", "Broker", "Node"]),
         .systemLibrary(name: "COpenSSL", providers: [.apt(["libssl-dev"])]),
