@@ -14,7 +14,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent))
-from arguments import whole  # noqa: E402
+from against import QUEUE_SECTIONS, Against  # noqa: E402
+from arguments import positive as at_least_one, whole  # noqa: E402
 from comparison import FIGURES, compare  # noqa: E402
 from costs import Costs  # noqa: E402
 from neighbours import Neighbours  # noqa: E402
@@ -24,7 +25,7 @@ from nodes import (REPOSITORY, ClusterError, default_root, ephemeral_cluster, lo
 from wire import WireError, create_topic, leader_port  # noqa: E402
 
 PROGRAMS = {"floor.c": ["-pthread"], "latency.c": [], "pipeline.c": [], "transaction.c": [], "crowd.c": [],
-            "producer.c": ["-lrdkafka"], "consumer.c": ["-lrdkafka"]}
+            "queues.c": [], "producer.c": ["-lrdkafka"], "consumer.c": ["-lrdkafka"]}
 SECTIONS = {
     "a": "one 1 KB record in flight: latency",
     "b": "librdkafka producer: throughput with records of 1 KB and of 100 bytes",
@@ -359,9 +360,9 @@ def positive(text):
 
 
 def sections(text):
-    unknown = sorted(set(text) - set(SECTIONS))
-    if unknown or not text:
-        raise argparse.ArgumentTypeError(f"{text!r}: sections are chosen by the letters {''.join(SECTIONS)}")
+    letters = "".join(SECTIONS | QUEUE_SECTIONS)
+    if not text or not set(text) <= set(letters):
+        raise argparse.ArgumentTypeError(f"{text!r}: sections are chosen by the letters {letters}")
     return text
 
 
@@ -375,26 +376,40 @@ def comparable():
     return "".join(dict.fromkeys(series[0] for series in FIGURES))
 
 
+def listed(some):
+    return "".join(f"\n  {letter}  {words}" for letter, words in some.items())
+
+
 def parse(arguments):
-    lines = "\n".join(f"  {letter}  {words}" for letter, words in SECTIONS.items())
     parser = argparse.ArgumentParser(
         prog="cluster/bench", allow_abbrev=False, formatter_class=argparse.RawDescriptionHelpFormatter,
-        description="Measures a new three-node cluster and the bare disk. Sections:\n" + lines)
+        description="Measures a new three-node cluster and the bare disk. Sections:" + listed(SECTIONS)
+                    + "\nSections with --against:" + listed(QUEUE_SECTIONS))
     parser.add_argument("--quick", action="store_true", help="short runs, only to check that everything works")
     parser.add_argument("--sections", type=sections, help="letters of the sections to measure (default all)")
     parser.add_argument("--runs", type=whole, help="runs per figure; their median counts (default 3, quick 1)")
-    parser.add_argument("--beside", type=program, metavar="PROGRAM",
-                        help="compare this build of holdfast with another one, run by run "
-                             f"(sections {comparable()})")
-    parser.add_argument("--gigabytes", type=positive, help="what section e writes (default 10, quick 0.2)")
+    other = parser.add_mutually_exclusive_group()
+    other.add_argument("--beside", type=program, metavar="PROGRAM",
+                       help=f"compare this build of holdfast with another one, run by run (sections {comparable()})")
+    other.add_argument("--against", choices=("rabbitmq", "nothing"),
+                       help="measure queues over AMQP, beside three nodes of Debian's RabbitMQ or alone")
+    parser.add_argument("--messages", type=at_least_one, help="messages of section w (default 1000000, quick 50000)")
+    parser.add_argument("--queues", type=at_least_one, help="queues of section q (default 100000, quick 1000)")
+    parser.add_argument("--limit", type=at_least_one, default=30, metavar="SECONDS",
+                        help="time in which a broker may create the queues of section q; a restart may take twice "
+                             "as long (default 30)")
+    parser.add_argument("--gigabytes", type=positive, help="what sections e and k write (default 10, quick 0.2)")
     parser.add_argument("--entries", type=whole, help="log entries of section m (default 100000000, quick 1000000)")
     parser.add_argument("--port-offset", type=whole, default=3000, help="first port offset to try (default 3000)")
     parser.add_argument("--keep", action="store_true", help="keep the cluster's data and logs in .cluster/bench.run")
     parsed = parser.parse_args(arguments)
-    possible = comparable() if parsed.beside else "".join(SECTIONS)
+    possible = comparable() if parsed.beside else "".join(QUEUE_SECTIONS if parsed.against else SECTIONS)
     parsed.sections = parsed.sections or possible
     if not set(parsed.sections) <= set(possible):
-        parser.error(f"--beside compares sections {possible} only")
+        parser.error(f"--beside compares sections {possible} only" if parsed.beside else
+                     f"sections {''.join(QUEUE_SECTIONS)} need --against, and the others cannot have it")
+    parsed.messages = parsed.messages or (50_000 if parsed.quick else 1_000_000)
+    parsed.queues = parsed.queues or (1000 if parsed.quick else 100_000)
     parsed.runs = parsed.runs or (1 if parsed.quick else 3)
     parsed.gigabytes = parsed.gigabytes or (0.2 if parsed.quick else 10.0)
     parsed.entries = parsed.entries or (1_000_000 if parsed.quick else 100_000_000)
@@ -406,7 +421,7 @@ def check_disk(arguments):
     written = 0.4 if arguments.quick else 0
     if not arguments.quick:
         written = arguments.runs * 1.4 + 2.1
-    if "e" in arguments.sections:
+    if set("ek") & set(arguments.sections):
         written += arguments.gigabytes
     needed = 3 * written * 1.3 + 2
     if "m" in arguments.sections:
@@ -430,8 +445,13 @@ def main():
             builds = (arguments.beside, bench.binary)
             print_aligned(compare(builds, arguments.runs, lambda binary: measure_once(arguments, binary), note))
             return 0
-        bench.measure()
-    bench.print_table()
+        if arguments.against:
+            against = Against(bench)
+            against.measure()
+            print_aligned(against.lines)
+        else:
+            bench.measure()
+            bench.print_table()
     bench.save()
     return 0
 

@@ -81,6 +81,24 @@ require_fault_packages() {
     fi
 }
 
+# Unpacks Debian's RabbitMQ into .build/ and exports the path of its start script as CLUSTER_RABBITMQ. Installing the
+# package would start a service on port 5672, which cluster/up needs.
+require_rabbitmq() {
+    local folder="$repository/.build/rabbitmq"
+    require_packages erlang-{base,crypto,eldap,inets,mnesia,os-mon,parsetools,public-key,runtime-tools,ssl} \
+        erlang-{syntax-tools,tools,xmerl}
+    CLUSTER_RABBITMQ="$folder/usr/lib/rabbitmq/bin/rabbitmq-server"
+    export CLUSTER_RABBITMQ
+    [ ! -x "$CLUSTER_RABBITMQ" ] || return 0
+    say "unpacking Debian's rabbitmq-server into .build/rabbitmq/"
+    rm -rf "$folder" "$folder.new"
+    mkdir -p "$folder.new"
+    (cd "$folder.new" && apt-get download -qq -o APT::Sandbox::User=root rabbitmq-server &&
+        dpkg-deb --extract ./*.deb .) >&2 ||
+        fail "apt-get could not download rabbitmq-server; as root, run: apt-get update"
+    mv "$folder.new" "$folder"
+}
+
 # Debian packages that every build needs besides the Swift toolchain. Package.swift names the same libraries.
 library_packages=(g++ libc6-dev libssl-dev libpcre2-dev zlib1g-dev liblz4-dev libzstd-dev libsnappy-dev)
 

@@ -1,0 +1,167 @@
+// The AMQP client of cluster/bench --against. It runs unchanged against Holdfast and RabbitMQ.
+// Usage: queues declare PORT PREFIX COUNT MILLISECONDS
+//        queues publish PORT QUEUE COUNT MILLISECONDS BYTES UNCONFIRMED
+//        queues consume PORT QUEUE COUNT ACK_EVERY
+//        queues hold PORT QUEUE COUNT
+// `declare` and `publish` stop after COUNT or after MILLISECONDS, whichever comes first.
+#include "amqp.h"
+
+enum { DECLARING_CONNECTIONS = 16, PREFETCH = 1000, LATENCY_SAMPLES = 1 << 20 };
+
+static void report(uint64_t count, uint64_t began, const char *more) {
+    double seconds = (double)(now_nanoseconds() - began) / 1e9;
+    printf("{\"count\": %lu, \"seconds\": %.3f, \"per_s\": %.0f, \"client_s\": %.3f%s}\n", (unsigned long)count,
+           seconds, (double)count / seconds, (double)clock() / CLOCKS_PER_SEC, more);
+    fflush(stdout);
+}
+
+static void send_declare(struct client *client, const char *prefix, uint64_t number) {
+    static const char quorum[] = "\0\0\0\x18\x0cx-queue-typeS\0\0\0\x06quorum";
+    char name[256];
+    snprintf(name, sizeof name, "%s-%lu", prefix, (unsigned long)number);
+    begin_method(client, QUEUE_DECLARE);
+    put_number(client, 0, 2);
+    put_text(client, name, 1);
+    put_number(client, 2, 1);  // durable
+    put_bytes(client, quorum, sizeof quorum - 1);
+    end_frame(client);
+    flush(client);
+}
+
+/// Declares the quorum queues PREFIX-1, PREFIX-2, ... Each connection has one declaration in flight.
+static void declare(const char *port, const char *prefix, uint64_t count, uint64_t nanoseconds) {
+    struct client *clients[DECLARING_CONNECTIONS];
+    for (uint64_t i = 0; i < DECLARING_CONNECTIONS && i < count; i++) clients[i] = open_client(port);
+    uint64_t began = now_nanoseconds(), sent = 0, done = 0;
+    do {
+        while (sent < count && sent - done < DECLARING_CONNECTIONS && now_nanoseconds() - began < nanoseconds) {
+            send_declare(clients[sent % DECLARING_CONNECTIONS], prefix, sent + 1);
+            sent++;
+        }
+        if (done == sent) break;
+        await(clients[done % DECLARING_CONNECTIONS], QUEUE_DECLARE + 1);
+    } while (++done < count);
+    report(done, began, "");
+}
+
+/// Publishes a persistent, mandatory message through the default exchange.
+static void send_message(struct client *client, const char *queue, const uint8_t *body, size_t size) {
+    begin_method(client, BASIC_PUBLISH);
+    put_number(client, 0, 3);
+    put_text(client, queue, 1);
+    put_number(client, 1, 1);
+    end_frame(client);
+    begin_frame(client, HEADER_FRAME, 1);
+    put_number(client, METHOD(60, 0), 4);
+    put_number(client, size, 8);
+    put_number(client, 0x100002, 3);  // One property: delivery-mode 2
+    end_frame(client);
+    begin_frame(client, BODY_FRAME, 1);
+    put_bytes(client, body, size);
+    end_frame(client);
+}
+
+/// Publishes with a window of unconfirmed messages. With a window of 1 it also measures the latency.
+static void publish(const char *port, const char *queue, uint64_t count, uint64_t nanoseconds, size_t size,
+                    uint64_t window) {
+    if (size < sizeof count || size > FRAME_BYTES - 8) fail("BYTES must be 8 to %d", FRAME_BYTES - 8);
+    uint8_t *body = malloc(size), *is_confirmed = calloc(window, 1);
+    uint64_t *samples = malloc(LATENCY_SAMPLES * sizeof *samples);
+    if (!body || !is_confirmed || !samples) fail("no memory");
+    for (size_t i = 0; i < size; i++) body[i] = (uint8_t)random();
+    struct client *client = open_client(port);
+    call(client, CONFIRM_SELECT, 1);
+    // All messages up to number `confirmed` are confirmed. Later ones may be, too: confirms have no order.
+    uint64_t began = now_nanoseconds(), sent = 0, confirmed = 0;
+    while (confirmed < count) {
+        uint64_t now = now_nanoseconds();
+        while (sent < count && sent - confirmed < window) {
+            memcpy(body, &sent, sizeof sent);
+            send_message(client, queue, body, size);
+            sent++;
+        }
+        if (now - began >= nanoseconds) count = sent;
+        struct frame ack = await(client, BASIC_ACK);
+        uint64_t tag = number_at(ack.bytes, 8);
+        if (tag <= confirmed || tag > sent) fail("a confirm of message %lu, which is not open", (unsigned long)tag);
+        for (uint64_t one = ack.bytes[8] & 1 ? confirmed + 1 : tag; one <= tag; one++) is_confirmed[one % window] = 1;
+        while (is_confirmed[(confirmed + 1) % window]) is_confirmed[++confirmed % window] = 0;
+        if (window == 1) samples[(confirmed - 1) % LATENCY_SAMPLES] = now_nanoseconds() - now;
+    }
+    char latency[128] = "";
+    if (window == 1) {
+        size_t kept = count < LATENCY_SAMPLES ? count : LATENCY_SAMPLES;
+        double median = percentile_microseconds(samples, kept, 0.5);
+        snprintf(latency, sizeof latency, ", \"median_us\": %.1f, \"p99_us\": %.1f", median,
+                 percentile_microseconds(samples, kept, 0.99));
+    }
+    report(count, began, latency);
+}
+
+static struct client *subscribe(const char *port, const char *queue) {
+    struct client *client = open_client(port);
+    begin_method(client, BASIC_QOS);
+    put_number(client, PREFETCH, 6);
+    put_number(client, 0, 1);
+    end_frame(client);
+    await(client, BASIC_QOS + 1);
+    begin_method(client, BASIC_CONSUME);
+    put_number(client, 0, 2);
+    put_text(client, queue, 1);
+    put_number(client, 0, 6);
+    end_frame(client);
+    return client;
+}
+
+/// Receives `count` whole messages and acks all but the first `held`. If `every` is above 1, an ack covers that many.
+static void receive(struct client *client, uint64_t count, uint64_t every, uint64_t held) {
+    for (uint64_t number = 1; number <= count; number++) {
+        struct frame deliver = await(client, BASIC_DELIVER);
+        uint64_t tag = number_at(deliver.bytes + 1 + deliver.bytes[0], 8);
+        uint64_t missing = number_at(next_frame(client).bytes + 4, 8);
+        while (missing) missing -= next_frame(client).count;
+        if (number <= held || (number % every && number < count)) continue;
+        begin_method(client, BASIC_ACK);
+        put_number(client, tag, 8);
+        put_number(client, every > 1, 1);
+        end_frame(client);
+    }
+}
+
+/// Consumes and acks. The time ends when the broker has closed the channel.
+static void consume(const char *port, const char *queue, uint64_t count, uint64_t every) {
+    struct client *client = subscribe(port, queue);
+    uint64_t began = now_nanoseconds();
+    receive(client, count, every, 0);
+    call(client, CHANNEL_CLOSE, 7);
+    report(count, began, "");
+}
+
+/// Acks all messages but the first, and holds that one until standard input ends.
+static void hold(const char *port, const char *queue, uint64_t count) {
+    struct client *client = subscribe(port, queue);
+    uint64_t began = now_nanoseconds();
+    receive(client, count, 1, 1);
+    flush(client);
+    report(count, began, "");
+    while (getchar() != EOF) continue;
+    call(client, CHANNEL_CLOSE, 7);
+}
+
+int main(int count, char **words) {
+    uint64_t numbers[4] = {0};
+    for (int i = 4; i < count && i < 8; i++) numbers[i - 4] = number_argument("argument", words[i]);
+    if (count > 3 && strlen(words[3]) > 200) fail("the name of the queue is too long");
+    if (count == 6 && !strcmp(words[1], "declare")) {
+        declare(words[2], words[3], numbers[0], numbers[1] * 1000000);
+    } else if (count == 8 && !strcmp(words[1], "publish")) {
+        publish(words[2], words[3], numbers[0], numbers[1] * 1000000, numbers[2], numbers[3]);
+    } else if (count == 6 && !strcmp(words[1], "consume")) {
+        consume(words[2], words[3], numbers[0], numbers[1]);
+    } else if (count == 5 && !strcmp(words[1], "hold")) {
+        hold(words[2], words[3], numbers[0]);
+    } else {
+        fail("usage: queues declare|publish|consume|hold PORT QUEUE COUNT ...; see queues.c");
+    }
+    return 0;
+}
