@@ -9,6 +9,8 @@ package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package static let first = ClusterLevel(rawValue: 1)
     /// Adds client quotas.
     package static let quotas = ClusterLevel(rawValue: 2)
+    /// Adds queues and exchanges, and the relay between nodes.
+    package static let queues = ClusterLevel(rawValue: 3)
 
     /// Levels that this build reads and writes.
     package static let supported = first...quotas

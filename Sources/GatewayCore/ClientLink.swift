@@ -80,6 +80,12 @@ package final class ClientLink {
         connection?.close(reason: reason)
     }
 
+    /// Closes the connection through no fault of the client, which should connect again.
+    func dismiss(reason: String) {
+        if isOpen { session?.onDismissed(reason: reason) }
+        close(reason: reason)
+    }
+
     /// Closes the connection now, without the responses that are not sent yet.
     func abort(reason: String) {
         connection?.abort(reason: reason)

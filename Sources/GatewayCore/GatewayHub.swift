@@ -38,6 +38,7 @@ package final class GatewayHub {
     /// Clock in nanoseconds that keeps running while a request is handled, for the quota on request time. The node's
     /// own clock stands still during a turn of the event loop. If nil, that quota has no effect.
     package var stopwatch: (() -> UInt64)?
+    private(set) lazy var relay = Relay(self)
     private(set) lazy var quotas = ClientQuotas(self)
     /// Queue of password comparisons. Each takes milliseconds on purpose, so that guessing is slow.
     let passwords = ClientTurns()
@@ -49,6 +50,7 @@ package final class GatewayHub {
     package init(node: Node, settings: GatewaySettings) {
         self.node = node
         self.settings = settings
+        node.relay = relay
     }
 
     package var replica: Replica { node.replica }
@@ -121,6 +123,7 @@ package final class GatewayHub {
         batches = []
         parked = []
         confirming = []
+        relay.abandon()
         for gateway in gateways { gateway.abandon() }
         gateways = []
         node.abandon()
@@ -133,6 +136,7 @@ package final class GatewayHub {
 
     package func onRoleChange() {
         noteLeader()
+        relay.onRoleChange()
         for gateway in gateways { gateway.onRoleChange() }
     }
 
@@ -143,6 +147,7 @@ package final class GatewayHub {
         batches.removeAll { $0.isComplete }
         refuseUnconfirmed(now: now)
         for gateway in gateways { gateway.tick() }
+        relay.tick(now: now)
         unmute(now: now)
         quotas.forgetIdle(now: now)
         dismissStrangers(now: now)
@@ -158,10 +163,12 @@ package final class GatewayHub {
             for gateway in gateways { gateway.onApplied(changes) }
         }
         for gateway in gateways { gateway.endTurn() }
+        relay.endTurn()
         releaseHeld()
         retryParked()
         resumeCongested()
-        while !dirty.isEmpty {
+        while !dirty.isEmpty || relay.isDue {
+            relay.serve()
             let links = dirty
             dirty = []
             for link in links { link.flush() }

@@ -16,6 +16,7 @@ package final class Node {
     package private(set) var connectedPeers: Set<NodeID> = []
     var forwards: Forwards
     private var forwardHandlers: [ForwardChannel: ForwardHandler] = [:]
+    package weak var relay: (any RelayReceiver)?
     private let duties: LeaderDuties
     private var ticks = 0
     package var onPeerEvent: ((PeerEvent) -> Void)?
@@ -72,6 +73,7 @@ package final class Node {
             peersWithRefusedTerm.remove(peer)
             onPeerEvent?(.disconnected(peer))
             for answer in forwards.takeAll(of: peer) { answer(nil) }
+            relay?.onDisconnected(peer)
             replica.onDisconnected(peer)
         case .frame(let peer, let bytes): onFrame(bytes, from: peer)
         }
@@ -95,6 +97,7 @@ package final class Node {
         switch decoded.frame {
         case .forward(let channel, let id, let request): answerForward(id: id, request, on: channel, from: peer)
         case .forwardReply(let id, let reply): forwards.take(id: id, from: peer)?(reply)
+        case .relay(let message): relay?.receive(message, from: peer)
         default:
             guard decoded.group == replica.group else {
                 rejectedFrames += 1

@@ -45,6 +45,7 @@ extension PeerFrame {
         case .introduction: .introduction(try Introduction(reading: &reader))
         case .starts: .starts(try StartReport(reading: &reader))
         case .level: .level(ClusterLevel(rawValue: try reader.uint16()))
+        case .relay: .relay(try RelayMessage(reading: &reader))
         case .notMember: .notMember(configuration: try reader.uint64())
         case .otherData: .otherData(configuration: try reader.uint64())
         case .forwardReply: .forwardReply(id: try reader.uint64(), reply: try reader.bytes(reader.remaining))

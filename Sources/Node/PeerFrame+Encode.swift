@@ -26,6 +26,7 @@ extension PeerFrame {
         case .introduction(let introduction): introduction.encode(into: &writer.bytes)
         case .starts(let report): report.encode(into: &writer)
         case .level(let level): writer.bytes.uint16(level.rawValue)
+        case .relay(let message): message.encode(into: &writer)
         case .notMember(let number), .otherData(let number): writer.bytes.uint64(number)
         case .snapshotRead(let snapshot, let offset, let length):
             writer.bytes.uint64(snapshot)
@@ -64,6 +65,7 @@ extension PeerFrame {
         case .introduction: .introduction
         case .starts: .starts
         case .level: .level
+        case .relay: .relay
         case .notMember: .notMember
         case .otherData: .otherData
         case .snapshotRead: .snapshotRead

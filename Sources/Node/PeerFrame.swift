@@ -35,6 +35,7 @@ enum PeerFrame {
     case starts(StartReport)
     /// The cluster's level, for a receiver that does not support it.
     case level(ClusterLevel)
+    case relay(RelayMessage)
 
     /// Term that the receiver may enter because of this frame; 0 if the frame has none.
     var term: Term {
@@ -52,6 +53,6 @@ enum PeerFrameKind: UInt8 {
     case preVoteRequest = 1, preVoteReply, voteRequest, voteReply, append, appendReply, heartbeat, heartbeatReply
     case snapshot, snapshotReply, timeoutNow
     case forward = 32, forwardReply, snapshotRead, snapshotPart
-    case introduction = 37, notMember, otherData, starts, level
+    case introduction = 37, notMember, otherData, starts, level, relay
     case repairRead = 48, repairEntries, repairAbsent, repairDamaged, chain, clock, space, repairDeleted
 }

@@ -47,6 +47,10 @@ extension PeerFrame {
             .notMember(configuration: 8), .otherData(configuration: 9),
             .forward(.admin, id: 2, request: ByteSlice([4])),
             .forward(.kafka, id: 1, request: ByteSlice([1, 2])), .forwardReply(id: 1, reply: ByteSlice([3])),
+            .relay(.open(stream: 1, term: 2, RelayedIdentity(
+                channel: .kafka, host: "h", listener: "l", usesTLS: true, needsLogin: false, user: "u"))),
+            .relay(.bytes(stream: 1, [ByteSlice([1, 2])])), .relay(.credit(stream: 1, count: 2)),
+            .relay(.close(stream: 1, isAbort: true, reason: "r")), .relay(.arrived(count: 3)), .relay(.stopping),
             .snapshotRead(snapshot: 5, offset: 0, length: 100),
             .snapshotPart(term: 3, source: position, offset: 0, total: 4, bytes: ByteSlice([1, 2, 3, 4])),
             .repairRead(first: 6, last: 7), .repairAnswer(first: 6, .entries([command, change])),

@@ -39,8 +39,8 @@ extension Replica {
         case .level(let level): requireSupport(of: level)
         case .notMember(let index): perform(members.onNotMember(by: peer, configuration: index))
         case .otherData(let index): perform(members.onOtherData(configuration: index))
-        case .forward, .forwardReply:
-            fatalError("forwarded requests are the node's, not a group's")
+        case .forward, .forwardReply, .relay:
+            fatalError("clients' requests are the node's, not a group's")
         }
     }
 

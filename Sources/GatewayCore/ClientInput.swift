@@ -1,0 +1,14 @@
+import Bytes
+
+/// Receives the events of a client's socket. None may be reported from inside a call of its `ClientConnection`.
+package protocol ClientInput: AnyObject {
+    func receive(_ bytes: ByteSlice)
+    /// Called when the connection has sent everything that was queued.
+    func drained()
+    /// Called once, when the connection is gone, even if this node has closed it.
+    func connectionEnded()
+}
+
+extension ClientLink: ClientInput {
+    package func connectionEnded() { hub.close(self) }
+}

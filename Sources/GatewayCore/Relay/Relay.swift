@@ -1,0 +1,185 @@
+import Broker
+import Node
+import Ports
+
+/// Serves clients whose protocol has no redirects. Their sessions run on the leader, and the other nodes pass their
+/// bytes on over the links between the nodes. A relayed connection ends with its link, and with the leader's term.
+final class Relay: RelayReceiver {
+    /// Time for which the last bytes of a client that has closed wait for a session that does not read.
+    static let lingerNanoseconds: UInt64 = 30_000_000_000
+    static let leaderChanged = "the leader has changed"
+    /// Most bytes that sessions read in one turn of the event loop after a pause, so that the turn stays short.
+    private static let bytesPerTurn = 2 << 20
+
+    unowned let hub: GatewayHub
+    private var links: [RelayLink] = []
+    private var openedStreams: UInt32 = 0
+    /// Clients of this node that wait for a leader, oldest first.
+    private var waiting: [LeaderClient] = []
+    /// Whether a leader may have appeared since `waiting` was last looked at. A refusal is repeated only with a tick.
+    private var mayFindLeader = false
+    private var due: ArraySlice<RelayedConnection> = []
+    private var bytesInTurn = 0
+    /// Connections whose client has closed, with the time until which their sessions may read the rest.
+    private var lingering: [(connection: RelayedConnection, deadline: UInt64)] = []
+    /// Term in which this node has accepted streams; nil if they are closed.
+    private var servedTerm: UInt64?
+
+    init(_ hub: GatewayHub) { self.hub = hub }
+
+    private func link(to peer: NodeID) -> RelayLink {
+        if let link = links.first(where: { $0.peer == peer }) { return link }
+        links.append(RelayLink(to: peer, of: hub.node))
+        return links[links.count - 1]
+    }
+
+    /// Number of this node's clients whose bytes go to another node.
+    var clientCount: Int { links.reduce(0) { $0 + $1.streams.values.count { $0.end is LeaderClient } } }
+
+    // MARK: Clients of this node
+
+    func place(_ client: LeaderClient) {
+        let replica = hub.replica
+        // Below this level, the leader may be a build without a relay. The session on this node refuses the client.
+        if takesClients || replica.level < .queues { return client.openHere() }
+        guard let leader = replica.leader, !replica.isLeader, hub.node.connectedPeers.contains(leader) else {
+            return keepWaiting(client)
+        }
+        // Both nodes of a link may open streams while leadership changes, so the number names the node.
+        openedStreams &+= 1
+        client.ask(over: link(to: leader), number: UInt64(replica.node.rawValue) << 32 | UInt64(openedStreams))
+    }
+
+    func keepWaiting(_ client: LeaderClient) { waiting.append(client) }
+
+    func leadsToLeader(_ stream: RelayStream) -> Bool {
+        stream.term == hub.replica.term && stream.link?.peer == hub.replica.leader
+    }
+
+    private var takesClients: Bool { hub.replica.admission != nil && !hub.replica.isHandingOver }
+
+    private func placeWaiting() {
+        let clients = waiting
+        waiting = []
+        for client in clients where client.isWaiting {
+            if client.deadline <= hub.now { client.giveUp() } else { place(client) }
+        }
+    }
+
+    /// Asks the leader to close the sessions of this node's clients in an orderly way.
+    func announceStop() {
+        for link in links where !link.streams.isEmpty { link.send(.stopping) }
+    }
+
+    // MARK: Clients of other nodes
+
+    private func accept(_ number: UInt64, term: UInt64, _ client: RelayedIdentity, over link: RelayLink) {
+        closeStreamsOfEndedTerm()
+        guard takesClients, term == hub.replica.term, link.streams[number] == nil,
+            let gateway = hub.gateways.first(where: { $0.channel == client.channel })
+        else { return link.send(.close(stream: number, isAbort: true, reason: "this node does not lead")) }
+        servedTerm = term
+        link.send(.credit(stream: number, count: UInt32(RelayStream.window)))
+        let connection = RelayedConnection(self, host: client.host)
+        connection.stream = RelayStream(
+            number: number, term: term, credit: RelayStream.window, on: link, end: connection)
+        let listener = ClientListener(name: client.listener, usesTLS: client.usesTLS, needsLogin: client.needsLogin)
+        connection.link = hub.open(connection, by: listener, of: gateway, user: client.user)
+    }
+
+    private func sessions(on link: RelayLink) -> [ClientLink] {
+        link.streams { _ in true }.compactMap { ($0.end as? RelayedConnection)?.link }
+    }
+
+    private func closeStreamsOfEndedTerm() {
+        guard let term = servedTerm, term != hub.replica.term || !hub.replica.isLeader else { return }
+        servedTerm = nil
+        for session in links.flatMap(sessions) { session.dismiss(reason: Self.leaderChanged) }
+    }
+
+    func markDue(_ connection: RelayedConnection) { due.append(connection) }
+
+    func linger(_ connection: RelayedConnection) { lingering.append((connection, hub.now + Self.lingerNanoseconds)) }
+
+    // MARK: Events
+
+    func receive(_ message: RelayMessage, from peer: NodeID) {
+        let link = link(to: peer)
+        switch message {
+        case .open(let number, let term, let client): accept(number, term: term, client, over: link)
+        case .bytes(let number, let pieces):
+            for piece in pieces {
+                link.noteArrival(of: piece.count)
+                link.streams[number]?.onBytes(piece)
+            }
+        case .credit(let number, let count): link.streams[number]?.onCredit(Int(count))
+        case .close(let number, let isAbort, let reason):
+            link.streams[number]?.onClosed(isAbort: isAbort, reason: reason)
+        case .arrived(let count): link.onArrived(Int(count))
+        case .stopping: for session in sessions(on: link) { session.dismiss(reason: "node \(peer) stops") }
+        }
+    }
+
+    func onDisconnected(_ peer: NodeID) {
+        guard let position = links.firstIndex(where: { $0.peer == peer }) else { return }
+        let link = links.remove(at: position)
+        for stream in link.streams(where: { _ in true }) {
+            stream.onClosed(isAbort: true, reason: "the link to node \(peer) has broken")
+        }
+    }
+
+    func onRoleChange() { mayFindLeader = true }
+
+    func tick(now: UInt64) {
+        for link in links {
+            link.proceed()
+            for stream in link.streams(where: { $0.needsTick }) { stream.tick(now: now) }
+        }
+        lingering.removeAll { $0.connection.link == nil }
+        for (connection, deadline) in lingering where deadline <= now { connection.onFinished() }
+        mayFindLeader = true
+    }
+
+    /// To be called once at the end of a turn, after the gateways have had their last word for an ended term.
+    func endTurn() {
+        bytesInTurn = 0
+        closeStreamsOfEndedTerm()
+        if !waiting.isEmpty, mayFindLeader || takesClients { placeWaiting() }
+        mayFindLeader = false
+    }
+
+    /// Whether `serve` has something to do in this turn.
+    var isDue: Bool { !due.isEmpty && bytesInTurn < Self.bytesPerTurn }
+
+    /// Passes the events of relayed connections on to their links.
+    func serve() {
+        while isDue { bytesInTurn += due.removeFirst().serve() }
+        if due.isEmpty { due = [] }
+    }
+
+    func abandon() {
+        for link in links { link.abandon() }
+        (links, waiting, due, lingering) = ([], [], [], [])
+    }
+}
+
+extension GatewayHub {
+    /// Serves a client whose protocol has no redirects: with a link here if this node leads, else through the relay.
+    /// Without a leader the client waits 5 s. `user` is the subject of its certificate; nil if it has shown none.
+    package func openOnLeader(
+        _ connection: any ClientConnection, by listener: ClientListener, of gateway: any Gateway, user: String? = nil
+    ) -> any ClientInput {
+        let client = LeaderClient(connection, by: listener, of: gateway, user: user, relay: relay)
+        relay.place(client)
+        return client
+    }
+
+    /// Number of this node's clients whose sessions run on another node.
+    package var relayedCount: Int { relay.clientCount }
+
+    /// Closes the sessions of this node's clients of `gateway`, wherever they run, because this node stops.
+    package func dismissClients(of gateway: any Gateway) {
+        for link in clients(where: { $0.channel == gateway.channel }) { link.dismiss(reason: "the node stops") }
+        relay.announceStop()
+    }
+}

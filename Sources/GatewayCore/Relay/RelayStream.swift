@@ -1,0 +1,158 @@
+import Bytes
+import Node
+
+/// Owner of one side of a `RelayStream`: the client's socket on a follower, or its session on the leader.
+protocol RelayEnd: AnyObject {
+    /// Called with the next bytes from the other side. The end reports with `RelayStream.release` when they are gone.
+    func onBytes(_ bytes: ByteSlice)
+    func onCredit()
+    /// Called when all queued bytes are sent.
+    func onSent()
+    /// Called when the other side has closed the stream, or the link has broken. No other call follows.
+    func onClosed(isAbort: Bool, reason: String)
+    /// Called when this side has closed the stream, and has nothing more to send. No other call follows.
+    func onFinished()
+    /// Whether the end waits for a deadline, and so needs `tick`.
+    var needsTick: Bool { get }
+    /// Called about 20 times a second, with the time in monotonic nanoseconds.
+    func tick(now: UInt64)
+}
+
+/// Bytes of one relayed connection, with flow control in both directions. The window acts like a socket's buffer.
+final class RelayStream {
+    /// Most bytes that a side sends before the other side has passed them on.
+    static let window = 256 << 10
+
+    let number: UInt64
+    /// Term in which the stream was opened. It ends with that term.
+    let term: UInt64
+    /// Nil when the stream has ended.
+    private(set) var link: RelayLink?
+    private(set) var end: (any RelayEnd)?
+    private var output: ArraySlice<ByteSlice> = []
+    private(set) var queuedBytes = 0
+    /// Bytes that this side may still send.
+    private var credit: Int
+    private var isInLine = false
+    /// Bytes that were received and not yet given back as credit.
+    private var owedBytes = 0
+    /// Reason and time limit (monotonic nanoseconds) of a close that waits for `output`; nil while the stream is open.
+    private var closing: (reason: String, deadline: UInt64)?
+
+    init(number: UInt64, term: UInt64, credit: Int, on link: RelayLink, end: any RelayEnd) {
+        self.number = number
+        self.term = term
+        self.credit = credit
+        self.link = link
+        self.end = end
+        link.streams[number] = self
+    }
+
+    var isOpen: Bool { link != nil && closing == nil }
+
+    // MARK: Sending
+
+    /// Queues bytes for the other side. Drops them if the stream is not open.
+    func send(_ pieces: [ByteSlice]) {
+        guard isOpen else { return }
+        for piece in pieces where !piece.isEmpty {
+            output.append(piece)
+            queuedBytes += piece.count
+        }
+        getInLine()
+    }
+
+    func onCredit(_ count: Int) {
+        credit = min(credit + count, Self.window)
+        end?.onCredit()
+        getInLine()
+    }
+
+    private func getInLine() {
+        guard !isInLine, queuedBytes > 0, credit > 0 else { return }
+        isInLine = true
+        link?.enqueue(self)
+    }
+
+    /// Takes up to `limit` bytes from the queue; nil if the stream has ended. `endTurn` must follow.
+    func takeTurn(limit: Int) -> (pieces: [ByteSlice], count: Int)? {
+        guard link != nil else { return nil }
+        let count = min(limit, credit, queuedBytes)
+        var pieces: [ByteSlice] = []
+        var missing = count
+        while missing > 0, let piece = output.first {
+            let length = min(piece.count, missing)
+            pieces.append(piece.slice(0, length))
+            output[output.startIndex] = piece.dropFirst(length)
+            if length == piece.count { output.removeFirst() }
+            missing -= length
+        }
+        credit -= count
+        queuedBytes -= count
+        return (pieces, count)
+    }
+
+    /// Returns whether the stream needs another turn.
+    func endTurn() -> Bool {
+        isInLine = queuedBytes > 0 && credit > 0
+        guard queuedBytes == 0 else { return isInLine }
+        output = []
+        if let closing { finish(isAbort: false, reason: closing.reason) } else { end?.onSent() }
+        return false
+    }
+
+    // MARK: Receiving
+
+    func onBytes(_ bytes: ByteSlice) {
+        owedBytes += bytes.count
+        guard owedBytes <= Self.window else { return fail("the other node has exceeded the relay's window") }
+        end?.onBytes(bytes)
+    }
+
+    /// Gives the other side credit for all received bytes but `keptBytes`. Small amounts wait, to save messages.
+    func release(keeping keptBytes: Int) {
+        let count = owedBytes - keptBytes
+        guard count >= Self.window / 4 else { return }
+        owedBytes -= count
+        link?.send(.credit(stream: number, count: UInt32(count)))
+    }
+
+    // MARK: The end
+
+    /// Sends the queued bytes, then closes. Gives up at `deadline`, in monotonic nanoseconds.
+    func close(reason: String, deadline: UInt64) {
+        guard isOpen else { return }
+        closing = (reason, deadline)
+        if queuedBytes == 0 { finish(isAbort: false, reason: reason) }
+    }
+
+    /// Closes now, and drops the queued bytes.
+    func abort(reason: String) { finish(isAbort: true, reason: reason) }
+
+    var needsTick: Bool { closing != nil || end?.needsTick == true }
+
+    func tick(now: UInt64) {
+        if let closing, closing.deadline <= now { return abort(reason: closing.reason) }
+        end?.tick(now: now)
+    }
+
+    func onClosed(isAbort: Bool, reason: String) { forget()?.onClosed(isAbort: isAbort, reason: reason) }
+
+    /// Ends the stream on both sides. This side's end is told as if the other side had closed.
+    func fail(_ reason: String) {
+        link?.send(.close(stream: number, isAbort: true, reason: reason))
+        onClosed(isAbort: true, reason: reason)
+    }
+
+    private func finish(isAbort: Bool, reason: String) {
+        link?.send(.close(stream: number, isAbort: isAbort, reason: reason))
+        forget()?.onFinished()
+    }
+
+    /// Ends the stream on this side, and returns its end, which has not been told; nil if it had ended before.
+    @discardableResult func forget() -> (any RelayEnd)? {
+        link?.streams[number] = nil
+        defer { (link, end, output, queuedBytes) = (nil, nil, [], 0) }
+        return end
+    }
+}

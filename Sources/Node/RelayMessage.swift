@@ -1,0 +1,115 @@
+import Bytes
+import Ports
+
+/// Message of the relay, which carries the bytes of a follower's clients to the leader and back. Needs cluster level 3.
+/// A `stream` is the number of one client's connection. Layout: kind u8, then the fields in declaration order.
+package enum RelayMessage: Equatable {
+    /// Asks the leader of `term` to serve a client. The leader accepts with `credit`, or refuses with `close`.
+    case open(stream: UInt64, term: UInt64, RelayedIdentity)
+    /// Next bytes of the stream. The pieces arrive as one.
+    case bytes(stream: UInt64, [ByteSlice])
+    /// Allows the receiver to send `count` more bytes of the stream.
+    case credit(stream: UInt64, count: UInt32)
+    /// Ends the stream. With `isAbort`, the receiver drops the bytes that it still holds.
+    case close(stream: UInt64, isAbort: Bool, reason: String)
+    /// Reports that `count` more bytes have left the link, in all streams together.
+    case arrived(count: UInt32)
+    /// Asks the leader to tell the sender's clients that their node stops, and to close their streams.
+    case stopping
+}
+
+/// Facts about a client that only the node with its socket knows.
+package struct RelayedIdentity: Equatable {
+    package let channel: ForwardChannel
+    package let host: String
+    package let listener: String
+    package let usesTLS: Bool
+    package let needsLogin: Bool
+    /// Subject of the client's certificate; nil if it has shown none.
+    package let user: String?
+
+    package init(
+        channel: ForwardChannel, host: String, listener: String, usesTLS: Bool, needsLogin: Bool, user: String?
+    ) {
+        self.channel = channel
+        self.host = host
+        self.listener = listener
+        self.usesTLS = usesTLS
+        self.needsLogin = needsLogin
+        self.user = user
+    }
+}
+
+extension RelayMessage {
+    private enum Kind: UInt8 {
+        case open = 1, bytes, credit, close, arrived, stopping
+    }
+
+    func encode(into writer: inout FrameWriter) {
+        func begin(_ kind: Kind, _ stream: UInt64? = nil) {
+            writer.bytes.uint8(kind.rawValue)
+            if let stream { writer.bytes.uint64(stream) }
+        }
+        func text(_ text: String) {
+            writer.bytes.uint32(UInt32(text.utf8.count))
+            writer.bytes.text(text)
+        }
+        switch self {
+        case .open(let stream, let term, let client):
+            begin(.open, stream)
+            writer.bytes.uint64(term)
+            writer.bytes.uint8(client.channel.rawValue)
+            text(client.host)
+            text(client.listener)
+            for flag in [client.usesTLS, client.needsLogin, client.user != nil] { writer.bytes.uint8(flag ? 1 : 0) }
+            if let user = client.user { text(user) }
+        case .bytes(let stream, let pieces):
+            begin(.bytes, stream)
+            for piece in pieces { writer.payload(piece) }
+        case .credit(let stream, let count):
+            begin(.credit, stream)
+            writer.bytes.uint32(count)
+        case .close(let stream, let isAbort, let reason):
+            begin(.close, stream)
+            writer.bytes.uint8(isAbort ? 1 : 0)
+            text(reason)
+        case .arrived(let count):
+            begin(.arrived)
+            writer.bytes.uint32(count)
+        case .stopping: begin(.stopping)
+        }
+    }
+
+    init(reading reader: inout ByteReader) throws(DecodeError) {
+        func text() throws(DecodeError) -> String { try reader.text(Int(try reader.uint32())) }
+        let rawKind = try reader.uint8()
+        switch Kind(rawValue: rawKind) {
+        case .open:
+            self = .open(
+                stream: try reader.uint64(), term: try reader.uint64(),
+                RelayedIdentity(
+                    channel: ForwardChannel(rawValue: try reader.uint8()), host: try text(), listener: try text(),
+                    usesTLS: try PeerFrame.flag(&reader), needsLogin: try PeerFrame.flag(&reader),
+                    user: try PeerFrame.flag(&reader) ? try text() : nil))
+        case .bytes: self = .bytes(stream: try reader.uint64(), [try reader.bytes(reader.remaining)])
+        case .credit: self = .credit(stream: try reader.uint64(), count: try reader.uint32())
+        case .close:
+            self = .close(stream: try reader.uint64(), isAbort: try PeerFrame.flag(&reader), reason: try text())
+        case .arrived: self = .arrived(count: try reader.uint32())
+        case .stopping: self = .stopping
+        case nil: throw .badValue("relay message kind", Int64(rawKind))
+        }
+    }
+}
+
+/// Receives what other nodes send to the relay.
+package protocol RelayReceiver: AnyObject {
+    func receive(_ message: RelayMessage, from peer: NodeID)
+    /// Called when the link to `peer` has broken. Messages may be lost in both directions.
+    func onDisconnected(_ peer: NodeID)
+}
+
+extension Node {
+    /// Sends a message, or drops it if the link is down. The relay itself limits the bytes on the link.
+    package func send(_ message: RelayMessage, to peer: NodeID) { replica.send(.relay(message), to: peer) }
+}
