@@ -29,8 +29,10 @@ package struct ClientIdentity: Equatable, Sendable {
 
     package static func principal(of user: String) -> String { userPrefix + user }
 
+    package var isAnonymous: Bool { principal == Self.anonymous }
+
     /// Whether the client is anonymous on a port with TLS or login. Such a client is never a super user.
-    var isAnonymousOutsider: Bool { principal == Self.anonymous && !listener.isPlain }
+    var isAnonymousOutsider: Bool { isAnonymous && !listener.isPlain }
 
     /// Name without the prefix "User:". Quotas are set for this name.
     package var user: String { String(principal.dropFirst(Self.userPrefix.count)) }

@@ -22,12 +22,21 @@ package final class ClientLink {
     /// Size of the answers that the session and the connection hold, in bytes, when they were last counted.
     private(set) var unreadBytes = 0
 
+    /// Whether the link stops reading while the log is congested. A session that holds back its own writes clears this.
+    package var pausesWhenCongested = true
+    /// Whether the limits on silence are lifted, because the protocol has its own way to find dead clients.
+    package var mayBeSilent = false
+    /// Whether the session has more to send when the connection has sent everything. `onSent` is then called.
+    package var awaitsDrain = false
+    /// Whether the client has logged in with its certificate. It then needs no stored credential.
+    var isCertified = false
+
     private var connection: (any ClientConnection)?
     private var session: (any ClientSession)?
     /// Whether the connection was told to close. Frames that it still delivers are dropped.
     private var isClosing = false
     private var isDirty = false
-    private var isPaused = false
+    package private(set) var isPaused = false
     /// Frames that wait until a leader is known, or until earlier requests of this client are answered.
     private var held: [ByteSlice] = []
     /// Size of the frame that waits for work on another thread, in bytes; 0 if none does.
@@ -50,6 +59,8 @@ package final class ClientLink {
     package var replica: Replica { hub.node.replica }
     package var isOpen: Bool { !isClosed && !isClosing }
     package var mustLogIn: Bool { login != nil }
+    package var isMuted: Bool { mutedUntil > 0 }
+    package var queuedBytes: Int { connection?.queuedBytes ?? 0 }
 
     func begin(_ session: any ClientSession) { self.session = session }
 
@@ -166,6 +177,10 @@ package final class ClientLink {
 
     /// Called when the connection has sent everything that was queued.
     package func drained() {
+        if awaitsDrain {
+            markDirty()
+            hub.requestTurn?()
+        }
         if isPaused { resumeIfDrained() } else { recount() }
     }
 
@@ -191,17 +206,18 @@ package final class ClientLink {
         let before = unreadBytes
         recount()
         if unreadBytes > ClientLimits.smallBytes, activity.behindSince == nil { activity.behindSince = now }
-        if activity.isRecent || unreadBytes != before || waitsForNode { activity.lastSeen = now }
+        if activity.isRecent || unreadBytes != before || waitsForNode || mayBeSilent { activity.lastSeen = now }
         activity.isRecent = false
     }
 
     private var waitsForNode: Bool { connection?.queuedBytes == 0 && (isPaused || session?.backlog.isEmpty == false) }
 
-    private var isFull: Bool { recount() || mutedUntil > 0 }
+    private var isFull: Bool { recount() || isMuted }
+    private var waitsForLog: Bool { pausesWhenCongested && replica.isCongested }
 
     func pauseIfFull() {
         guard !isPaused, !isClosed else { return }
-        if replica.isCongested {
+        if waitsForLog {
             hub.markCongested(self)
         } else if !isFull {
             return
@@ -213,7 +229,7 @@ package final class ClientLink {
     private func resumeIfDrained() {
         if isFull || !held.isEmpty { return }
         // The hub lets this link read again when the congestion ends, because the link itself does not notice that.
-        if replica.isCongested { return hub.markCongested(self) }
+        if waitsForLog { return hub.markCongested(self) }
         resume()
     }
 

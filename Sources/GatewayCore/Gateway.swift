@@ -29,7 +29,7 @@ package protocol Gateway: AnyObject {
 package struct SessionBacklog {
     let isEmpty: Bool
     /// Whether the requests are so many that reading must stop.
-    let isFull: Bool
+    package let isFull: Bool
     /// Size of the requests and of their answers, as far as it is known.
     let bytes: Int
 

@@ -38,6 +38,8 @@ package final class GatewayHub {
     /// Clock in nanoseconds that keeps running while a request is handled, for the quota on request time. The node's
     /// own clock stands still during a turn of the event loop. If nil, that quota has no effect.
     package var stopwatch: (() -> UInt64)?
+    /// Makes the event loop take another turn soon, for work that no event would start. If nil, the next tick does it.
+    package var requestTurn: (() -> Void)?
     private(set) lazy var relay = Relay(self)
     private(set) lazy var quotas = ClientQuotas(self)
     /// Queue of password comparisons. Each takes milliseconds on purpose, so that guessing is slow.

@@ -84,6 +84,7 @@ package final class HoldfastServer {
     package func run() -> Int32 {
         scheduleTick()
         scheduleGatewayTick()
+        gateways.requestTurn = { [loop] in loop.soon {} }
         loop.onTurnEnd { [unowned self] in
             self.node.endTurn()
             self.gateways.endTurn()

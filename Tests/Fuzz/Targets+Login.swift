@@ -17,7 +17,7 @@ extension FuzzTarget {
         run: { input in
             var choices = ByteReader(input)
             let first = choices.counted()
-            if let (name, password) = Login.plain(first) {
+            if let (name, password) = ClientLink.plainCredentials(first) {
                 require(!name.isEmpty && password.count < first.count, "name and password are parts of the message")
             }
             let exchange = ScramExchange(.sha256, firstMessage: first, ownNonce: "xyz", credential: { _ in .decoy })

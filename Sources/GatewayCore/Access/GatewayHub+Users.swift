@@ -44,7 +44,8 @@ extension GatewayHub {
     func dismissDeletedUsers() {
         let users = broker.users
         let orphans = clients {
-            $0.client.listener.needsLogin && !$0.mustLogIn && users.firstMechanism(of: $0.client.user) == nil
+            $0.client.listener.needsLogin && !$0.mustLogIn && !$0.isCertified
+                && users.firstMechanism(of: $0.client.user) == nil
         }
         for link in orphans { link.close(reason: "user \(link.client.user) was deleted") }
     }

@@ -24,14 +24,6 @@ struct Login {
     var reason: String {
         if case .isRefused = step { "the login was refused" } else { "the client did not log in in time" }
     }
-
-    /// Decodes a PLAIN message (RFC 4616): authorisation identity, name and password, separated by zero bytes. Nil if
-    /// the message is malformed, or if the authorisation identity is neither empty nor equal to the name.
-    static func plain(_ message: ByteSlice) -> (name: String, password: ByteSlice)? {
-        let parts = message.array.split(separator: 0, omittingEmptySubsequences: false)
-        guard parts.count == 3, !parts[1].isEmpty, parts[0].isEmpty || parts[0] == parts[1] else { return nil }
-        return (String(decoding: parts[1], as: UTF8.self), ByteSlice(parts[2]))
-    }
 }
 
 package enum LoginMechanism {
@@ -75,7 +67,7 @@ extension ClientLink {
     package func authenticate(_ message: ByteSlice, _ answer: @escaping (LoginAnswer) -> Void) {
         switch login?.step {
         case nil, .awaitsChoice, .isComparing, .isRefused: answer(.outOfTurn)
-        case .awaitsMessage(.plain): comparePassword(message, answer)
+        case .awaitsMessage(.plain): logIn(Self.plainCredentials(message), answer)
         case .awaitsMessage(.scram(let mechanism)):
             let exchange = ScramExchange(mechanism, firstMessage: message, ownNonce: hub.newNonce()) {
                 hub.credential(of: $0, mechanism).credential
@@ -92,9 +84,28 @@ extension ClientLink {
         }
     }
 
-    /// Handles the message of a PLAIN login. Another thread compares the password with the user's SCRAM credential.
-    private func comparePassword(_ message: ByteSlice, _ answer: @escaping (LoginAnswer) -> Void) {
-        guard let (name, password) = Login.plain(message) else { return refuseLogin(answer) }
+    /// Decodes a PLAIN message (RFC 4616): authorisation identity, name and password, separated by zero bytes. Nil if
+    /// the message is malformed, or if the authorisation identity is neither empty nor equal to the name.
+    package static func plainCredentials(_ message: ByteSlice) -> (name: String, password: ByteSlice)? {
+        let parts = message.array.split(separator: 0, omittingEmptySubsequences: false)
+        guard parts.count == 3, !parts[1].isEmpty, parts[0].isEmpty || parts[0] == parts[1] else { return nil }
+        return (String(decoding: parts[1], as: UTF8.self), ByteSlice(parts[2]))
+    }
+
+    /// Logs in as the subject of the client's certificate (SASL EXTERNAL). False if the client has shown none.
+    package func logInByCertificate() -> Bool {
+        if client.isAnonymous {
+            refuseLogin { _ in }
+            return false
+        }
+        isCertified = true
+        become(client.user)
+        return true
+    }
+
+    /// Another thread compares the password with the user's SCRAM credential. Nil `credentials` are refused.
+    package func logIn(_ credentials: (name: String, password: ByteSlice)?, _ answer: @escaping (LoginAnswer) -> Void) {
+        guard let (name, password) = credentials else { return refuseLogin(answer) }
         let (mechanism, credential) = hub.credential(of: name, nil)
         login?.step = .isComparing
         hub.passwords.add(self) { [self] done in
