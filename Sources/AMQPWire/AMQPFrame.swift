@@ -21,6 +21,9 @@ package struct AMQPFrame: Equatable, Sendable {
     package let kind: Kind
     package let channel: UInt16
     package let payload: ByteSlice
+
+    /// Returns a copy with its own memory, which does not keep a receive buffer in memory.
+    package func detached() -> AMQPFrame { AMQPFrame(kind: kind, channel: channel, payload: payload.detached()) }
 }
 
 /// Payload of a header frame. Format: class (u16), weight (u16, unused), size of the body (u64), properties.

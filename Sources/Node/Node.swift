@@ -161,6 +161,7 @@ package struct ForwardChannel: RawRepresentable, Hashable, Sendable {
 
     package static let admin = ForwardChannel(rawValue: 0)
     package static let kafka = ForwardChannel(rawValue: 1)
+    package static let amqp = ForwardChannel(rawValue: 2)
 }
 
 /// Answers one request that another node passed on. An empty reply ends the client's connection.

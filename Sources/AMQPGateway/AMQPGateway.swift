@@ -1,0 +1,136 @@
+import AMQPWire
+import Broker
+import Bytes
+import GatewayCore
+import Node
+
+/// Serves AMQP 0-9-1 on one node. Has the state that all AMQP sessions share. Only the event loop uses it.
+package final class AMQPGateway: Gateway {
+    /// Interval at which sessions check their heartbeats and deadlines.
+    private static let sweepNanoseconds: UInt64 = 200_000_000
+    /// Time for which all clients together may hold more than `AMQPSettings.maximumHeldBytes`.
+    private static let excessMilliseconds = 5000
+
+    package unowned let hub: GatewayHub
+    package let settings: AMQPSettings
+    let replica: Replica
+    package internal(set) var metrics = AMQPMetrics()
+    /// Gets lines for the operator's log.
+    package var onWarning: ((String) -> Void)?
+
+    /// All sessions, oldest first. Those that have ended stay until the next sweep.
+    private var sessions: [AMQPSession] = []
+    /// Sessions whose next frame must wait, for example until the log has room.
+    private var stalled: [AMQPSession] = []
+    /// Desk that the open sessions use.
+    private var desk: QueueDesk?
+    /// Consumers of direct replies, by the routing key that reaches them.
+    var replyConsumers: [ByteString: Consumer] = [:]
+    private var lastSweep: UInt64
+    /// Time for which clients have held too much memory, in milliseconds.
+    private var excessAge = 0
+    private var hasWarnedOfPriorities = false
+
+    package init(_ hub: GatewayHub, settings: AMQPSettings) {
+        self.hub = hub
+        self.settings = settings
+        replica = hub.replica
+        lastSweep = hub.now
+        hub.add(self)
+    }
+
+    package var channel: ForwardChannel { .amqp }
+
+    package var listeners: [ClientListener] {
+        AMQPListener.allCases.flatMap { [$0.listener(needsLogin: false), $0.listener(needsLogin: true)] }
+    }
+
+    package func makeSession(_ link: ClientLink) -> any ClientSession {
+        let session = AMQPSession(self, link)
+        sessions.append(session)
+        return session
+    }
+
+    package func onApplied(_ changes: BrokerChanges) {}
+    package func onRoleChange() {}
+
+    package func endTurn() {
+        dismissIfDeposed()
+        guard !stalled.isEmpty else { return }
+        let waiting = stalled
+        stalled = []
+        for session in waiting { session.retry() }
+    }
+
+    package func tick() {
+        let elapsed = hub.now - lastSweep
+        guard elapsed >= Self.sweepNanoseconds else { return }
+        lastSweep = hub.now
+        // Time in which this process stood still does not count against clients: their bytes may wait in the socket.
+        let milliseconds = Int(min(elapsed, 2 * Self.sweepNanoseconds) / 1_000_000)
+        sessions.removeAll { $0.link.isClosed }
+        for session in sessions { session.pass(milliseconds: milliseconds) }
+        excessAge = holdsTooMuch ? excessAge + milliseconds : 0
+        if excessAge >= Self.excessMilliseconds { makeRoom() }
+    }
+
+    package func abandon() {
+        sessions = []
+        stalled = []
+        replyConsumers = [:]
+        desk = nil
+    }
+
+    var holdsTooMuch: Bool { metrics.heldBytes > settings.maximumHeldBytes }
+
+    func markStalled(_ session: AMQPSession) { stalled.append(session) }
+
+    /// Desk for a session that opens now; nil if this node has none.
+    func currentDesk() -> QueueDesk? {
+        dismissIfDeposed()
+        desk = replica.desk
+        return desk
+    }
+
+    /// `prefix` and 128 random bits, so that no other client can guess the name.
+    func newName(_ prefix: String) -> ByteString {
+        let entropy = hub.node.entropy
+        return ByteString(prefix + String(entropy.next(), radix: 36) + "-" + String(entropy.next(), radix: 36))
+    }
+
+    /// Warns once, because clients declare their queues again and again.
+    func warnOfPriorities(_ queue: QueueName) {
+        if !hasWarnedOfPriorities {
+            onWarning?("queue \(queue.topicName) has x-max-priority, but messages are delivered in order of arrival")
+        }
+        hasWarnedOfPriorities = true
+    }
+
+    private func dismissIfDeposed() {
+        guard desk?.isOpen == false else { return }
+        desk = nil
+        for session in sessions where session.phase == .open { session.fail(.notLeading) }
+    }
+
+    /// Closes the connections that hold most. Large messages of other clients have waited for them long enough.
+    private func makeRoom() {
+        for session in sessions.sorted(by: { $0.heldBytes > $1.heldBytes }) where holdsTooMuch {
+            let total = settings.maximumHeldBytes
+            session.fail(AMQPError(.resourceError, "clients hold more than \(total) bytes, this one the most"))
+        }
+    }
+}
+
+extension AMQPError {
+    static let notLeading = AMQPError(.connectionForced, "this node no longer leads the cluster; connect again")
+
+    init(_ refusal: QueueRefusal) {
+        switch refusal.kind {
+        case .notFound: self.init(.notFound, refusal.text)
+        case .locked: self.init(.resourceLocked, refusal.text)
+        case .conflict: self.init(.preconditionFailed, refusal.text)
+        case .forbidden: self.init(.accessRefused, refusal.text)
+        case .notLeading: self = .notLeading
+        }
+    }
+}

@@ -1,0 +1,150 @@
+import AMQPWire
+import Broker
+import Bytes
+import GatewayCore
+import Node
+import Records
+
+extension Channel {
+    func consume(
+        _ name: ByteString, _ givenTag: ByteString, _ options: ConsumeOptions, _ arguments: FieldTable
+    ) throws(AMQPError) {
+        guard consumers[givenTag] == nil else {
+            throw AMQPError(.notAllowed, "attempt to reuse consumer tag '\(givenTag)'")
+        }
+        let tag = givenTag.isEmpty ? gateway.newName("amq.ctag-") : givenTag
+        let consumer = Consumer(self, tag: tag, acknowledges: !options.contains(.noAck))
+        try session.hold(Consumer.cost)
+        consumers[tag] = consumer
+        let confirm = { [self] in if !options.contains(.noWait) { send(.consumeOk(consumer: tag)) } }
+        if name == Self.replyQueue {
+            try consumeReplies(consumer, options)
+            return confirm()
+        }
+        let queue = try queue(name, for: .read)
+        var wishes = ConsumerOptions()
+        wishes.isExclusive = options.contains(.exclusive)
+        wishes.acknowledges = !options.contains(.noAck)
+        if let value = arguments["x-priority"] {
+            guard let priority = value.integer else {
+                throw AMQPError(.preconditionFailed, "invalid arg 'x-priority' for queue '\(queue.name)'")
+            }
+            wishes.priority = priority
+        }
+        ask(
+            { desk.consume(queue, consumer, wishes, by: client, $0) }, undo: { [desk] in desk.cancel(consumer, of: $0) }
+        ) { id in
+            consumer.queue = id
+            confirm()
+        }
+    }
+
+    private func consumeReplies(_ consumer: Consumer, _ options: ConsumeOptions) throws(AMQPError) {
+        if !options.contains(.noAck) { throw AMQPError(.preconditionFailed, "reply consumer cannot acknowledge") }
+        guard replyKey == nil else { throw AMQPError(.preconditionFailed, "reply consumer already set") }
+        let key = gateway.newName("\(Self.replyQueue).")
+        replyKey = key
+        consumer.takesReplies = true
+        gateway.replyConsumers[key] = consumer
+    }
+
+    /// Unlike in RabbitMQ, the limit for each consumer also holds for running ones. Celery raises it while it consumes.
+    func limitPrefetch(size: UInt32, count: UInt16, isGlobal: Bool) throws(AMQPError) {
+        guard size == 0 else { throw AMQPError(.notImplemented, "prefetch_size!=0 (\(size))") }
+        send(.qosOk)
+        if isGlobal {
+            sharedPrefetch = Int(count)
+        } else if consumerPrefetch != Int(count) {
+            consumerPrefetch = Int(count)
+            for queue in consumers.values.compactMap(\.queue).sorted() { desk.wake(queue) }
+        }
+    }
+
+    func get(_ name: ByteString, acknowledges: Bool) throws(AMQPError) {
+        let queue = try queue(name, for: .read)
+        try session.hold(0)
+        ask(
+            { desk.get(queue, acknowledges: acknowledges, by: client, $0) },
+            undo: { [desk] in if let receipt = $0?.handout.receipt { desk.settle(receipt, .requeue) } }
+        ) { [self] found in
+            guard let (handout, ready) = found else { return send(.getEmpty) }
+            let message = handout.message
+            send(
+                .getOk(
+                    tag: record(handout.receipt, for: nil), isRedelivered: handout.isRedelivered,
+                    exchange: message.exchange, key: message.routingKey, messages: UInt32(clamping: ready)))
+            sendContent(message, failures: handout.failures)
+        }
+    }
+
+    // MARK: Deliveries
+
+    /// Returns the tag of a new delivery, and keeps its receipt until the client acks it.
+    func record(_ receipt: Receipt?, for consumer: Consumer?) -> UInt64 {
+        lastTag += 1
+        guard let receipt else { return lastTag }
+        unacked.append(UnackedDelivery(tag: lastTag, receipt: receipt, consumer: consumer))
+        session.heldBytes += UnackedDelivery.cost
+        if let consumer {
+            consumer.prefetched += 1
+            prefetched += 1
+        }
+        return lastTag
+    }
+
+    func sendContent(_ message: QueueMessage, failures: Int) {
+        gateway.metrics.delivered += 1
+        gateway.metrics.deliveredBytes += UInt64(message.body.count)
+        let properties = failures > 0 ? Self.counting(failures, in: message.properties) : message.properties
+        session.output.content(properties: properties, body: message.body, channel: number)
+    }
+
+    /// Adds the header `x-delivery-count`. Properties beyond the decoder's limits are delivered as they are.
+    private static func counting(_ failures: Int, in bytes: ByteSlice) -> ByteSlice {
+        do {
+            var properties = try MessageProperties(bytes)
+            var headers = properties.headers ?? [:]
+            headers["x-delivery-count"] = .int64(Int64(failures))
+            properties.headers = headers
+            return properties.encode()
+        } catch {
+            return bytes
+        }
+    }
+
+    // MARK: Acks
+
+    func settle(_ tag: UInt64, multiple: Bool, _ verdict: Verdict) throws(AMQPError) {
+        let isKnown: Bool
+        if transaction == nil {
+            isKnown = unacked.remove(tag, multiple: multiple) { finish($0, verdict) }
+            // The end of the turn wakes consumers of other queues that wait for the channel's shared limit.
+            if sharedPrefetch > 0 { session.link.markDirty() }
+        } else {
+            try countOperation(bytes: 0)
+            isKnown = unacked.remove(tag, multiple: multiple) { transaction?.add($0, verdict) }
+        }
+        if !isKnown { throw AMQPError(.preconditionFailed, "unknown delivery tag \(tag)") }
+    }
+
+    func recover(requeue: Bool) throws(AMQPError) {
+        guard requeue else { throw AMQPError(.notImplemented, "requeue=false") }
+        settleAll(.requeue)
+        session.link.markDirty()
+    }
+
+    func settleAll(_ verdict: Verdict) { _ = unacked.remove(0, multiple: true) { finish($0, verdict) } }
+
+    private func finish(_ delivery: UnackedDelivery, _ verdict: Verdict) {
+        release(delivery)
+        desk.settle(delivery.receipt, verdict)
+    }
+
+    /// Frees the room that a delivery took.
+    func release(_ delivery: UnackedDelivery) {
+        session.heldBytes -= UnackedDelivery.cost
+        guard let consumer = delivery.consumer else { return }
+        consumer.prefetched -= 1
+        prefetched -= 1
+    }
+}

@@ -1,0 +1,153 @@
+import AMQPWire
+import Broker
+import Bytes
+import GatewayCore
+import Node
+import Records
+
+/// Methods of the classes `exchange` and `queue`. They need the rights that they need in RabbitMQ.
+extension Channel {
+    func handleDeclaration(_ method: AMQPMethod) throws(AMQPError) {
+        switch method {
+        case .exchangeDeclare(let name, let type, let options, let arguments):
+            try declareExchange(name, type, options, arguments)
+        case .exchangeDelete(let name, let ifUnused, let noWait):
+            try require(.create, .exchange, name)
+            ask({ desk.delete(exchange: named(name), ifUnused: ifUnused, $0) }, answer(.exchangeDeleteOk, noWait))
+        case .exchangeBind(let destination, let source, let key, let noWait, let arguments):
+            let request = try binding(.exchange, destination, source, key, arguments)
+            ask({ desk.bind(request, by: client, $0) }, answer(.exchangeBindOk, noWait))
+        case .exchangeUnbind(let destination, let source, let key, let noWait, let arguments):
+            let request = try binding(.exchange, destination, source, key, arguments)
+            ask({ desk.unbind(request, by: client, $0) }, answer(.exchangeUnbindOk, noWait))
+        case .queueDeclare(let name, let options, let arguments): try declareQueue(name, options, arguments)
+        case .queueBind(let queue, let exchange, let key, let noWait, let arguments):
+            let request = try binding(.queue, queue, exchange, key, arguments)
+            ask({ desk.bind(request, by: client, $0) }, answer(.queueBindOk, noWait))
+        case .queueUnbind(let queue, let exchange, let key, let arguments):
+            let request = try binding(.queue, queue, exchange, key, arguments)
+            ask({ desk.unbind(request, by: client, $0) }, answer(.queueUnbindOk, false))
+        case .queuePurge(let name, let noWait):
+            let queue = try queue(name, for: .read)
+            ask({ desk.purge(queue: queue, by: client, $0) }) { [self] count in
+                if !noWait { send(.queuePurgeOk(messages: UInt32(clamping: count))) }
+            }
+        case .queueDelete(let name, let ifUnused, let ifEmpty, let noWait):
+            let queue = try queue(name, for: .create)
+            ask({ desk.delete(queue: queue, ifUnused: ifUnused, ifEmpty: ifEmpty, by: client, $0) }) { [self] count in
+                if !noWait { send(.queueDeleteOk(messages: UInt32(clamping: count))) }
+            }
+        default: throw AMQPError(.commandInvalid, "unimplemented method")
+        }
+    }
+
+    private func answer(_ method: AMQPMethod, _ noWait: Bool) -> (()) -> Void {
+        { [self] _ in if !noWait { send(method) } }
+    }
+
+    private func declareExchange(
+        _ name: ByteString, _ type: ByteString, _ options: ExchangeOptions, _ arguments: FieldTable
+    ) throws(AMQPError) {
+        let done = answer(.exchangeDeclareOk, options.contains(.noWait))
+        if options.contains(.passive) {
+            if !name.isEmpty { try requireAnyRight(.exchange, name) }
+            return ask({ desk.inspect(exchange: named(name), $0) }, done)
+        }
+        guard let type = ExchangeType.allCases.first(where: { ByteString($0.name) == type }) else {
+            throw AMQPError(.preconditionFailed, "unknown exchange type '\(type)'")
+        }
+        try require(.create, .exchange, name)
+        if let alternate = arguments["alternate-exchange"]?.text {
+            try require(.read, .exchange, name)
+            try require(.write, .exchange, alternate)
+        }
+        let declaration = ExchangeDeclaration(
+            name: named(name), type: type, isDurable: options.contains(.durable),
+            isAutoDelete: options.contains(.autoDelete), isInternal: options.contains(.isInternal),
+            arguments: arguments)
+        ask({ desk.declare(declaration, $0) }, done)
+    }
+
+    private func declareQueue(_ given: ByteString, _ options: QueueOptions, _ arguments: FieldTable) throws(AMQPError) {
+        let isPassive = options.contains(.passive)
+        let name = given.isEmpty ? isPassive ? lastQueue ?? given : gateway.newName("amq.gen-") : given
+        let done = { [self] (messages: Int, consumers: Int) in
+            lastQueue = name
+            if options.contains(.noWait) { return }
+            send(.queueDeclareOk(name: name, messages: UInt32(clamping: messages), consumers: UInt32(consumers)))
+        }
+        if name == Self.replyQueue || replyConsumer(name) != nil { return done(0, 1) }
+        if isPassive {
+            try requireAnyRight(.queue, name)
+            return ask({ desk.inspect(queue: named(name), by: client, $0) }) { done($0.ready, $0.consumers) }
+        }
+        if given.hasPrefix("amq.") {
+            throw AMQPError(.accessRefused, "queue name '\(name)' contains reserved prefix 'amq.*'")
+        }
+        try require(.create, .queue, name)
+        try requireDeadLetterRights(name, arguments)
+        let declaration = QueueDeclaration(
+            name: named(name), isDurable: options.contains(.durable), isAutoDelete: options.contains(.autoDelete),
+            arguments: arguments)
+        if arguments["x-max-priority"] != nil { gateway.warnOfPriorities(declaration.name) }
+        // An exclusive queue may be made after its connection has left the desk. Leaving again deletes it.
+        ask(
+            { desk.declare(declaration, isExclusive: options.contains(.exclusive), by: client, $0) },
+            undo: { [self] _ in desk.leave(client) }, { done($0.ready, $0.consumers) })
+    }
+
+    private func binding(
+        _ target: BindingRequest.Target, _ given: ByteString, _ source: ByteString, _ key: ByteString,
+        _ arguments: FieldTable
+    ) throws(AMQPError) -> BindingRequest {
+        let destination = target == .queue ? try queueName(given) : given
+        try require(.write, target, destination)
+        try require(.read, .exchange, source)
+        return BindingRequest(
+            source: named(source), target: target, destination: destination,
+            key: given.isEmpty && key.isEmpty ? destination : key, arguments: arguments)
+    }
+
+    // MARK: Names and rights
+
+    private func named(_ name: ByteString) -> QueueName { QueueName(host: host, name: name) }
+
+    private func queueName(_ given: ByteString) throws(AMQPError) -> ByteString {
+        guard given.isEmpty else { return given }
+        guard let lastQueue else { throw AMQPError(.notFound, "no previously declared queue") }
+        return lastQueue
+    }
+
+    /// The queue that a method names, if the client has the right for `operation`.
+    func queue(_ given: ByteString, for operation: AclOperation) throws(AMQPError) -> QueueName {
+        let name = try queueName(given)
+        try require(operation, .queue, name)
+        return named(name)
+    }
+
+    /// Access rules know queues and exchanges as topics, and the default exchange as "amq.default".
+    func require(_ operation: AclOperation, _ kind: BindingRequest.Target, _ given: ByteString) throws(AMQPError) {
+        let link = session.link
+        if link.rights.areUnlimited { return }
+        let name = given.isEmpty ? "amq.default" : given
+        guard link.rights.mustRefuse(operation, .topic, named(name).topicName) else { return }
+        let resource = "\(kind == .queue ? "queue" : "exchange") '\(name)' in vhost '\(host)'"
+        throw AMQPError(.accessRefused, "access to \(resource) refused for user '\(link.client.user)'")
+    }
+
+    /// The rights to read and to write include the right to describe.
+    private func requireAnyRight(_ kind: BindingRequest.Target, _ name: ByteString) throws(AMQPError) {
+        if !session.link.rights.allow(.create, .topic, named(name).topicName) { try require(.describe, kind, name) }
+    }
+
+    /// Without these rights, a client could write to any queue by letting its own messages expire.
+    private func requireDeadLetterRights(_ name: ByteString, _ arguments: FieldTable) throws(AMQPError) {
+        guard let exchange = arguments["x-dead-letter-exchange"]?.text else { return }
+        try require(.read, .queue, name)
+        if exchange.isEmpty, let key = arguments["x-dead-letter-routing-key"]?.text {
+            try require(.write, .queue, key)
+        } else {
+            try require(.write, .exchange, exchange)
+        }
+    }
+}

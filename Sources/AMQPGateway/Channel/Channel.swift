@@ -1,0 +1,186 @@
+import AMQPWire
+import Broker
+import Bytes
+import GatewayCore
+import Node
+
+/// One channel from `channel.open` to its end. A channel that is opened again with the same number is a new object, so
+/// late answers for the old one cannot reach it.
+final class Channel {
+    enum State {
+        case open
+        /// The channel has ended, and its last method waits for a commit. Confirms are still sent.
+        case ending
+        /// The server has sent `channel.close`, or the channel is gone. Nothing more is sent.
+        case closed
+    }
+
+    /// Memory that a channel is taken to use, in bytes.
+    static let cost = 1024
+
+    let number: UInt16
+    let session: AMQPSession
+    let desk: QueueDesk
+    let client: QueueClient
+    let host: ByteString
+    private(set) var state = State.open
+    /// Queue that an empty name stands for.
+    var lastQueue: ByteString?
+
+    var incoming: IncomingMessage?
+    /// Nil until `confirm.select`, and until `tx.select`.
+    var confirms: Confirms?
+    var transaction: Transaction?
+
+    var consumers: [ByteString: Consumer] = [:]
+    /// Routing key by which direct replies reach this channel; nil if it does not consume them.
+    var replyKey: ByteString?
+    var lastTag: UInt64 = 0
+    var unacked = UnackedDeliveries()
+    /// Limits for the unacked deliveries of each consumer, and of all consumers together; 0 if there is none.
+    var consumerPrefetch = 0
+    var sharedPrefetch = 0
+    /// Unacked deliveries of all consumers. Those of `basic.get` do not count.
+    var prefetched = 0
+
+    init(_ number: UInt16, of session: AMQPSession, _ seat: Seat) {
+        self.number = number
+        self.session = session
+        (desk, client, host) = (seat.desk, seat.client, seat.host)
+    }
+
+    var gateway: AMQPGateway { session.gateway }
+    var takesLoneAcks: Bool { state == .open && transaction == nil && incoming == nil }
+
+    func send(_ method: AMQPMethod) { session.send(method, on: number) }
+
+    func handle(_ frame: AMQPFrame) throws(AMQPError) {
+        if incoming != nil { return try continueMessage(frame) }
+        guard frame.kind == .method else {
+            if state == .open { throw .expectedMethod }
+            return
+        }
+        let method = try AMQPMethod(frame.payload)
+        session.currentMethod = method.id
+        guard state == .open else { return handleWhileClosed(method) }
+        switch method {
+        case .publish(let exchange, let key, let isMandatory, let isImmediate):
+            if isImmediate { throw AMQPError(.notImplemented, "immediate=true") }
+            guard transaction != nil || session.mayStore(frame) else { return }
+            incoming = IncomingMessage(exchange: exchange, key: key, isMandatory: isMandatory)
+        case .ack(let tag, let multiple): try settle(tag, multiple: multiple, .ack)
+        case .nack(let tag, let multiple, let requeue):
+            try settle(tag, multiple: multiple, requeue ? .requeue : .reject)
+        case .reject(let tag, let requeue): try settle(tag, multiple: false, requeue ? .fail : .reject)
+        case .txCommit: try commit(frame)
+        default: try handleRare(method)
+        }
+    }
+
+    private func handleRare(_ method: AMQPMethod) throws(AMQPError) {
+        switch method {
+        case .channelOpen: throw AMQPError(.channelError, "second 'channel.open' seen")
+        case .channelClose: close(with: .channelCloseOk)
+        case .channelFlow(let isActive):
+            guard isActive else { throw AMQPError(.notImplemented, "active=false") }
+            send(.channelFlowOk(isActive: true))
+        case .accessRequest: send(.accessRequestOk)
+        case .qos(let size, let count, let isGlobal): try limitPrefetch(size: size, count: count, isGlobal: isGlobal)
+        case .consume(let queue, let tag, let options, let arguments): try consume(queue, tag, options, arguments)
+        case .cancel(let tag, let noWait):
+            consumers[tag]?.cancel()
+            if !noWait { send(.cancelOk(consumer: tag)) }
+        // Some clients answer the server's `basic.cancel`, although it asks for no answer.
+        case .cancelOk: break
+        case .get(let queue, let noAck): try get(queue, acknowledges: !noAck)
+        case .recoverAsync(let requeue): try recover(requeue: requeue)
+        case .recover(let requeue):
+            try recover(requeue: requeue)
+            send(.recoverOk)
+        case .confirmSelect(let noWait):
+            if transaction != nil { throw AMQPError(.preconditionFailed, "cannot switch from tx to confirm mode") }
+            confirms = confirms ?? Confirms()
+            if !noWait { send(.confirmSelectOk) }
+        case .txSelect:
+            if confirms != nil { throw AMQPError(.preconditionFailed, "cannot switch from confirm to tx mode") }
+            transaction = transaction ?? Transaction()
+            send(.txSelectOk)
+        case .txRollback:
+            guard transaction != nil else { throw .notTransactional }
+            rollBack()
+            send(.txRollbackOk)
+        default: try handleDeclaration(method)
+        }
+    }
+
+    // MARK: Calls to the desk
+
+    /// Makes the connection wait for the desk's answer, and passes it to `use`. If the connection has ended meanwhile,
+    /// `undo` gets it instead.
+    func ask<Value>(
+        _ call: (@escaping QueueAnswer<Value>) -> Void, undo: @escaping (Value) -> Void = { _ in },
+        _ use: @escaping (Value) -> Void
+    ) {
+        let method = session.currentMethod
+        session.askForConfirms()
+        session.intake.isWaiting = true
+        call { [self] result in
+            session.answered()
+            switch result {
+            case .success(let value): if state == .open { use(value) } else { undo(value) }
+            case .failure(let refusal): if state == .open { fail(AMQPError(refusal), method: method) }
+            }
+        }
+    }
+
+    /// Makes the connection wait until all that it has passed to the desk is committed.
+    func whenStored(_ done: @escaping () -> Void) {
+        session.askForConfirms()
+        session.intake.isWaiting = true
+        desk.whenStored { [session] isStored in
+            session.answered()
+            if !isStored { session.fail(.notLeading) } else if session.phase == .open { done() }
+        }
+    }
+
+    // MARK: The end
+
+    /// Closes the channel, or the connection if the code asks for that.
+    func fail(_ error: AMQPError, method: UInt32) {
+        guard error.code.isSoft else { return session.fail(error) }
+        gateway.metrics.channelErrors += 1
+        close(with: .channelClose(CloseReply(error, method: method)))
+    }
+
+    /// Sends `last` after a commit. So earlier publishes are confirmed, acks are final, and a deposed leader does not
+    /// deny an exchange that its successor has.
+    private func close(with last: AMQPMethod) {
+        end()
+        state = .ending
+        whenStored { [self] in
+            state = .closed
+            send(last)
+            if case .channelCloseOk = last { session.remove(self) }
+        }
+    }
+
+    /// Drops what the client has sent before it saw `channel.close`.
+    private func handleWhileClosed(_ method: AMQPMethod) {
+        switch method {
+        case .channelClose:
+            send(.channelCloseOk)
+            session.remove(self)
+        case .channelCloseOk: session.remove(self)
+        default: break
+        }
+    }
+
+    /// Gives back all that the channel has. Unacked messages return to their queues.
+    func end() {
+        state = .closed
+        for (_, consumer) in consumers.sorted(by: { $0.key < $1.key }) { consumer.cancel() }
+        dropIncoming()
+        rollBack()
+        settleAll(.fail)
+    }
+}

@@ -1,0 +1,85 @@
+import AMQPWire
+import Broker
+import Bytes
+import GatewayCore
+import Node
+import Records
+
+/// One subscription of a channel, to a queue or to direct replies.
+final class Consumer: QueueConsumer {
+    /// Memory that a consumer is taken to use, in bytes.
+    static let cost = 512
+    /// Limit for unacked deliveries if the client has set none.
+    private static let largestPrefetch = Int(UInt16.max)
+
+    let channel: Channel
+    let tag: ByteString
+    private let acknowledges: Bool
+    /// Nil until the desk has answered, after the end, and for direct replies.
+    var queue: QueueID?
+    var takesReplies = false
+    var prefetched = 0
+    /// Whether the consumer is in `AMQPSession.starved`.
+    private var isStarved = false
+
+    init(_ channel: Channel, tag: ByteString, acknowledges: Bool) {
+        self.channel = channel
+        self.tag = tag
+        self.acknowledges = acknowledges
+    }
+
+    /// An ack wakes its own queue. For the limits that consumers share, the session remembers whom to wake.
+    var hasRoom: Bool {
+        let own = channel.consumerPrefetch
+        if acknowledges, prefetched >= (own == 0 ? Self.largestPrefetch : own) { return false }
+        let isChannelFull = acknowledges && channel.sharedPrefetch > 0 && channel.prefetched >= channel.sharedPrefetch
+        let session = channel.session
+        if !isChannelFull, session.hasRoomForDeliveries { return true }
+        if !isStarved {
+            isStarved = true
+            session.starved.append(self)
+            session.link.awaitsDrain = true
+        }
+        return false
+    }
+
+    /// Called for each consumer that is taken from `AMQPSession.starved`.
+    func wake() {
+        isStarved = false
+        if let queue, hasRoom { channel.desk.wake(queue) }
+    }
+
+    func give(_ handout: Handout) {
+        let number = channel.record(handout.receipt, for: self)
+        announce(handout.message, number, isRedelivered: handout.isRedelivered)
+        channel.sendContent(handout.message, failures: handout.failures)
+    }
+
+    /// Delivers a direct reply. Replies are not stored, so one is lost if the client has too much to read already.
+    func reply(_ message: QueueMessage) {
+        let session = channel.session
+        guard session.unsentBytes < session.link.hub.settings.maximumQueuedBytes else { return }
+        announce(message, channel.record(nil, for: self), isRedelivered: false)
+        channel.sendContent(message, failures: 0)
+    }
+
+    private func announce(_ message: QueueMessage, _ number: UInt64, isRedelivered: Bool) {
+        channel.send(
+            .deliver(
+                consumer: tag, tag: number, isRedelivered: isRedelivered, exchange: message.exchange,
+                key: message.routingKey))
+    }
+
+    func queueDeleted() {
+        queue = nil
+        cancel()
+        if channel.session.terms.takesCancel { channel.send(.cancel(consumer: tag, noWait: true)) }
+    }
+
+    /// Ends the subscription. Its unacked deliveries stay with the channel.
+    func cancel() {
+        if let queue = queue.take() { channel.desk.cancel(self, of: queue) }
+        if takesReplies, let key = channel.replyKey.take() { channel.gateway.replyConsumers[key] = nil }
+        if channel.consumers.removeValue(forKey: tag) != nil { channel.session.heldBytes -= Self.cost }
+    }
+}

@@ -1,0 +1,55 @@
+import Bytes
+import Node
+
+struct UnackedDelivery {
+    /// Memory that a delivery is taken to use, in bytes.
+    static var cost: Int { 64 }
+
+    let tag: UInt64
+    let receipt: Receipt
+    /// Nil for `basic.get`.
+    let consumer: Consumer?
+}
+
+/// The deliveries of a channel that wait for their ack, in the order of their tags.
+struct UnackedDeliveries {
+    /// An acked delivery leaves a gap. Gaps are closed when they are more than half of the slots.
+    private var slots: [(delivery: UnackedDelivery, isGap: Bool)] = []
+    /// All slots before this one are gaps.
+    private var head = 0
+    private var gaps = 0
+
+    mutating func append(_ delivery: UnackedDelivery) { slots.append((delivery, false)) }
+
+    /// Takes back deliveries that were removed.
+    mutating func restore(_ deliveries: [UnackedDelivery]) {
+        guard !deliveries.isEmpty else { return }
+        closeGaps()
+        slots += deliveries.map { ($0, false) }
+        slots.sort { $0.delivery.tag < $1.delivery.tag }
+    }
+
+    /// Removes the delivery with `tag`, and with `multiple` all earlier ones. Then tag 0 stands for all deliveries.
+    /// Returns false, and removes nothing, if no delivery has the tag.
+    mutating func remove(_ tag: UInt64, multiple: Bool, _ body: (UnackedDelivery) -> Void) -> Bool {
+        var last = slots.count - 1
+        if tag != 0 || !multiple {
+            last = head < slots.count && slots[head].delivery.tag == tag ? head : slots.lowerBound { $0.0.tag < tag }
+            guard last < slots.count, slots[last].delivery.tag == tag, !slots[last].isGap else { return false }
+        }
+        for position in (multiple ? head : last)..<last + 1 where !slots[position].isGap {
+            slots[position].isGap = true
+            gaps += 1
+            body(slots[position].delivery)
+        }
+        while head < slots.count, slots[head].isGap { head += 1 }
+        if gaps * 2 > slots.count { closeGaps() }
+        return true
+    }
+
+    private mutating func closeGaps() {
+        slots.removeAll { $0.isGap }
+        if slots.capacity > 4 * slots.count + 1024 { slots = slots.map { $0 } }
+        (head, gaps) = (0, 0)
+    }
+}

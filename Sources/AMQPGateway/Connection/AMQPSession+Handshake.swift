@@ -1,0 +1,176 @@
+import AMQPWire
+import Broker
+import Bytes
+import GatewayCore
+import Node
+import Records
+
+/// Results of a connection's handshake.
+struct ConnectionTerms {
+    /// Name that the property `user-id` must have. A guest has the name that it claims.
+    var user: ByteString = ""
+    var maximumChannels = 0
+    /// Whether the client understands `basic.cancel` and `connection.blocked` from the server.
+    var takesCancel = false
+    var takesBlocked = false
+}
+
+extension AMQPSession {
+    private static let capabilities: [ByteString] = [
+        "publisher_confirms", "exchange_exchange_bindings", "basic.nack", "consumer_cancel_notify",
+        "connection.blocked", "consumer_priorities", "authentication_failure_close", "per_consumer_qos",
+        "direct_reply_to",
+    ]
+
+    /// Answers the protocol header. A client of another protocol gets the header that this server expects.
+    func greet(_ header: ByteSlice) {
+        guard header == AMQPFrame.protocolHeader else {
+            gateway.metrics.connectionErrors += 1
+            output.protocolHeader()
+            leave(.closed, reason: "the client does not speak AMQP 0-9-1: it began with \(header.array)")
+            return closeLink()
+        }
+        var capabilities = FieldTable()
+        for name in Self.capabilities { capabilities[name] = .bool(true) }
+        let properties: FieldTable = [
+            "capabilities": .table(capabilities), "product": .text("Holdfast"), "platform": .text("Swift"),
+            "version": .text(ByteString(gateway.settings.productVersion)),
+        ]
+        phase = .awaitsStartOk
+        send(.connectionStart(properties: properties, mechanisms: "PLAIN AMQPLAIN EXTERNAL", locales: "en_US"))
+    }
+
+    /// Handles a frame of channel 0, or any frame before the connection is open.
+    func handleOnConnection(_ frame: AMQPFrame) throws(AMQPError) {
+        guard frame.kind == .method else {
+            throw AMQPError(.unexpectedFrame, "type \(frame.kind.rawValue) on channel \(frame.channel)")
+        }
+        let method = try AMQPMethod(frame.payload)
+        currentMethod = method.id
+        guard frame.channel == 0 else {
+            throw AMQPError(.channelError, "channel \(frame.channel) is used before the connection is open")
+        }
+        switch (phase, method) {
+        case (_, .connectionClose): closeForClient()
+        case (.awaitsStartOk, .connectionStartOk(let properties, let mechanism, let response, _)):
+            let capabilities = properties["capabilities"]?.table
+            terms.takesCancel = capabilities?["consumer_cancel_notify"] == .bool(true)
+            terms.takesBlocked = capabilities?["connection.blocked"] == .bool(true)
+            try logIn(mechanism, response)
+        case (.awaitsTuneOk, .connectionTuneOk(let channelMax, let frameMax, let heartbeat)):
+            try tune(channels: Int(channelMax), frame: Int(frameMax))
+            pulse.intervalMilliseconds = Int(heartbeat) * 1000
+        case (.awaitsOpen, .connectionOpen(let host)): try open(host, frame)
+        // Passwords do not expire here, so there is nothing to renew.
+        case (.open, .updateSecret): send(.updateSecretOk)
+        default:
+            let state = phase == .open ? "running" : "starting"
+            throw AMQPError(.channelError, "unexpected method in connection state \(state)")
+        }
+    }
+
+    /// Waits for the end of a connection that the server has closed.
+    func handleWhileClosing(_ frame: AMQPFrame) {
+        guard frame.kind == .method, frame.channel == 0, frame.payload.count >= 4 else { return }
+        let id = frame.payload.uint32(at: 0)
+        // A `close-ok` would tell the client that its acks are committed. The server's own `close` is the answer.
+        if id == AMQPMethod.connectionCloseOk.id || id == AMQPMethod.connectionClose(CloseReply()).id { closeLink() }
+    }
+
+    // MARK: Login
+
+    private func logIn(_ mechanism: ByteString, _ response: ByteString) throws(AMQPError) {
+        let refusal = AMQPError(.accessRefused, "Login was refused using authentication mechanism \(mechanism)")
+        let credentials: (name: String, password: ByteSlice)?
+        switch mechanism {
+        case "PLAIN": credentials = ClientLink.plainCredentials(ByteSlice(response.bytes))
+        case "AMQPLAIN": credentials = try Self.tableCredentials(response)
+        case "EXTERNAL": credentials = nil
+        default: throw AMQPError(.commandInvalid, "unknown authentication mechanism '\(mechanism)'")
+        }
+        guard link.mustLogIn else { return try admitGuest(named: credentials?.name) }
+        if mechanism == "EXTERNAL" {
+            guard link.logInByCertificate() else { throw refusal }
+            return offerTune(to: link.client.user)
+        }
+        intake.isWaiting = true
+        link.logIn(credentials) { [self] answer in
+            guard phase == .awaitsStartOk else { return }
+            if case .accepted = answer { offerTune(to: link.client.user) } else { fail(refusal) }
+            answered()
+        }
+    }
+
+    /// The response of AMQPLAIN is a table without its size. Nil if it lacks the name or the password.
+    private static func tableCredentials(
+        _ response: ByteString
+    ) throws(AMQPError) -> (name: String, password: ByteSlice)? {
+        var writer = ByteWriter()
+        writer.longString(response)
+        var reader = ByteReader(writer.finish())
+        do {
+            let table = try FieldTable(from: &reader)
+            guard let name = table["LOGIN"]?.text, let password = table["PASSWORD"]?.text else { return nil }
+            return (name.description, ByteSlice(password.bytes))
+        } catch {
+            throw AMQPError(.syntaxError, "AMQPLAIN response: \(error)")
+        }
+    }
+
+    /// Lets a client in on a listener without login. A client with a certificate is the user that it names.
+    private func admitGuest(named name: String?) throws(AMQPError) {
+        guard link.client.isAnonymous else { return offerTune(to: link.client.user) }
+        let host = link.client.host
+        guard host.hasPrefix("127.") || host == "::1" || gateway.settings.allowsRemoteGuests else {
+            throw AMQPError(.accessRefused, "without logins, only clients on this host may connect; \(host) is not")
+        }
+        offerTune(to: name ?? link.client.user)
+    }
+
+    // MARK: Tuning and opening
+
+    private func offerTune(to user: String) {
+        let settings = gateway.settings
+        terms.user = ByteString(user)
+        input.maximumFrame = Self.bytesBeforeLogin
+        phase = .awaitsTuneOk
+        send(
+            .connectionTune(
+                channelMax: settings.maximumChannels, frameMax: UInt32(settings.maximumFrame),
+                heartbeat: settings.heartbeatSeconds))
+    }
+
+    private func tune(channels: Int, frame: Int) throws(AMQPError) {
+        try Self.check("frame_max", frame, AMQPFrame.minimumLimit...gateway.settings.maximumFrame)
+        try Self.check("channel_max", channels, 1...Int(gateway.settings.maximumChannels))
+        terms.maximumChannels = channels
+        input.maximumFrame = frame
+        output.maximumFrame = frame
+        phase = .awaitsOpen
+    }
+
+    /// A `value` of 0 means "no limit".
+    private static func check(_ name: String, _ value: Int, _ allowed: ClosedRange<Int>) throws(AMQPError) {
+        if allowed.contains(value) { return }
+        let problem =
+            value == 0 || value > allowed.upperBound
+            ? "higher than the maximum allowed value (\(allowed.upperBound))"
+            : "lower than the minimum allowed value (\(allowed.lowerBound))"
+        throw AMQPError(.notAllowed, "negotiated \(name) = \(value) is \(problem)")
+    }
+
+    private func open(_ host: ByteString, _ frame: AMQPFrame) throws(AMQPError) {
+        guard let desk = gateway.currentDesk() else {
+            guard gateway.replica.isLeader else { throw .notLeading }
+            // A new leader has no desk until the first entry of its term is applied.
+            if gateway.replica.admission == nil || gateway.replica.level >= .queues { return postpone(frame) }
+            throw AMQPError(.notImplemented, "this cluster's level has no queues yet; run `holdfast cluster upgrade`")
+        }
+        seat = Seat(desk: desk, client: desk.newClient(), host: host)
+        phase = .open
+        timeLeft = nil
+        link.mayBeSilent = true
+        gateway.metrics.connections += 1
+        send(.connectionOpenOk)
+    }
+}

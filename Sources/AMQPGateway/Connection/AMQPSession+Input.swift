@@ -1,0 +1,233 @@
+import AMQPWire
+import Bytes
+import GatewayCore
+import Node
+
+/// Reasons why a session does not handle its next frame, and the frames that it has put off.
+struct Intake {
+    /// Memory of a frame in `deferred` besides its payload, in bytes.
+    private static var frameCost: Int { 128 }
+
+    /// Whether an answer of the desk, or the comparison of a password, is missing.
+    var isWaiting = false
+    /// Whether that answer has come, and the next frames have not been looked at yet.
+    var wasAnswered = false
+    /// Whether the next frame needs room. The gateway tries it again at the end of each turn.
+    var isStalled = false
+    /// Whether a publish waits for disk space. Only acks pass it.
+    var isBlocked = false
+    var isRunning = false
+    /// Channel whose unfinished message still refers to a receive buffer.
+    var borrower: Channel?
+    /// Frames that come before those in `AMQPSession.input`.
+    private var deferred: ArraySlice<AMQPFrame> = []
+    private(set) var deferredBytes = 0
+
+    mutating func putOff(_ frame: AMQPFrame, asFirst: Bool) {
+        deferred.insert(frame, at: asFirst ? deferred.startIndex : deferred.endIndex)
+        deferredBytes += frame.payload.count + Self.frameCost
+    }
+
+    mutating func takeDeferred() -> AMQPFrame? {
+        guard deferredBytes > 0, let frame = deferred.popFirst() else { return nil }
+        deferredBytes -= frame.payload.count + Self.frameCost
+        if deferred.isEmpty { deferred = [] }
+        return frame
+    }
+
+    /// Drops all that waits, because the connection ends.
+    mutating func forget() {
+        (isWaiting, wasAnswered, isBlocked) = (false, true, false)
+        (borrower, deferred, deferredBytes) = (nil, [], 0)
+    }
+}
+
+extension AMQPSession {
+    /// Size of the frames that a blocked connection may send before it is no longer read, in bytes.
+    private static let blockedBytes = 1 << 20
+    /// Memory that each connection may hold, whatever the others hold, in bytes.
+    private static let smallHolding = 256 << 10
+    /// Time after which other clients get their turn. Routing by many bindings can make a few frames expensive.
+    private static let sliceNanoseconds: UInt64 = 20_000_000
+
+    /// Handles the frames that have arrived, as far as it can.
+    func proceed() {
+        guard !intake.isRunning, !intake.isStalled else { return }
+        intake.isRunning = true
+        intake.wasAnswered = false
+        link.beginQuotas(clientID: nil)
+        if phase == .awaitsHeader, let header = input.protocolHeader() { greet(header) }
+        if phase != .awaitsHeader { handleFrames() }
+        currentMethod = 0
+        askForConfirms()
+        lend(to: nil)
+        link.endQuotas()
+        intake.isRunning = false
+    }
+
+    /// Called at the end of a turn, if the session was stalled.
+    func retry() {
+        intake.isStalled = false
+        proceed()
+        if link.isPaused, !backlog.isFull { link.markDirty() }
+    }
+
+    /// Ends a wait. The next frames are handled at the end of the turn, so that the desk is not in the middle of a job.
+    func answered() {
+        intake.isWaiting = false
+        intake.wasAnswered = true
+        link.markDirty()
+    }
+
+    private func handleFrames() {
+        var count = 0
+        var start: UInt64?
+        if intake.isBlocked, !gateway.replica.isIntakeStopped { setBlocked(false) }
+        while phase != .closed, link.isOpen, !intake.isWaiting, !intake.isStalled {
+            if count % 64 == 0, mustPause(since: &start) { return stall() }
+            count += 1
+            guard let frame = nextFrame() else { return }
+            do { try handle(frame) } catch { fail(error) }
+        }
+    }
+
+    /// `start` is the stopwatch's reading at the first call.
+    private func mustPause(since start: inout UInt64?) -> Bool {
+        guard phase == .open, input.bufferedBytes + intake.deferredBytes > 0 else { return false }
+        if gateway.replica.isHandingOver || unsentBytes > link.hub.settings.maximumQueuedBytes { return true }
+        guard let now = link.hub.stopwatch?() else { return false }
+        if let start, now - start > Self.sliceNanoseconds {
+            link.hub.requestTurn?()
+            return true
+        }
+        start = start ?? now
+        return false
+    }
+
+    private func nextFrame() -> AMQPFrame? {
+        currentMethod = 0
+        if !intake.isBlocked, let frame = intake.takeDeferred() { return frame }
+        if intake.isBlocked, intake.deferredBytes >= Self.blockedBytes {
+            stall()
+            return nil
+        }
+        do {
+            return try input.next()
+        } catch {
+            fail(error, canRead: false)
+            return nil
+        }
+    }
+
+    private func handle(_ frame: AMQPFrame) throws(AMQPError) {
+        if phase == .awaitsStartOk { input.maximumFrame -= frame.payload.count + AMQPFrame.overhead }
+        if phase == .closing { return handleWhileClosing(frame) }
+        if frame.kind == .heartbeat {
+            if frame.channel == 0 { return }
+            throw AMQPError(.unexpectedFrame, "heartbeat on channel \(frame.channel)")
+        }
+        if intake.isBlocked, !mayPassBlock(frame) { return intake.putOff(frame.detached(), asFirst: false) }
+        guard frame.channel != 0, phase == .open else { return try handleOnConnection(frame) }
+        if recentChannel?.number != frame.channel { recentChannel = channels[frame.channel] }
+        guard let channel = recentChannel else { return try openChannel(frame) }
+        do {
+            try channel.handle(frame)
+        } catch {
+            channel.fail(error, method: currentMethod)
+        }
+    }
+
+    // MARK: Channels
+
+    private func openChannel(_ frame: AMQPFrame) throws(AMQPError) {
+        guard frame.kind == .method, let seat else { throw .expectedMethod }
+        let method = try AMQPMethod(frame.payload)
+        currentMethod = method.id
+        // Client and server may close a channel at the same time. Then this answer comes when the channel is gone.
+        if case .channelCloseOk = method { return }
+        guard case .channelOpen = method else { throw AMQPError(.channelError, "expected 'channel.open'") }
+        guard channels.count < terms.maximumChannels else {
+            let limit = terms.maximumChannels
+            throw AMQPError(
+                .notAllowed, "number of channels opened (\(limit)) has reached the negotiated channel_max (\(limit))")
+        }
+        try hold(Channel.cost)
+        channels[frame.channel] = Channel(frame.channel, of: self, seat)
+        gateway.metrics.channels += 1
+        send(.channelOpenOk, on: frame.channel)
+    }
+
+    /// Frees the number of a channel that has ended.
+    func remove(_ channel: Channel) {
+        channels[channel.number] = nil
+        recentChannel = nil
+        heldBytes -= Channel.cost
+        gateway.metrics.channels -= 1
+    }
+
+    /// Lets at most one unfinished message refer to a receive buffer. Otherwise each channel could keep one in memory.
+    func lend(to channel: Channel?) {
+        if intake.borrower !== channel { intake.borrower?.detachContent() }
+        intake.borrower = channel
+    }
+
+    func askForConfirms() {
+        guard !confirming.isEmpty else { return }
+        for channel in confirming { channel.askForConfirms() }
+        confirming.removeAll(keepingCapacity: true)
+    }
+
+    // MARK: Waiting for room
+
+    private func stall() {
+        intake.isStalled = true
+        gateway.markStalled(self)
+    }
+
+    /// Handles `frame` again in a later turn, before all others.
+    func postpone(_ frame: AMQPFrame) {
+        intake.putOff(frame, asFirst: true)
+        stall()
+    }
+
+    /// Whether the log takes messages now. If not, `frame` is handled again when it does.
+    func mayStore(_ frame: AMQPFrame) -> Bool {
+        if gateway.replica.isIntakeStopped {
+            intake.putOff(frame, asFirst: true)
+            setBlocked(true)
+        } else if gateway.replica.isCongested {
+            postpone(frame)
+        } else {
+            return true
+        }
+        return false
+    }
+
+    /// Whether the node has memory for a message of `bytes`. If not, `frame` is handled again when it has.
+    func mayHold(_ bytes: Int, _ frame: AMQPFrame) -> Bool {
+        guard heldBytes + bytes > Self.smallHolding, gateway.holdsTooMuch else { return true }
+        postpone(frame)
+        return false
+    }
+
+    private func setBlocked(_ isBlocked: Bool) {
+        intake.isBlocked = isBlocked
+        if terms.takesBlocked { send(isBlocked ? .connectionBlocked(reason: "low on disk") : .connectionUnblocked) }
+    }
+
+    /// Acks pass publishes that wait for disk space, because they make room. Those of a transaction keep their place.
+    private func mayPassBlock(_ frame: AMQPFrame) -> Bool {
+        guard frame.kind == .method, frame.payload.count >= 4, channels[frame.channel]?.takesLoneAcks == true
+        else { return false }
+        let id = frame.payload.uint32(at: 0)
+        let acks: [AMQPMethod] = [
+            .ack(tag: 0, multiple: false), .reject(tag: 0, requeue: false),
+            .nack(tag: 0, multiple: false, requeue: false),
+        ]
+        return acks.contains { $0.id == id }
+    }
+}
+
+extension AMQPError {
+    static let expectedMethod = AMQPError(.unexpectedFrame, "expected method frame, got non method frame instead")
+}

@@ -1,0 +1,182 @@
+import AMQPWire
+import Bytes
+import GatewayCore
+import Node
+
+/// One AMQP connection. It handles frames in their order, and handles none while it waits for an answer of the desk.
+final class AMQPSession: ClientSession {
+    enum Phase {
+        case awaitsHeader, awaitsStartOk, awaitsTuneOk, awaitsOpen
+        case open
+        /// The channels have ended. Only `connection.close` and `connection.close-ok` count.
+        case closing
+        /// Input is dropped. The client has a moment to read the last frames and to close its socket.
+        case closed
+    }
+
+    /// Most bytes that a client may send before it has logged in.
+    static let bytesBeforeLogin = 8 << 10
+    /// Unhandled input from which the link stops reading, in bytes, if the session waits.
+    private static let readAhead = 128 << 10
+    /// Time that a client has to close its socket, after the server's last word.
+    private static let closingMilliseconds = 1000
+
+    let gateway: AMQPGateway
+    let link: ClientLink
+    var phase = Phase.awaitsHeader
+    var terms = ConnectionTerms()
+    /// The connection's place at the desk; nil until the connection is open.
+    var seat: Seat?
+    var channels: [UInt16: Channel] = [:]
+    /// Channel of the last frame, to save a lookup.
+    var recentChannel: Channel?
+    var input = FrameSplitter(maximumFrame: AMQPSession.bytesBeforeLogin)
+    var intake = Intake()
+    var output = FrameWriter()
+    var pulse = Pulse()
+    /// Time until the link is closed, in milliseconds; nil while the connection is open.
+    var timeLeft: Int?
+    /// `AMQPMethod.id` of the method that is being handled; 0 if none is.
+    var currentMethod: UInt32 = 0
+    /// Channels with publishes whose confirms were not asked for yet.
+    var confirming: [Channel] = []
+    /// Consumers that had no room for a reason that they share with others.
+    var starved: [Consumer] = []
+    /// Memory that counts against `AMQPSettings.maximumHeldBytesPerConnection`.
+    var heldBytes = 0 { didSet { gateway.metrics.heldBytes += heldBytes - oldValue } }
+    private var closeReason = ""
+
+    init(_ gateway: AMQPGateway, _ link: ClientLink) {
+        self.gateway = gateway
+        self.link = link
+        timeLeft = link.hub.settings.access.loginMilliseconds
+        link.pausesWhenCongested = false
+    }
+
+    // MARK: ClientSession
+
+    func receive(_ chunk: ByteSlice) {
+        pulse.hasHeard = true
+        guard phase != .closed else { return }
+        input.append(chunk)
+        proceed()
+    }
+
+    func sendReady() {
+        guard output.count > 0 else { return }
+        pulse.hasSpoken = true
+        if link.hasFetchQuota { _ = link.chargeFetch(output.count) }
+        link.send(output.finish().map(StoredBytes.memory))
+    }
+
+    func onSent() {
+        wakeStarved()
+        if intake.wasAnswered { proceed() }
+    }
+
+    var backlog: SessionBacklog {
+        let limit = link.mustLogIn ? Self.bytesBeforeLogin : Self.readAhead
+        let isFull = (intake.isWaiting || intake.isStalled) && input.bufferedBytes >= limit
+        return SessionBacklog(isEmpty: !intake.isWaiting, isFull: isFull, bytes: output.count)
+    }
+
+    func onDismissed(reason: String) { fail(AMQPError(.connectionForced, reason)) }
+
+    func onEnd() {
+        leave(.closed, reason: "")
+        _ = output.finish()
+    }
+
+    // MARK: Output
+
+    func send(_ method: AMQPMethod, on channel: UInt16 = 0) {
+        output.method(method, channel: channel)
+        link.markDirty()
+    }
+
+    /// Bytes that wait for the socket.
+    var unsentBytes: Int { output.count + link.queuedBytes }
+
+    /// Whether consumers may get more. They get less if the clients of this node together have much to read: the hub
+    /// would otherwise close slow consumers.
+    var hasRoomForDeliveries: Bool {
+        let isTight = link.hub.roomForAnswers < link.hub.settings.maximumUnreadBytes / 2
+        return unsentBytes < (isTight ? 16 << 10 : 1 << 20) && !link.isMuted
+            && heldBytes < gateway.settings.maximumHeldBytesPerConnection / 4 * 3
+    }
+
+    func wakeStarved() {
+        guard !starved.isEmpty else { return }
+        let waiting = starved
+        starved = []
+        for consumer in waiting { consumer.wake() }
+        link.awaitsDrain = !starved.isEmpty
+    }
+
+    // MARK: Memory
+
+    /// Counts memory that the client makes the node keep. Throws if the connection has too much.
+    func hold(_ bytes: Int) throws(AMQPError) {
+        let limit = gateway.settings.maximumHeldBytesPerConnection
+        guard heldBytes + bytes <= limit else {
+            throw AMQPError(
+                .resourceError, "unfinished messages, transactions, consumers and deliveries exceed \(limit) bytes")
+        }
+        heldBytes += bytes
+    }
+
+    // MARK: The end
+
+    /// Closes the connection with an error. `canRead` is false if the input cannot be split into frames any more.
+    func fail(_ error: AMQPError, canRead: Bool = true) {
+        if phase != .closing, phase != .closed {
+            if error.code != .connectionForced { gateway.metrics.connectionErrors += 1 }
+            let method = error.code == .connectionForced ? 0 : currentMethod
+            if phase != .awaitsHeader { send(.connectionClose(CloseReply(error, method: method))) }
+            leave(.closing, reason: error.description)
+        }
+        if !canRead { leave(.closed, reason: closeReason) }
+    }
+
+    /// Answers `connection.close` when the connection's acks and publishes are committed.
+    func closeForClient() {
+        let desk = seat?.desk
+        leave(.closed, reason: "the client did not close its socket after connection.close")
+        guard let desk else { return send(.connectionCloseOk) }
+        timeLeft = nil
+        desk.whenStored { [self] isStored in
+            timeLeft = Self.closingMilliseconds
+            send(isStored ? .connectionCloseOk : .connectionClose(CloseReply(.notLeading, method: 0)))
+        }
+    }
+
+    func closeLink() { link.close(reason: closeReason) }
+
+    /// Gives back all that the connection has. `reason` is for the log, in case the server closes the socket.
+    func leave(_ next: Phase, reason: String) {
+        let wasOpen = phase == .open
+        phase = next
+        closeReason = reason
+        timeLeft = Self.closingMilliseconds
+        intake.forget()
+        if next == .closed { input = FrameSplitter(maximumFrame: 0) }
+        link.markDirty()
+        guard wasOpen, let seat else { return }
+        for (_, channel) in channels.sorted(by: { $0.key < $1.key }) {
+            channel.end()
+            remove(channel)
+        }
+        confirming = []
+        starved = []
+        gateway.metrics.connections -= 1
+        seat.desk.leave(seat.client)
+    }
+}
+
+/// The desk that serves a connection, and the connection's number there.
+struct Seat {
+    let desk: QueueDesk
+    let client: QueueClient
+    /// Virtual host.
+    let host: ByteString
+}
