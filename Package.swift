@@ -24,7 +24,7 @@ let package = Package(
         .target(name: "Compaction", dependencies: ["Bytes", "Records", "Compression"]),
         .target(name: "Broker", dependencies: ["Bytes", "Records"]),
         .target(name: "LogStore", dependencies: ["Bytes", "Ports"]),
-        .target(name: "Node", dependencies: ["Bytes", "Ports", "Raft", "Records", "Compaction", "Broker", "LogStore"]),
+        .target(name: "Node", dependencies: ["Bytes", "Ports", "Raft", "Records", "Compression", "Compaction", "Broker", "LogStore"]),
         .target(name: "KafkaWire", dependencies: ["Bytes", "Records"]),
         .target(name: "AMQPWire", dependencies: ["Bytes", "Records"]),
         .target(name: "GatewayCore", dependencies: ["Bytes", "Ports", "Digests", "Broker", "Node"]),

@@ -43,7 +43,7 @@ extension BrokerState {
         changes.parts.formUnion(command.changedParts)
         return switch command {
         case .records(let command): apply(command, &changes)
-        case .topics(let command): apply(command)
+        case .topics(let command): apply(command, &changes)
         case .producers(let command): apply(command)
         case .transactions(let command): apply(command, &changes)
         case .offsets(let command): apply(command)
@@ -52,10 +52,18 @@ extension BrokerState {
         case .quotas(let command): quotas.apply(command, index: appliedIndex)
         case .configuration(let command): apply(command)
         case .clock(let command): apply(command)
+        case .queues(let command): apply(command, &changes)
+        case .routing(let command): routing.apply(command, directory, index: appliedIndex)
         }
     }
 
-    private mutating func apply(_ command: TopicCommand) -> ApplyResult {
+    private mutating func apply(_ command: TopicCommand, _ changes: inout BrokerChanges) -> ApplyResult {
+        if case .delete(let topic) = command, let slot = directory.slot(topic),
+            let host = directory.topics[slot].queue?.declaration.name.host
+        {
+            routing.unbindAll(.queue(QueueID(topic)), in: host, index: appliedIndex)
+            changes.insert(PartitionKey(queue: topic))
+        }
         let result = directory.apply(command, index: appliedIndex, defaults: configs.topicDefaults)
         if case .delete(let topic) = command, directory.slot(topic) == nil { offsets.forget(topic: topic) }
         return result

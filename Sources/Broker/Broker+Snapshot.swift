@@ -42,6 +42,10 @@ extension BrokerState {
         transactions.encode(into: &snapshot)
         access.acls.encode(into: &snapshot)
         access.users.encode(into: &snapshot)
+        if level >= .queues {
+            directory.encodeQueues(into: &snapshot)
+            routing.encode(into: &snapshot)
+        }
         return snapshot.finish()
     }
 
@@ -70,6 +74,10 @@ extension BrokerState {
         transactions = try TransactionDirectory(from: &reader)
         access.acls = try AclTable(from: &reader)
         access.users = try ScramUsers(from: &reader)
+        if level >= .queues {
+            try directory.restoreQueues(from: &reader)
+            routing = try RoutingTable(from: &reader)
+        }
         try reader.requireEnd()
         directory.resolveSettings(defaults: configs.topicDefaults)
         for topic in directory.topics {

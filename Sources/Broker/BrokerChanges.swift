@@ -39,6 +39,7 @@ package struct BrokerChanges: Equatable, Sendable {
     package var changedPartitions: [PartitionKey]? { parts.contains(.everyPartition) ? nil : partitions }
 
     /// True if the partition may have new records, or a later log start offset. Deleted topics are reported in `parts`.
+    /// For a queue, it is also true if its state has changed or it was deleted.
     package func contains(_ key: PartitionKey) -> Bool {
         let position = partitions.lowerBound { $0 < key }
         return parts.contains(.everyPartition) || position < partitions.count && partitions[position] == key
@@ -65,7 +66,8 @@ extension Command {
     /// Parts of the state that the command may change. Changes of single partitions are not included.
     var changedParts: BrokerChanges.Parts {
         switch self {
-        case .records, .producers, .clock: []
+        case .records, .producers, .clock, .queues(.deliver), .routing: []
+        case .queues(.declare): .topics
         case .topics: [.topics, .offsets]
         case .transactions: [.transactions, .offsets]
         case .offsets, .groups: [.offsets, .groups]

@@ -42,6 +42,10 @@ extension BrokerError: CustomStringConvertible {
         case .unknownGroup: "there is no such group"
         case .groupNotEmpty: "the group has members"
         case .offsetsExhausted: "the partition has used up all offsets"
+        case .tooMany(let things, let limit): "the cluster's limit of \(limit) \(things) is reached"
+        case .topicIsQueue: "the topic is a queue: its settings and its one partition cannot be changed"
+        case .unknownExchange: "there is no such exchange"
+        case .exchangeInUse: "the exchange has bindings"
         case .levelTooLow(let needed, let current):
             "this needs cluster level \(needed), but the cluster is at level \(current); see 'holdfast cluster upgrade'"
         case .entryFull: "the node is busy with a full entry; try again"

@@ -48,6 +48,12 @@ package enum BrokerError: Error, Equatable, Sendable {
     case unknownGroup
     case groupNotEmpty
     case offsetsExhausted
+    /// The cluster has reached its limit for queues, exchanges or bindings.
+    case tooMany(String, limit: Int)
+    /// The topic belongs to a queue, so its settings and its number of partitions are fixed.
+    case topicIsQueue
+    case unknownExchange
+    case exchangeInUse
     case levelTooLow(needed: ClusterLevel, current: ClusterLevel)
     /// The log entry that the leader is filling has no room for the batches, or the request has too many compressed
     /// records to check. The client should try again.

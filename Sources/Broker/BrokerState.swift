@@ -14,4 +14,5 @@ struct BrokerState: Sendable {
     var quotas = QuotaTable()
     var access = AccessTable()
     var transactions = TransactionDirectory()
+    var routing = RoutingTable()
 }

@@ -13,7 +13,7 @@ package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package static let queues = ClusterLevel(rawValue: 3)
 
     /// Levels that this build reads and writes.
-    package static let supported = first...quotas
+    package static let supported = first...queues
 
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     package var description: String { "\(rawValue)" }
@@ -34,6 +34,7 @@ extension Command {
             case .records, .topics, .producers, .transactions, .offsets, .groups, .access, .configuration, .clock:
                 .first
             case .quotas: .quotas
+            case .queues, .routing: .queues
             }
         return needed > level ? .levelTooLow(needed: needed, current: level) : nil
     }

@@ -20,6 +20,8 @@ extension Command {
         case .quotas(let command): command.encode(into: &writer)
         case .configuration(let command): command.encode(into: &writer)
         case .clock(let command): command.encode(into: &writer)
+        case .queues(let command): command.encode(into: &writer)
+        case .routing(let command): command.encode(into: &writer)
         }
         return writer.finish()
     }
@@ -35,6 +37,7 @@ extension Command {
         case .produce: return .records(.produce(try ProduceTable(payload: payload)))
         case .replacement: return .records(.replace(try Replacement(payload: payload)))
         case .transactionEnd: return .transactions(.end(try TransactionEnd(payload: payload)))
+        case .delivery: return .queues(.deliver(try Delivery(payload: payload)))
         case nil: break
         }
         let command: Command
@@ -58,6 +61,10 @@ extension Command {
             command = .configuration(try ConfigCommand(kind, from: &reader))
         } else if let kind = ClockCommand.Kind(rawValue: kind) {
             command = .clock(try ClockCommand(kind, from: &reader))
+        } else if let kind = QueueCommand.Kind(rawValue: kind) {
+            command = .queues(try QueueCommand(kind, from: &reader))
+        } else if let kind = RoutingCommand.Kind(rawValue: kind) {
+            command = .routing(try RoutingCommand(kind, from: &reader))
         } else {
             throw .badValue("command kind", Int64(kind))
         }

@@ -10,4 +10,6 @@ package enum Command: Equatable, Sendable {
     case quotas(QuotaCommand)
     case configuration(ConfigCommand)
     case clock(ClockCommand)
+    case queues(QueueCommand)
+    case routing(RoutingCommand)
 }

@@ -169,14 +169,16 @@ package final class GatewayHub {
         releaseHeld()
         retryParked()
         resumeCongested()
-        while !dirty.isEmpty || relay.isDue {
-            relay.serve()
-            let links = dirty
-            dirty = []
-            for link in links { link.flush() }
-        }
-        // The links that read again since the calls above may have more records. They are proposed in this turn, too.
-        node.endTurn()
+        repeat {
+            while !dirty.isEmpty || relay.isDue {
+                relay.serve()
+                let links = dirty
+                dirty = []
+                for link in links { link.flush() }
+            }
+            // Links that read again may have more records, and queues may have more for them. Both go in this turn.
+            node.endTurn()
+        } while !dirty.isEmpty
     }
 
     private func noteLeader() {

@@ -30,6 +30,7 @@ extension KafkaErrorCode {
         case .offsetOutOfRange: self = .offsetOutOfRange
         case .unknownGroup: self = .groupIdNotFound
         case .groupNotEmpty: self = .nonEmptyGroup
+        case .tooMany, .topicIsQueue, .unknownExchange, .exchangeInUse: self = .policyViolation
         case .levelTooLow: self = .unsupportedVersion
         case .entryFull: self = .requestTimedOut
         case .offsetsExhausted, .offsetMismatch, .replacedMeanwhile: self = .kafkaStorageError

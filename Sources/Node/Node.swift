@@ -57,9 +57,11 @@ package final class Node {
     /// Number of transactions that this node, as the leader, has aborted because they took too long.
     package var timedOutTransactions: UInt64 { duties.timedOutTransactions }
 
-    /// Proposes the log entry with the records of all produce requests in this turn of the event loop.
+    /// Proposes the log entry with the records of all produce requests in this turn of the event loop, and lets
+    /// the queues do their work.
     package func endTurn() {
         replica.sealTurn()
+        replica.desk?.endTurn()
     }
 
     private func onTransport(_ event: TransportEvent) {

@@ -54,6 +54,12 @@ package struct NodeSettings: Sendable {
     package var rewriteBytesPerSecond = 16 << 20
     /// Memory for the record keys of a partition that is compacted. If they need more, several passes are made.
     package var cleaningKeyBytes = 64 << 20
+    /// Maximum size of all copies of one published message, and of one transaction of a queue client.
+    package var maximumQueueEntryBytes = 32 << 20
+    /// Memory for the messages of all exclusive queues. Beyond it, they refuse messages.
+    package var exclusiveQueueBytes = 256 << 20
+    /// Memory for messages that were read from the log for the consumers of all queues.
+    package var queueReadAheadBytes = 256 << 20
     package var snapshotPieceBytes = 1 << 20
 
     package init() {}

@@ -20,7 +20,7 @@ enum Layers {
         "Compaction": ["Bytes", "Records", "Compression"],
         "Broker": ["Bytes", "Records"],
         "LogStore": ["Bytes", "Ports"],
-        "Node": ["Bytes", "Ports", "Raft", "Records", "Compaction", "Broker", "LogStore"],
+        "Node": ["Bytes", "Ports", "Raft", "Records", "Compression", "Compaction", "Broker", "LogStore"],
         "KafkaWire": ["Bytes", "Records"],
         "AMQPWire": ["Bytes", "Records"],
         "RocketMQWire": ["Bytes", "Records"],

@@ -103,7 +103,7 @@ package struct Admission: Sendable {
         return tails.count - 1
     }
 
-    private func place(of key: PartitionKey) -> Int? {
+    func place(of key: PartitionKey) -> Int? {
         if recentTail < tails.count, tails[recentTail].key == key { return recentTail }
         return tailOfKey[key]
     }

@@ -4,12 +4,13 @@ extension BrokerState {
         case .produce(let table): return .produced(rejected: produce(table, &changes))
         case .delete(let key, let offset):
             changes.insert(key)
+            defer { directory.dropSettled(of: key.topic) }
             return directory.deleteRecords(key, before: offset)
         case .replace(let replacement): return .replaced(refused: directory.replace(replacement, index: appliedIndex))
         }
     }
 
-    private mutating func produce(_ table: ProduceTable, _ changes: inout BrokerChanges) -> [RejectedItem] {
+    mutating func produce(_ table: ProduceTable, _ changes: inout BrokerChanges) -> [RejectedItem] {
         let epoch = LeaderEpochs.epoch(of: appliedTerm)
         var rejected: [RejectedItem] = []
         for item in table.items {

@@ -3,13 +3,14 @@ import Bytes
 /// Table before the batches in a log entry. It tells their partitions and places, so `apply` need not read the batches.
 ///
 /// Layout: kind (u8), version (u8), length of everything before the first batch (u32), row count (u32), rows, batches.
-/// `TransactionEnd` and `Replacement` have more fields between the rows and the batches.
+/// `TransactionEnd`, `Replacement` and `Delivery` have more fields between the rows and the batches.
 package struct ProduceTable: Equatable, Sendable {
     /// Kinds of commands that begin with a `ProduceTable`. Their numbers are unique among all commands.
     enum Kind: UInt8 {
         case produce = 6
         case transactionEnd = 18
         case replacement = 20
+        case delivery = 28
     }
 
     /// Size of kind, version, length and row count, in bytes.
@@ -28,6 +29,15 @@ package struct ProduceTable: Equatable, Sendable {
         if Kind(rawValue: try reader.uint8()) == nil { return nil }
         try reader.skip(1)
         return Int(try reader.uint32())
+    }
+
+    /// Sets the positions of the rows. Their batches follow each other, after the table and `tailLength` more bytes.
+    mutating func place(after tailLength: Int) {
+        var position = prefixLength + tailLength
+        for row in items.indices {
+            items[row].position = UInt32(position)
+            position += Int(items[row].length)
+        }
     }
 
     func encode() -> ByteSlice { encode(.produce, tail: .empty) }

@@ -71,6 +71,7 @@ extension Command {
         switch self {
         case .records(.produce(let table)): table.items
         case .transactions(.end(let end)): end.table.items
+        case .queues(.deliver(let delivery)): delivery.table.items
         default: []
         }
     }

@@ -103,7 +103,7 @@ extension PartitionState {
 
 extension PartitionState.Piece {
     /// Estimates how many of the `byteCount` bytes belong to records with offsets from `offset` up to `limit`.
-    fileprivate func bytes(from offset: Int64, before limit: Int64) -> Int64 {
+    func bytes(from offset: Int64, before limit: Int64) -> Int64 {
         let (start, end) = (max(offset, baseOffset), min(limit, endOffset))
         if start >= end { return 0 }
         if start == baseOffset, end == endOffset { return byteCount }

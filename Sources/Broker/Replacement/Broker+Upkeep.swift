@@ -16,11 +16,12 @@ extension Broker {
     ) -> Int {
         guard let slot = directory.slot(number) else { return 0 }
         var pieces = 0
+        let settled = directory.topics[slot].queue?.settled
         for position in directory.topics[slot].partitions.indices.clamped(to: partitions) {
             directory.topics[slot].partitions[position].forEachPiece { piece in
                 pieces += 1
                 let segment = lastIndexes.lowerBound { $0 < piece.firstIndex }
-                if segment < bytes.count { bytes[segment] = bytes[segment].saturatingAdding(piece.byteCount) }
+                if segment < bytes.count { bytes[segment] = bytes[segment].saturatingAdding(piece.bytes(but: settled)) }
                 return true
             }
         }
@@ -64,6 +65,15 @@ extension Broker {
         guard let state = partition(key), state.moved.count > MovedRun.maximum / 2 else { return nil }
         return Movable(
             key: key, from: state.moved[0].endOffset, end: state.moved[1].endOffset, generation: state.generation)
+    }
+}
+
+extension PartitionState.Piece {
+    /// Estimates the bytes of the records that are not `settled`. The result is at least 1: even a piece without such
+    /// records must be moved before its segment can be deleted.
+    fileprivate func bytes(but settled: OffsetRanges?) -> Int64 {
+        guard let gone = settled?.count(in: baseOffset..<endOffset), gone > 0 else { return byteCount }
+        return max(bytes(from: baseOffset + gone, before: endOffset), 1)
     }
 }
 

@@ -28,6 +28,11 @@ extension Broker {
     package var topics: [Topic] { topicNumbers.compactMap(topic(number:)) }
     /// Numbers of all topics, sorted by the topics' names.
     package var topicNumbers: [UInt32] { directory.numbersByName }
+    /// Like `topicNumbers`, from the topic called `name` or the next one after it.
+    package func topicNumbers(from name: String) -> ArraySlice<UInt32> {
+        directory.numbersByName[directory.namePosition(of: name)...]
+    }
+
     package var topicCount: Int { directory.topics.count }
     package var partitionCount: Int { directory.partitionTotal }
 

@@ -11,6 +11,8 @@ package struct Topic: Sendable {
     package internal(set) var overrides: [ConfigEntry]
     package internal(set) var settings: TopicSettings
     package internal(set) var partitions: [PartitionState]
+    /// State of the queue whose messages this topic stores; nil for an ordinary topic.
+    package internal(set) var queue: QueueState?
 }
 
 extension Topic {

@@ -33,7 +33,7 @@ extension TopicDirectory {
             return .topicNameCollision(name: name, existing: topics[slot].name)
         }
         if id == .zero || id == .metadata || number(id: id) != nil { return .invalidTopicID }
-        if topics.count >= limits.topics || nextNumber >= Self.maximumNumbers {
+        if topics.count - queueCount >= limits.topics || nextNumber >= Self.maximumNumbers {
             return .tooManyTopics(limit: limits.topics)
         }
         return refusalOfPartitions(total: partitionCount, added: partitionCount)
@@ -43,7 +43,9 @@ extension TopicDirectory {
         if total < 1 || Int(total) > limits.partitionsPerTopic {
             return .invalidPartitionCount(Int(total), limit: limits.partitionsPerTopic)
         }
-        if partitionTotal + Int(added) > limits.partitions { return .tooManyPartitions(limit: limits.partitions) }
+        if partitionTotal - queueCount + Int(added) > limits.partitions {
+            return .tooManyPartitions(limit: limits.partitions)
+        }
         return nil
     }
 
@@ -55,6 +57,7 @@ extension TopicDirectory {
 
     private mutating func addPartitions(_ topic: UInt32, total: UInt32) -> ApplyResult {
         guard let slot = slot(topic) else { return .refused(.unknownTopic) }
+        if topics[slot].queue != nil { return .refused(.topicIsQueue) }
         let current = topics[slot].partitions.count
         if Int(total) <= current {
             return .refused(.partitionCountNotLarger(current: current, requested: Int(total)))
@@ -69,6 +72,7 @@ extension TopicDirectory {
         _ topic: UInt32, _ changes: [ConfigChange], replacesAll: Bool, defaults: [ConfigEntry]
     ) -> ApplyResult {
         guard let slot = slot(topic) else { return .refused(.unknownTopic) }
+        if topics[slot].queue != nil { return .refused(.topicIsQueue) }
         if let refusal = changes.map(\.name).refusalOfDuplicates { return .refused(refusal) }
         topics[slot].overrides = topics[slot].overrides.applying(changes, replacesAll: replacesAll)
         topics[slot].settings = TopicSettings(topics[slot].overrides, defaults: defaults)
@@ -77,7 +81,7 @@ extension TopicDirectory {
 
     /// Calculates the settings of all topics again, because their defaults have changed.
     mutating func resolveSettings(defaults: [ConfigEntry]) {
-        for slot in topics.indices {
+        for slot in topics.indices where topics[slot].queue == nil {
             topics[slot].settings = TopicSettings(topics[slot].overrides, defaults: defaults)
         }
     }

@@ -10,13 +10,15 @@ struct TopicDirectory: Sendable {
     }
 
     /// Maximum number of topics ever created, so that a damaged snapshot cannot make a node allocate too much memory.
-    static let maximumNumbers: UInt32 = 1 << 26
+    static let maximumNumbers: UInt32 = 1 << 31
 
     /// Limits for the whole cluster, the same on every node, or replicas would diverge. Only tests change them.
     struct Limits: Sendable {
         var topics = 100_000
         var partitionsPerTopic = 10_000
         var partitions = 200_000
+        /// Queues count neither as topics nor as partitions.
+        var queues = 250_000
     }
 
     var limits = Limits()
@@ -28,6 +30,7 @@ struct TopicDirectory: Sendable {
     /// Numbers of all topics, sorted by the topics' names.
     private(set) var numbersByName: [UInt32] = []
     private(set) var partitionTotal = 0
+    private(set) var queueCount = 0
     /// Deleted topics, in the order of their deletion.
     private(set) var departed: [Departed] = []
     /// For each name of a deleted topic, the log index of its last deletion.
@@ -42,7 +45,7 @@ struct TopicDirectory: Sendable {
 
     /// Number of the topic with this name. Longer names than a topic may have are not hashed, because that takes time.
     func number(named name: String) -> UInt32? {
-        name.utf8.count > TopicName.maximumLength ? nil : numberOfName[name]
+        name.utf8.count > QueueName.maximumTopicLength ? nil : numberOfName[name]
     }
 
     func number(id: TopicID) -> UInt32? { numberOfID[id] }
@@ -63,7 +66,8 @@ struct TopicDirectory: Sendable {
         numbersByName.insert(topic.number, at: namePosition(of: topic.name))
         slots[topic.number] = topics.count
         numberOfName[topic.name] = topic.number
-        numberOfMetricName[TopicName.metricName(of: topic.name)] = topic.number
+        if topic.queue != nil { queueCount += 1 }
+        if topic.queue == nil { numberOfMetricName[TopicName.metricName(of: topic.name)] = topic.number }
         numberOfID[topic.id] = topic.number
         partitionTotal += topic.partitions.count
         topics.append(topic)
@@ -73,7 +77,8 @@ struct TopicDirectory: Sendable {
         let topic = topics[slot]
         numbersByName.remove(at: namePosition(of: topic.name))
         numberOfName[topic.name] = nil
-        numberOfMetricName[TopicName.metricName(of: topic.name)] = nil
+        if topic.queue != nil { queueCount -= 1 }
+        if topic.queue == nil { numberOfMetricName[TopicName.metricName(of: topic.name)] = nil }
         numberOfID[topic.id] = nil
         partitionTotal -= topic.partitions.count
         slots[topic.number] = nil
@@ -107,7 +112,7 @@ struct TopicDirectory: Sendable {
         numbersByName[namePosition(of: name)...].prefix(limit).compactMap { slots[$0].map { topics[$0].name } }
     }
 
-    private func namePosition(of name: String) -> Int {
+    func namePosition(of name: String) -> Int {
         numbersByName.lowerBound { slots[$0].map { topics[$0].name < name } ?? false }
     }
 
@@ -124,7 +129,7 @@ struct TopicDirectory: Sendable {
     mutating func restore(_ topic: Topic) -> Bool {
         let isFree = slot(topic.number) == nil && Int(topic.number) < slots.count
         guard isFree, number(named: topic.name) == nil, number(id: topic.id) == nil,
-            number(collidingWith: topic.name) == nil
+            topic.queue != nil || number(collidingWith: topic.name) == nil
         else { return false }
         place(topic)
         return true
@@ -144,8 +149,8 @@ extension TopicDirectory {
     func encode(into snapshot: inout SnapshotWriter) {
         snapshot.writer.write(nextNumber)
         snapshot.list(departed)
-        snapshot.writer.write(UInt32(topics.count))
-        slots.forEach { topics[$0].encode(into: &snapshot) }
+        snapshot.writer.write(UInt32(topics.count - queueCount))
+        slots.forEach { if topics[$0].queue == nil { topics[$0].encode(into: &snapshot) } }
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

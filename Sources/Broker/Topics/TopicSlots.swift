@@ -1,7 +1,7 @@
 /// Position of each topic in `TopicDirectory.topics`, by topic number. Numbers are never reused, so most of them may
 /// belong to deleted topics. They are grouped into pages, and pages without topics take no memory.
 struct TopicSlots: Sendable {
-    private static let pageSize = 256
+    private static let pageSize = 1024
 
     /// Positions by topic number, `pageSize` to a page; -1 for a deleted topic.
     private var pages: [[Int32]]

@@ -51,11 +51,7 @@ extension Admission {
             tails[tail].onSealed(index)
             marked.append(tail)
         }
-        var position = end.encode().count
-        for row in end.table.items.indices {
-            end.table.items[row].position = UInt32(position)
-            position += Int(end.table.items[row].length)
-        }
+        end.table.place(after: end.encode().count - end.table.prefixLength)
         payload[0] = end.encode()
         sealed.append(Sealed(index: index, tails: marked))
         ending.append(Ending(producer: end.producer.id, index: index))

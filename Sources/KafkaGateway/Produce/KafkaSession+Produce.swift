@@ -67,7 +67,7 @@ extension KafkaSession {
         if let cached = topicCache, cached.name == name, gateway.broker.hasTopic(cached.number) {
             return cached.number
         }
-        guard name.count <= TopicName.maximumLength, let number = gateway.broker.topicNumber(named: name.text)
+        guard name.count <= QueueName.maximumTopicLength, let number = gateway.broker.topicNumber(named: name.text)
         else { return nil }
         topicCache = (name.detached(), number)
         return number
@@ -114,7 +114,7 @@ extension KafkaSession {
         _ origin: BatchOrigin?, _ topic: ByteSlice, _ partition: Int32, _ code: KafkaErrorCode
     ) -> KafkaErrorCode {
         guard !gaps.isEmpty || code.isRetriable || code == .unknownProducerId, let origin,
-            topic.count <= TopicName.maximumLength
+            topic.count <= QueueName.maximumTopicLength
         else { return code }
         let place = ProduceGaps.Place(producer: origin.producer, topic: topic.text, partition: partition)
         return gaps.answer(code, to: place, origin.sequence)

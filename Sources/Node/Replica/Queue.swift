@@ -3,6 +3,9 @@ struct Queue<Element> {
     private var elements: [Element] = []
     private var head = 0
 
+    init(_ elements: [Element] = []) { self.elements = elements }
+
+    var count: Int { elements.count - head }
     var isEmpty: Bool { head == elements.count }
     var first: Element? { isEmpty ? nil : elements[head] }
     var last: Element? { isEmpty ? nil : elements[elements.count - 1] }

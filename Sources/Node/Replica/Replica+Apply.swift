@@ -106,6 +106,7 @@ extension Replica {
         hasAppliedMetadata = false
         let releasable = min(appliedIndex, raft.flushedIndex)
         cache.evict(through: releasable == 0 ? 0 : releasable - 1, downTo: settings.cacheBytes)
+        desk?.onApplied(changes)
         onApplied?(changes)
         changes = BrokerChanges()
         sealRows()

@@ -29,7 +29,7 @@ extension Replica {
 
     private func roleChanged(_ change: RoleChange) {
         metrics.roleChanges += 1
-        admission = nil
+        endAdmission()
         proposals = OwnProposals()
         backlog.pace = DiskPace()
         handOverProgressed()

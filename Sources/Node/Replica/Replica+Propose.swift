@@ -16,7 +16,8 @@ package enum ProposeOutcome {
 extension Replica {
     /// Whether `maximumUncommittedBytes` or `maximumUnflushedBytes` is exceeded. Gateways then stop reading.
     package var isCongested: Bool {
-        proposals.bytes + (admission?.openBytes ?? 0) > settings.maximumUncommittedBytes || isBacklogFull
+        let open = (admission?.openBytes ?? 0) + (desk?.openBytes ?? 0)
+        return proposals.bytes + open > settings.maximumUncommittedBytes || isBacklogFull
     }
 
     /// Proposes one command as an entry of its own, after the records accepted earlier in this turn of the event loop.

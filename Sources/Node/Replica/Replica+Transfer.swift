@@ -7,6 +7,7 @@ extension Replica {
 
     /// Asks `target` to take over leadership (thesis §3.10).
     @discardableResult package func transferLeadership(to target: NodeID) -> TransferResult {
+        desk?.propose(isLast: true)
         sealTurn()
         let result = raft.transferLeadership(to: target.rawValue)
         if result == .started { handOverTicks = 0 }

@@ -14,6 +14,7 @@ package final class Replica {
     let disk: any DiskQueue
     let transport: any Transport
     let clock: any Clock
+    private let entropy: any Entropy
 
     package internal(set) var raft: Raft
     package internal(set) var log: LogStore
@@ -21,6 +22,8 @@ package final class Replica {
     /// Accepts records from producers on the leader, and gives them offsets. Nil unless this node leads and has applied
     /// the first entry of its term.
     package internal(set) var admission: Admission?
+    /// Runs the queues. Nil without `admission`, and below `ClusterLevel.queues`.
+    package private(set) var desk: QueueDesk?
     /// The last applied entry. It may be above the log's end while the leader still sends entries that a snapshot has.
     package internal(set) var appliedIndex: UInt64
     /// Largest timestamp of an entry so far, in milliseconds since 1970. New entries never get a smaller one.
@@ -93,6 +96,7 @@ package final class Replica {
         disk = environment.queue
         transport = environment.transport
         clock = environment.clock
+        entropy = environment.entropy
         raft = Raft(
             id: node.rawValue, settings: settings.raft, restored: restored.raft, seed: environment.entropy.next())
         log = restored.log
@@ -131,6 +135,7 @@ package final class Replica {
     package func tick() {
         guard fault == nil, !restart.isDeaf else { return }
         ticks += 1
+        desk?.tick()
         raft.mustNotCampaign = mustNotCampaign
         raft.tick()
         tickDownload()
@@ -166,8 +171,16 @@ package final class Replica {
             judgeIntake()
             onEvent?(.admitting(term: raft.term))
         } else if !raft.isReady {
-            admission = nil
+            endAdmission()
         }
+        if admission != nil, desk == nil, broker.level >= .queues { desk = QueueDesk(self, entropy: entropy) }
+    }
+
+    func endAdmission() {
+        admission = nil
+        let last = desk
+        desk = nil
+        last?.close(answers: true)
     }
 
     func perform(_ actions: [ReplicaAction]) {
@@ -183,6 +196,8 @@ package final class Replica {
 
     /// Forgets all waiters, and does not answer them. Called when a simulated process has ended.
     func abandon() {
+        desk?.close(answers: false)
+        desk = nil
         _ = waiters.takeAll()
         readBarriers = ReadBarriers()
         diskWork = DiskWork()
@@ -192,7 +207,7 @@ package final class Replica {
     func stop(_ fault: NodeFault) {
         guard self.fault == nil else { return }
         self.fault = fault
-        admission = nil
+        endAdmission()
         endWaiters()
         onFault?(fault)
     }

@@ -40,19 +40,19 @@ final class RangeReader {
     }
 
     /// Reads about `maximumBytes`, but at least one range. Answers nil if the batches are deleted or unreadable now.
-    func next(maximumBytes: Int, _ answer: @escaping (Stretch?) -> Void) {
+    func next(maximumBytes: Int, maximumRanges: Int = .max, _ answer: @escaping (Stretch?) -> Void) {
         var ranges: [StoredRange] = []
         let outcome = replica.locate(
             key, from: offset, before: end, maximumBytes: maximumBytes, held: rows, into: &ranges)
         switch outcome {
         case .found:
             let last = ranges[0].baseOffset + Self.maximumSpan
-            read(Array(ranges.prefix { $0.nextOffset <= last || $0 == ranges[0] }), answer)
+            read(Array(ranges.prefix(maximumRanges).prefix { $0.nextOffset <= last || $0 == ranges[0] }), answer)
         case .missing(let place):
             replica.loadRows(key, at: place) { [self] loaded in
                 guard let loaded, loaded.holds(offset) else { return answer(nil) }
                 rows = loaded
-                next(maximumBytes: maximumBytes, answer)
+                next(maximumBytes: maximumBytes, maximumRanges: maximumRanges, answer)
             }
         case .atEnd, .outOfRange, .unknownPartition: answer(nil)
         }

@@ -1,0 +1,81 @@
+import Bytes
+import Records
+
+/// Rule by which an exchange chooses bindings (AMQP 0-9-1, section 3.1.3).
+package enum ExchangeType: UInt8, CaseIterable, Sendable, Coded {
+    case direct, fanout, topic, headers
+
+    package var name: String {
+        switch self {
+        case .direct: "direct"
+        case .fanout: "fanout"
+        case .topic: "topic"
+        case .headers: "headers"
+        }
+    }
+}
+
+/// An exchange as a client has declared it (AMQP 0-9-1, `exchange.declare`).
+package struct ExchangeDeclaration: Equatable, Sendable {
+    package static let alternateArgument: ByteString = "alternate-exchange"
+    /// Exchanges that every virtual host has. The default exchange is not among them: it has no bindings.
+    package static let standard: [(name: ByteString, type: ExchangeType)] = [
+        ("amq.direct", .direct), ("amq.fanout", .fanout), ("amq.headers", .headers), ("amq.match", .headers),
+        ("amq.topic", .topic),
+    ]
+
+    package var name: QueueName
+    package var type: ExchangeType
+    package var isDurable: Bool
+    package var isAutoDelete: Bool
+    /// An internal exchange takes messages only from other exchanges.
+    package var isInternal: Bool
+    package var arguments: FieldTable
+
+    package init(
+        name: QueueName, type: ExchangeType, isDurable: Bool, isAutoDelete: Bool, isInternal: Bool,
+        arguments: FieldTable
+    ) {
+        self.name = name
+        self.type = type
+        self.isDurable = isDurable
+        self.isAutoDelete = isAutoDelete
+        self.isInternal = isInternal
+        self.arguments = arguments
+    }
+
+    /// Declaration of one of the `standard` exchanges; nil for other names.
+    init?(standard name: QueueName) {
+        guard let type = Self.standard.first(where: { $0.name == name.name })?.type else { return nil }
+        self.init(name: name, type: type, isDurable: true, isAutoDelete: false, isInternal: false, arguments: [:])
+    }
+
+    /// Exchange that gets the messages for which this one has no binding.
+    package var alternate: ByteString? { arguments.isEmpty ? nil : arguments[Self.alternateArgument]?.text }
+
+    package var fault: ArgumentFault? {
+        do throws(ArgumentFault) {
+            for field in arguments.fields where field.name == Self.alternateArgument { _ = try field.shortText() }
+            return nil
+        } catch {
+            return error
+        }
+    }
+}
+
+package struct Exchange: Equatable, Sendable {
+    package let declaration: ExchangeDeclaration
+    package internal(set) var bindings = BindingList()
+}
+
+extension ExchangeDeclaration: Coded {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(name, type, isDurable, isAutoDelete, isInternal, arguments)
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(
+            name: try reader.read(), type: try reader.read(), isDurable: try reader.read(),
+            isAutoDelete: try reader.read(), isInternal: try reader.read(), arguments: try reader.read())
+    }
+}

@@ -1,0 +1,57 @@
+import Bytes
+import Records
+
+/// Batch of messages for one queue. The leader has built it, with log-append time, so nothing in it is checked.
+package struct QueueBatch: Sendable {
+    let queue: UInt32
+    let bytes: ByteSlice
+
+    package init(queue: UInt32, bytes: ByteSlice) {
+        self.queue = queue
+        self.bytes = bytes
+    }
+}
+
+extension Admission {
+    /// Makes the payload of a `deliver` entry, and gives the batches their offsets. Batches of deleted queues are left
+    /// out. Call `seal` before this function, so that admitted batches get an earlier entry.
+    package mutating func deliver(
+        _ batches: [QueueBatch], _ steps: [Delivery.Step], index: UInt64, broker: Broker
+    ) -> [ByteSlice] {
+        guard openTails.isEmpty && index > lastSealed else {
+            fatalError("Admission: entry \(index) after \(lastSealed)")
+        }
+        var delivery = Delivery(steps: steps)
+        var payload: [ByteSlice] = [.empty]
+        var touched: [Int] = []
+        for batch in batches {
+            let key = PartitionKey(queue: batch.queue)
+            guard let base = endOffset(of: key, broker) else { continue }
+            let tail = openTail(key)
+            let count = batch.bytes.uint32(at: 57)
+            RecordBatch.assign(baseOffset: base, leaderEpoch: leaderEpoch, in: batch.bytes)
+            delivery.table.items.append(
+                ProduceItem(
+                    key: key, baseOffset: base, recordCount: count, position: 0, length: UInt32(batch.bytes.count),
+                    maxTimestamp: batch.bytes.int64(at: 35), flags: ProduceItem.logAppendTimeFlag))
+            payload.append(batch.bytes)
+            tails[tail].isCurrent = true
+            tails[tail].endOffset = base + Int64(count)
+            if touched.last != tail { touched.append(tail) }
+        }
+        let fields = delivery.tail
+        delivery.table.place(after: fields.count)
+        payload[0] = delivery.table.encode(.delivery, tail: fields)
+        for tail in touched { tails[tail].onSealed(index) }
+        sealed.append(Sealed(index: index, tails: touched))
+        lastSealed = index
+        return payload
+    }
+
+    /// Offset for the partition's next record, after all accepted ones; nil if there is no such partition.
+    package func endOffset(of key: PartitionKey, _ broker: Broker) -> Int64? {
+        guard let applied = broker.partition(key)?.endOffset else { return nil }
+        guard let tail = place(of: key), tails[tail].isCurrent else { return applied }
+        return tails[tail].endOffset
+    }
+}

@@ -1,0 +1,164 @@
+/// The leader's view of one queue: the messages that are ready, their order, and which of them were delivered before.
+///
+/// Each unsettled message is in one place: ready here, held by a client, or on its way out in a log entry. So no message
+/// is both acknowledged and dead-lettered. Ready messages take no memory of their own, unless they were returned.
+package struct Dispatch: Sendable {
+    /// Facts about one message, which only its record has.
+    package struct Summary: Equatable, Sendable {
+        package let offset: Int64
+        /// Size of the body, in bytes.
+        package let size: Int32
+        /// Always 0 in a queue without `x-max-priority`.
+        package let priority: UInt8
+
+        package init(offset: Int64, size: Int32, priority: UInt8) {
+            self.offset = offset
+            self.size = size
+            self.priority = priority
+        }
+    }
+
+    /// Number of ready messages among which the highest priority goes first. It also bounds the gaps in
+    /// `QueueState.settled` that priorities cause.
+    package static let lookAhead: Int64 = 16_384
+    /// Smallest number of messages by which `QueueState.handedOut` is raised.
+    private static let smallestRaise: Int64 = 16
+    /// Time after which deliveries no longer count for the size of a raise, in nanoseconds.
+    private static let paceNanoseconds: UInt64 = 1_000_000_000
+
+    package private(set) var ready = OffsetRanges()
+    private var start: Int64 = 0
+    /// Offset up to which messages were added to `ready`.
+    package private(set) var end: Int64 = 0
+    /// Earlier leaders may have delivered the messages below this offset.
+    private var flaggedBelow: Int64 = 0
+    /// Ready messages that clients have returned, by offset, with the number of their failed deliveries.
+    private var returned: [Int64: Int] = [:]
+
+    /// Committed value of `QueueState.handedOut`, and the value that was proposed last.
+    private var handedOut = Int64.max
+    private var proposed = Int64.max
+    private var givenBelow: Int64 = 0
+    private var givenSinceRaise: Int64 = 0
+    private var raisedAt: UInt64 = 0
+
+    /// Ready messages below this offset were passed to `note`. Only queues with priorities or a byte limit do that.
+    package private(set) var notedBelow: Int64 = 0
+    /// Number and body size in bytes of those messages.
+    package private(set) var noted: (count: Int64, bytes: Int64) = (0, 0)
+    /// Those of them with a priority above 0, by ascending priority. No set is empty.
+    private var urgent: [(priority: UInt8, offsets: OffsetRanges)] = []
+
+    /// Makes the view of an empty queue that is not in the log. All its messages may be given out at once.
+    package init() {}
+
+    /// Makes the view of a queue in the log. The leader of `term` must not have settled or given out its messages yet.
+    package init(_ queue: QueueState, _ partition: PartitionState, term: UInt64) {
+        let epoch = partition.leaderEpochs.starts.last
+        let inherited = epoch.flatMap { $0.epoch == LeaderEpochs.epoch(of: term) ? $0.offset : nil }
+        flaggedBelow = min(queue.handedOut, inherited ?? partition.endOffset)
+        proposed = queue.handedOut
+        end = partition.logStartOffset
+        for range in queue.settled.ranges {
+            extend(to: range.lowerBound)
+            end = range.upperBound
+        }
+        update(queue, partition)
+    }
+
+    /// Takes over what was applied.
+    package mutating func update(_ queue: QueueState, _ partition: PartitionState) {
+        handedOut = queue.handedOut
+        start = partition.logStartOffset
+        extend(to: partition.lastStableOffset)
+        // Only Kafka's DeleteRecords moves the log start past ready messages.
+        guard let first = ready.first, first < start else { return }
+        ready.remove(first..<start)
+        for offset in returned.keys.sorted() where offset < start { returned[offset] = nil }
+        (notedBelow, noted, urgent) = (0, (0, 0), [])
+    }
+
+    /// Makes all new messages below `offset` ready.
+    package mutating func extend(to offset: Int64) {
+        guard offset > end else { return }
+        ready.insert(end..<offset)
+        end = offset
+    }
+
+    // MARK: Order
+
+    /// Offset of the message that consumers get next: the oldest one with the highest priority.
+    package var next: Int64? { urgent.last?.offsets.first ?? ready.first }
+
+    /// Offset of the message that `note` expects; nil if all ready ones are noted.
+    package var nextToNote: Int64? { ready.first(from: notedBelow) }
+
+    package mutating func note(_ message: Summary) {
+        notedBelow = message.offset + 1
+        count(message)
+    }
+
+    private mutating func count(_ message: Summary) {
+        noted = (noted.count + 1, noted.bytes + Int64(message.size))
+        guard message.priority > 0 else { return }
+        let place = urgent.lowerBound { $0.priority < message.priority }
+        if place == urgent.count || urgent[place].priority != message.priority {
+            urgent.insert((message.priority, OffsetRanges()), at: place)
+        }
+        urgent[place].offsets.insert(message.offset..<message.offset + 1)
+    }
+
+    // MARK: Taking and returning
+
+    /// Whether a message may be given out. The next leader must know that it may have been.
+    package func mayGive(_ offset: Int64) -> Bool { offset < handedOut }
+
+    /// Takes a ready message for a client. `failures` is the number of its failed deliveries.
+    package mutating func give(_ message: Summary) -> (isRedelivered: Bool, failures: Int) {
+        guard mayGive(message.offset) else { fatalError("Dispatch: \(message) is not below \(handedOut)") }
+        let failures = take(message)
+        givenBelow = max(givenBelow, message.offset + 1)
+        if failures == nil { givenSinceRaise += 1 }
+        return (failures != nil || message.offset < flaggedBelow, failures ?? 0)
+    }
+
+    /// Takes a ready message. Returns the number of its failed deliveries; nil if no client has returned it.
+    @discardableResult package mutating func take(_ message: Summary) -> Int? {
+        ready.remove(message.offset)
+        if message.offset < notedBelow {
+            noted = (noted.count - 1, noted.bytes - Int64(message.size))
+            if let place = urgent.firstIndex(where: { $0.priority == message.priority }) {
+                urgent[place].offsets.remove(message.offset)
+                if urgent[place].offsets.isEmpty { urgent.remove(at: place) }
+            }
+        }
+        return returned.isEmpty ? nil : returned.removeValue(forKey: message.offset)
+    }
+
+    /// Takes offsets that have no message, such as those of transaction markers.
+    package mutating func take(gap: Range<Int64>) { ready.remove(gap) }
+
+    package mutating func takeAll() -> OffsetRanges {
+        defer { (ready, returned, noted, urgent) = (OffsetRanges(), [:], (0, 0), []) }
+        return ready
+    }
+
+    /// Makes a message ready again, at its old place, unless it was deleted meanwhile. `failures` is as for `take`.
+    package mutating func putBack(_ message: Summary, failures: Int?) {
+        guard message.offset >= start else { return }
+        ready.insert(message.offset..<message.offset + 1)
+        returned[message.offset] = failures
+        if message.offset < notedBelow { count(message) }
+    }
+
+    /// New value for `QueueState.handedOut`, which the caller must propose; nil if there is room enough. The room is
+    /// twice what was given out lately, so that deliveries do not wait for commits. `now` is in monotonic nanoseconds.
+    package mutating func raise(now: UInt64) -> Int64? {
+        let front = max(givenBelow, next ?? end)
+        guard proposed - front <= max(givenSinceRaise, Self.smallestRaise / 2) else { return nil }
+        let pace = now - raisedAt < Self.paceNanoseconds ? givenSinceRaise : 0
+        (givenSinceRaise, raisedAt) = (0, now)
+        proposed = max(proposed, front + max(2 * pace, Self.smallestRaise))
+        return proposed
+    }
+}

@@ -1,0 +1,60 @@
+import Bytes
+import Records
+
+/// Name of a queue or an exchange in its virtual host. Both parts have at most 255 bytes.
+package struct QueueName: Hashable, Comparable, Sendable {
+    /// Length of the longest `topicName`.
+    package static let maximumTopicLength = 2 * 3 * 255 + 1
+    private static let defaultHost: ByteString = "/"
+
+    package let host: ByteString
+    package let name: ByteString
+
+    package init(host: ByteString, name: ByteString) {
+        self.host = host
+        self.name = name
+    }
+
+    /// Name for Kafka clients and access rules. Bytes that a topic name cannot have become `%XX`. A virtual host other
+    /// than "/" comes first, followed by '/'.
+    package var topicName: String {
+        let own = Self.escaped(name)
+        let whole = host == Self.defaultHost ? own : Self.escaped(host) + [UInt8(ascii: "/")] + own
+        return String(decoding: whole, as: UTF8.self)
+    }
+
+    /// Another name in the same virtual host.
+    package func sibling(_ name: ByteString) -> QueueName { QueueName(host: host, name: name) }
+
+    private static let digits = Array("0123456789ABCDEF".utf8)
+
+    private static func escaped(_ text: ByteString) -> [UInt8] {
+        if text.bytes.allSatisfy(TopicName.isLegal) { return text.bytes }
+        return text.bytes.flatMap {
+            TopicName.isLegal($0) ? [$0] : [UInt8(ascii: "%"), digits[Int($0 >> 4)], digits[Int($0 & 15)]]
+        }
+    }
+
+    package static func < (left: Self, right: Self) -> Bool { (left.host, left.name) < (right.host, right.name) }
+}
+
+extension QueueName: Coded {
+    func encode(into writer: inout ByteWriter) { writer.write(host, name) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        host = try reader.read()
+        name = try reader.read()
+    }
+}
+
+/// Names and routing keys are stored with a length of one byte.
+extension ByteString: Coded {
+    func encode(into writer: inout ByteWriter) {
+        writer.uint8(UInt8(count))
+        writer.bytes(bytes)
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) { self.init(try reader.bytes(Int(try reader.uint8()))) }
+}
+
+extension FieldTable: Coded {}

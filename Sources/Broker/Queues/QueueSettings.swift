@@ -1,0 +1,110 @@
+import Bytes
+import Records
+
+/// Reason why the arguments of a declaration are refused.
+package struct ArgumentFault: Error, Equatable, Sendable {
+    package let argument: ByteString
+    /// Description of the accepted values. It completes a sentence that ends with "expected".
+    package let expected: String
+}
+
+/// The arguments of a queue that have an effect, with RabbitMQ's names and meanings. Times are in milliseconds.
+package struct QueueSettings: Equatable, Sendable {
+    /// Action when a message arrives at a full queue (`x-overflow`).
+    package enum Overflow: String, Sendable {
+        case dropHead = "drop-head"
+        case reject = "reject-publish"
+        case rejectAndDeadLetter = "reject-publish-dlx"
+    }
+
+    /// Arguments that must be equal when a queue is declared again.
+    package static let compared: [ByteString] = [
+        "x-expires", "x-message-ttl", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-max-length",
+        "x-max-length-bytes", "x-overflow", "x-max-priority", "x-single-active-consumer", "x-delivery-limit",
+    ]
+    package static let defaultDeliveryLimit: Int64 = 20
+
+    package private(set) var messageLifetime: Int64?
+    /// Time without use after which the queue is deleted.
+    package private(set) var unusedLifetime: Int64?
+    /// Limits for the number of ready messages, and for the bytes of their bodies.
+    package private(set) var maximumLength: Int64?
+    package private(set) var maximumBytes: Int64?
+    package private(set) var overflow = Overflow.dropHead
+    /// Higher priorities of messages count as this one.
+    package private(set) var maximumPriority: UInt8 = 0
+    package private(set) var deadLetterExchange: ByteString?
+    package private(set) var deadLetterKey: ByteString?
+    /// Number of failed deliveries after which a message is still delivered again. Negative: no limit. Nil: not set.
+    package private(set) var deliveryLimit: Int64?
+    package private(set) var hasSingleActiveConsumer = false
+    /// The first argument that is not valid. It has no effect.
+    package private(set) var fault: ArgumentFault?
+
+    package init(_ arguments: FieldTable) {
+        for field in arguments.fields {
+            do throws(ArgumentFault) {
+                try set(field)
+            } catch {
+                fault = fault ?? error
+            }
+        }
+        if deadLetterKey != nil, deadLetterExchange == nil, fault == nil {
+            fault = ArgumentFault(argument: "x-dead-letter-routing-key", expected: "x-dead-letter-exchange, too")
+        }
+    }
+
+    package var hasLengthLimit: Bool { maximumLength != nil || maximumBytes != nil }
+
+    private mutating func set(_ field: FieldTable.Field) throws(ArgumentFault) {
+        let longest = MessageProperties.maximumLifetime
+        switch field.name {
+        case "x-message-ttl": messageLifetime = try field.integer(in: 0...longest)
+        case "x-expires": unusedLifetime = try field.integer(in: 1...longest)
+        case "x-max-length": maximumLength = try field.integer(in: 0...Int64.max)
+        case "x-max-length-bytes": maximumBytes = try field.integer(in: 0...Int64.max)
+        case "x-max-priority": maximumPriority = UInt8(try field.integer(in: 0...255))
+        case "x-delivery-limit": deliveryLimit = try field.integer(in: -1...Int64.max)
+        case "x-dead-letter-exchange": deadLetterExchange = try field.shortText()
+        case "x-dead-letter-routing-key": deadLetterKey = try field.shortText()
+        case "x-queue-type": _ = try field.word(of: ["quorum", "classic"])
+        case "x-overflow":
+            let words = [Overflow.dropHead, .reject, .rejectAndDeadLetter].map(\.rawValue)
+            overflow = Overflow(rawValue: try field.word(of: words)) ?? overflow
+        case "x-single-active-consumer":
+            guard case .bool(let isSet) = field.value else { throw field.fault("true or false") }
+            hasSingleActiveConsumer = isSet
+        default: break
+        }
+    }
+}
+
+extension FieldTable.Field {
+    func fault(_ expected: String) -> ArgumentFault { ArgumentFault(argument: name, expected: expected) }
+
+    fileprivate func integer(in range: ClosedRange<Int64>) throws(ArgumentFault) -> Int64 {
+        guard let number = value.integer, range.contains(number) else {
+            throw fault("an integer from \(range.lowerBound) to \(range.upperBound)")
+        }
+        return number
+    }
+
+    func shortText() throws(ArgumentFault) -> ByteString {
+        guard let text = value.text, text.count <= 255 else { throw fault("a text of at most 255 bytes") }
+        return text
+    }
+
+    func word(of words: [String]) throws(ArgumentFault) -> String {
+        guard let word = value.text?.description, words.contains(word) else {
+            throw fault("one of " + words.joined(separator: ", "))
+        }
+        return word
+    }
+}
+
+extension FieldValue {
+    /// Whether two values mean the same. Clients send the same number with different integer types.
+    package func isEquivalent(to other: FieldValue) -> Bool {
+        self == other || integer != nil && integer == other.integer
+    }
+}

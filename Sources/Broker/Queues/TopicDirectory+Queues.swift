@@ -1,0 +1,78 @@
+import Bytes
+
+extension Topic {
+    /// Settings of every queue's topic. Only settling removes messages, and a confirmed message is on disk.
+    static let queueOverrides = [
+        ConfigEntry(name: "cleanup.policy", value: "delete"),
+        ConfigEntry(name: "max.message.bytes", value: "\(16 << 20)"),
+        ConfigEntry(name: "message.timestamp.type", value: "LogAppendTime"),
+        ConfigEntry(name: "min.insync.replicas", value: "1"),
+        ConfigEntry(name: "retention.bytes", value: "-1"),
+        ConfigEntry(name: "retention.ms", value: "-1"),
+    ]
+    private static let queueSettings = TopicSettings(queueOverrides)
+
+    fileprivate init(_ queue: QueueState, number: UInt32, id: TopicID, recreatedAt: UInt64, _ partition: PartitionState) {
+        self.init(
+            number: number, id: id, name: queue.declaration.name.topicName, recreatedAt: recreatedAt,
+            overrides: Self.queueOverrides, settings: Self.queueSettings, partitions: [partition], queue: queue)
+    }
+}
+
+extension TopicDirectory {
+    mutating func declare(_ declaration: QueueDeclaration, id: TopicID, index: UInt64) -> ApplyResult {
+        let name = declaration.name.topicName
+        if declaration.name.name.isEmpty { return .refused(.invalidTopicName(name, .empty)) }
+        if number(named: name) != nil { return .refused(.topicExists(name: name)) }
+        if id == .zero || id == .metadata || number(id: id) != nil { return .refused(.invalidTopicID) }
+        if queueCount >= limits.queues || nextNumber >= Self.maximumNumbers {
+            return .refused(.tooMany("queues", limit: limits.queues))
+        }
+        let number = nextNumber
+        let recreatedAt = hasDeparted(name) ? index : 0
+        insert(Topic(QueueState(declaration), number: number, id: id, recreatedAt: recreatedAt, PartitionState()))
+        return .topicCreated(number: number)
+    }
+
+    /// Does nothing if the queue was deleted meanwhile.
+    mutating func apply(_ step: Delivery.Step, settling ranges: [Range<Int64>]) {
+        guard let slot = slot(step.queue), let handedOut = topics[slot].queue?.handedOut else { return }
+        topics[slot].queue?.handedOut = max(handedOut, step.handedOut)
+        topics[slot].queue?.marks.formUnion(step.marks)
+        let stored = topics[slot].partitions[0].logStartOffset..<topics[slot].partitions[0].endOffset
+        for range in ranges { topics[slot].queue?.settled.insert(range.clamped(to: stored)) }
+        dropSettled(of: step.queue)
+    }
+
+    /// Moves the log start of a queue to its first unsettled offset. Does nothing for other topics.
+    mutating func dropSettled(of number: UInt32) {
+        guard let slot = slot(number) else { return }
+        let logStart = topics[slot].partitions[0].logStartOffset
+        guard let start = topics[slot].queue?.settled.firstAbsent(from: logStart) else { return }
+        topics[slot].queue?.settled.remove(0..<start)
+        _ = topics[slot].partitions[0].trim(before: start)
+    }
+
+    /// Queues have a section of their own in a snapshot, because names and settings of their topics can be derived.
+    func encodeQueues(into snapshot: inout SnapshotWriter) {
+        snapshot.writer.write(UInt32(queueCount))
+        slots.forEach { slot in
+            guard let queue = topics[slot].queue else { return }
+            snapshot.writer.write(queue, topics[slot].number, topics[slot].id, topics[slot].recreatedAt)
+            topics[slot].partitions[0].encode(into: &snapshot)
+        }
+    }
+
+    mutating func restoreQueues(from reader: inout ByteReader) throws(DecodeError) {
+        for _ in 0..<(try reader.uint32()) {
+            let queue: QueueState = try reader.read()
+            let topic = Topic(
+                queue, number: try reader.read(), id: try reader.read(), recreatedAt: try reader.read(),
+                try PartitionState(from: &reader))
+            let above = topic.partitions[0].logStartOffset..<topic.partitions[0].endOffset
+            guard queue.settled.count(in: above.dropFirst()) == queue.settled.count, restore(topic) else {
+                throw .badValue("queue", Int64(topic.number))
+            }
+        }
+    }
+}

@@ -1,0 +1,104 @@
+import Broker
+import Bytes
+
+/// Everything that only the leader knows of one queue. It is made when the queue is first needed in a term.
+final class LiveQueue {
+    /// A client that waits for the first ready message.
+    enum Request {
+        /// The client wants the counts, without expired messages and those over the length limit.
+        case count(QueueAnswer<QueueCounts>)
+        case get(acknowledges: Bool, QueueAnswer<(handout: Handout, ready: Int)?>)
+        case redrive(Redrive)
+
+        /// Ends the request without a result.
+        func refuse(_ refusal: QueueRefusal) {
+            switch self {
+            case .count(let answer): answer(.failure(refusal))
+            case .get(_, let answer): answer(.failure(refusal))
+            case .redrive(let redrive): redrive.answer(.failure(refusal))
+            }
+        }
+    }
+
+    /// First id of the queues that are not in the log.
+    static let firstExclusiveID: QueueID = 1 << 32
+
+    let id: QueueID
+    let declaration: QueueDeclaration
+    let settings: QueueSettings
+    /// Connection to which the queue is exclusive; nil for a queue in the log.
+    let owner: QueueClient?
+
+    var dispatch: Dispatch
+    var reader = QueueReader()
+    var consumers: ConsumerRing
+    var requests = Queue<Request>()
+    /// Messages that will become dead letters when they are read.
+    var dying = Queue<(offset: Int64, reason: DeathReason)>()
+    /// Number of messages that clients hold.
+    var held = 0
+    /// Published messages that are not applied yet, and the size of their bodies in bytes.
+    var arriving: (count: Int64, bytes: Int64) = (0, 0)
+    /// `QueueState.marks`, with those that are not applied yet.
+    var marks: QueueState.Marks = []
+    /// Exchanges that an exclusive queue was bound to.
+    var sources: Set<QueueName> = []
+
+    /// The oldest ready message, and when it expires, in milliseconds since 1970. This saves reading it again.
+    var headExpiry: (offset: Int64, time: Int64)?
+    /// The oldest unsettled message and its timestamp, as last reported.
+    var oldest: (offset: Int64, time: Int64)?
+    /// Time of the last use (`x-expires`), and time until which the queue is not deleted; in monotonic nanoseconds.
+    var usedAt: UInt64
+    var keptUntil: UInt64 = 0
+    var traffic = QueueTraffic()
+
+    /// Position of this queue's part in the open entry; nil if it has none.
+    var openPart: Int?
+    /// Tick in which the desk looks at this queue again; nil if it has no timer.
+    var timer: Int?
+    /// Whether the queue is in the desk's lists `due`, `hungry` and `readers`.
+    var isDue = false
+    var isHungry = false
+    var isAmongReaders = false
+    var isGone = false
+
+    init(id: QueueID, _ declaration: QueueDeclaration, owner: QueueClient?, _ dispatch: Dispatch, now: UInt64) {
+        self.id = id
+        self.declaration = declaration
+        self.owner = owner
+        self.dispatch = dispatch
+        settings = QueueSettings(declaration.arguments)
+        consumers = ConsumerRing(hasSingleActive: settings.hasSingleActiveConsumer)
+        usedAt = now
+    }
+
+    var name: QueueName { declaration.name }
+    /// Partition with the messages; nil for an exclusive queue.
+    var key: PartitionKey? { owner == nil ? PartitionKey(queue: UInt32(id)) : nil }
+    var counts: QueueCounts { QueueCounts(ready: Int(dispatch.ready.count), consumers: consumers.count) }
+    var mayExpire: Bool { settings.messageLifetime != nil || marks.contains(.hasExpiry) }
+
+    /// Whether the queue can have work without any client: messages may expire or be dropped, or it may be deleted.
+    var needsWatching: Bool {
+        mayExpire || settings.hasLengthLimit || settings.unusedLifetime != nil || declaration.isAutoDelete
+    }
+
+    /// Whether the ready messages and `count` more, with `bytes` in their bodies, exceed a length limit.
+    func exceedsLimit(adding count: Int64 = 0, bytes: Int64 = 0) -> Bool {
+        dispatch.ready.count + count > settings.maximumLength ?? .max
+            || dispatch.noted.bytes + bytes > settings.maximumBytes ?? .max
+    }
+
+    /// Time when a message expires, in milliseconds since 1970; nil if it never does.
+    func expiry(of stored: StoredMessage) -> Int64? {
+        guard let lifetime = settings.messageLifetime ?? stored.lifetime else { return nil }
+        return stored.timestamp + min(lifetime, stored.lifetime ?? lifetime)
+    }
+
+    func summary(of stored: StoredMessage) -> Dispatch.Summary {
+        Dispatch.Summary(
+            offset: stored.offset, size: Int32(clamping: stored.message.body.count),
+            priority: min(stored.priority, settings.maximumPriority))
+    }
+}

@@ -1,0 +1,140 @@
+import Broker
+
+/// Writes to the log. All that clients do in one turn of the event loop becomes one `deliver` entry, unless it is large.
+extension QueueDesk: ProposalWaiter {
+    /// Size of the messages that are accepted and not in the log yet, in bytes.
+    var openBytes: Int { open.byteCount + commits.unproposedBytes }
+
+    /// Calls `done` when all that the desk has got so far is committed, and a majority has confirmed this leader since
+    /// the call. Calls come in order, at the end of a turn. `done` gets false if leadership has ended instead.
+    package func whenStored(_ done: @escaping (Bool) -> Void) {
+        guard isOpen else { return done(false) }
+        commits.wait(includingOpenEntry: !open.isEmpty, done)
+    }
+
+    /// Runs a client's request after `whenStored`, and when no command is creating or deleting one of `names`. So the
+    /// request sees all earlier ones. `body` answers by itself, unless it throws.
+    func perform<Value>(
+        on names: [QueueName], _ answer: @escaping QueueAnswer<Value>,
+        _ body: @escaping (QueueDesk) throws(QueueRefusal) -> Void
+    ) {
+        whenStored { [self] _ in
+            guard isOpen else { return answer(.failure(.notLeading)) }
+            if names.contains(where: changing.contains) { return perform(on: names, answer, body) }
+            do throws(QueueRefusal) {
+                try body(self)
+            } catch {
+                answer(.failure(error))
+            }
+        }
+    }
+
+    /// Proposes a command after the open entry. Other requests for `name` wait until it is applied.
+    func propose(_ command: Command, changing name: QueueName? = nil, _ answer: @escaping QueueAnswer<Void>) {
+        guard isOpen else { return answer(.failure(.notLeading)) }
+        closeEntry()
+        if let name { changing.insert(name) }
+        let done = { [self] (result: ApplyResult?) in
+            if let name { changing.remove(name) }
+            guard isOpen else { return answer(.failure(.notLeading)) }
+            if case .refused(let error) = result { answer(.failure(QueueRefusal(error))) } else { answer(.success(())) }
+        }
+        commits.add(.command(command, done))
+    }
+
+    /// Makes sure that `bytes` more fit into the open entry. Call it before changes that must be in one entry.
+    func makeRoom(for bytes: Int) {
+        guard open.byteCount + bytes > replica.settings.maximumEntryBytes else { return }
+        closeEntry()
+    }
+
+    private func closeEntry() {
+        if open.isEmpty { return }
+        let (batches, steps) = open.finish()
+        commits.add(.delivery(open, batches, steps))
+        open = OpenDelivery()
+    }
+
+    /// Proposes all closed entries. The open one goes too, unless it has only acknowledgements and can wait for more.
+    func propose(isLast: Bool = false) {
+        if isLast || open.isUrgent || commits.isIdle || commits.awaitsOpenEntry { closeEntry() }
+        while isOpen, !commits.unproposed.isEmpty, replica.raft.transferTarget == nil {
+            switch commits.takeUnproposed() {
+            case .delivery(_, let batches, let steps): replica.deliver(batches, steps, waiter: self)
+            case .command(let command, _):
+                let outcome = replica.propose(command, waiter: self, ticket: 0)
+                guard case .accepted = outcome else { fatalError("QueueDesk: \(outcome) for \(command)") }
+            }
+        }
+        guard isOpen, let round = commits.beginBarrier(forDeliveries: !hungry.isEmpty) else { return }
+        replica.readBarrier { [weak self] in self?.commits.endBarrier(round, hasSucceeded: $0) }
+    }
+
+    package func proposalEnded(ticket: UInt64, _ outcome: ProposalOutcome) {
+        guard isOpen, case .applied(let result) = outcome,
+            case .delivery(let delivery, _, _) = commits.onApplied(result)
+        else { return }
+        for part in delivery.parts {
+            let queue = part.queue
+            queue.arriving = (queue.arriving.count - part.added.count, queue.arriving.bytes - part.added.bytes)
+            guard !part.moved.isEmpty, let settled = replica.broker.queue(ofTopic: part.step.queue)?.settled,
+                let start = replica.broker.partition(PartitionKey(queue: part.step.queue))?.logStartOffset
+            else { continue }
+            // A message whose targets were deleted meanwhile is not settled. It is routed again.
+            for (message, reason) in part.moved where message.offset >= start && !settled.contains(message.offset) {
+                guard let reason else {
+                    queue.dispatch.putBack(message, failures: 0)
+                    continue
+                }
+                queue.dying.append((message.offset, reason))
+            }
+        }
+    }
+
+    func answerWaits() {
+        while isOpen, let answer = commits.takeAnswer() { answer() }
+    }
+
+    // MARK: Steps
+
+    /// Removes messages from their queue for good.
+    func remove(_ offsets: Range<Int64>, from queue: LiveQueue) {
+        guard queue.owner == nil else {
+            for offset in offsets { exclusiveBytes -= queue.reader.own.removeValue(forKey: offset)?.memoryBytes ?? 0 }
+            return
+        }
+        let place = open.place(of: queue)
+        let before = open.parts[place].step.settled.ranges.count
+        open.parts[place].step.settled.insert(offsets)
+        if open.parts[place].step.settled.ranges.count > before { open.byteCount += OpenDelivery.settleBytes }
+    }
+
+    func add(_ mark: QueueState.Marks, to queue: LiveQueue) {
+        guard !queue.marks.contains(mark) else { return }
+        queue.marks.insert(mark)
+        guard queue.owner == nil else { return }
+        let place = open.place(of: queue)
+        open.parts[place].step.marks.insert(mark)
+    }
+
+    /// Raises `QueueState.handedOut` before deliveries reach it.
+    func reserveDeliveries(of queue: LiveQueue) {
+        guard queue.owner == nil, let limit = queue.dispatch.raise(now: now) else { return }
+        let place = open.place(of: queue)
+        open.parts[place].step.handedOut = limit
+        open.isUrgent = true
+    }
+}
+
+extension Replica {
+    /// Proposes a `deliver` entry, after the records of Kafka clients. The caller has checked that Raft takes it.
+    fileprivate func deliver(_ batches: [QueueBatch], _ steps: [Delivery.Step], waiter: any ProposalWaiter) {
+        sealTurn()
+        guard case .accepted(let position, _) = raft.propose(count: 1),
+            let payload = admission?.deliver(batches, steps, index: position.index, broker: broker)
+        else { fatalError("the queue desk is open in term \(raft.term), but Raft takes no proposal") }
+        waiters.add(.init(index: position.index, ticket: 0, target: waiter))
+        appendOwn(kind: .command, payload: payload, at: position)
+        drain()
+    }
+}

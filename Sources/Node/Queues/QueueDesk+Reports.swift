@@ -1,0 +1,124 @@
+import Broker
+import Bytes
+
+/// State of one queue, for operators.
+package struct QueueReport: Sendable {
+    package let declaration: QueueDeclaration
+    package let isExclusive: Bool
+    package let ready: Int
+    package let unacked: Int
+    package let consumers: Int
+    package let counters: QueueCounters
+    package let publishedPerSecond: Int
+    package let deliveredPerSecond: Int
+    /// Age of the oldest message that is ready or unacked; nil if there is none.
+    package let oldestMilliseconds: Int64?
+}
+
+/// Sums over all queues. The counters include deleted queues.
+package struct QueueTotals: Sendable {
+    package internal(set) var queues = 0
+    package internal(set) var ready = 0
+    package internal(set) var unacked = 0
+    package internal(set) var consumers = 0
+    package internal(set) var counters = QueueCounters()
+    package internal(set) var publishedPerSecond = 0
+    package internal(set) var deliveredPerSecond = 0
+    package internal(set) var oldestMilliseconds: Int64?
+}
+
+package struct ExchangeReport: Sendable {
+    package let declaration: ExchangeDeclaration
+    package let bindings: [BindingRequest]
+}
+
+extension QueueDesk {
+    package func report(of name: QueueName) -> QueueReport? { queue(named: name).map { report(of: $0, reads: true) } }
+
+    /// At most `limit` queues, sorted by `QueueName.topicName`, from `first` on. If `host` is nil, all hosts count.
+    package func reports(host: ByteString?, from first: String, limit: Int) -> [QueueReport] {
+        guard isOpen else { return [] }
+        var found = exclusiveQueues.values.flatMap(\.values).map { (name: $0.name.topicName, queue: $0) }
+            .filter { $0.name >= first && $0.queue.name.host == host ?? $0.queue.name.host }
+        var stored = 0
+        for number in replica.broker.topicNumbers(from: first) {
+            if stored == limit { break }
+            guard let name = replica.broker.queue(ofTopic: number)?.declaration.name, name.host == host ?? name.host,
+                let queue = queue(QueueID(number))
+            else { continue }
+            found.append((name.topicName, queue))
+            stored += 1
+        }
+        return found.sorted { $0.name < $1.name }.prefix(limit).map { report(of: $0.queue, reads: true) }
+    }
+
+    package var totals: QueueTotals {
+        var totals = QueueTotals(counters: deletedCounters)
+        let stored = replica.broker.queueCount > 0 && isOpen ? replica.broker.topicNumbers : []
+        for queue in stored.compactMap({ queue(QueueID($0)) }) + exclusiveQueues.values.flatMap(\.values) {
+            let report = report(of: queue, reads: false)
+            totals.queues += 1
+            totals.ready += report.ready
+            totals.unacked += report.unacked
+            totals.consumers += report.consumers
+            totals.counters += report.counters
+            totals.publishedPerSecond += report.publishedPerSecond
+            totals.deliveredPerSecond += report.deliveredPerSecond
+            if let age = report.oldestMilliseconds { totals.oldestMilliseconds = max(totals.oldestMilliseconds ?? 0, age) }
+        }
+        return totals
+    }
+
+    private func report(of queue: LiveQueue, reads: Bool) -> QueueReport {
+        refresh(queue)
+        let isEmpty = queue.dispatch.ready.isEmpty && queue.held == 0
+        return QueueReport(
+            declaration: queue.declaration, isExclusive: queue.owner != nil, ready: queue.counts.ready,
+            unacked: queue.held, consumers: queue.consumers.count, counters: queue.traffic.counters,
+            publishedPerSecond: queue.traffic.publishRate.perSecond(now: now),
+            deliveredPerSecond: queue.traffic.deliveryRate.perSecond(now: now),
+            oldestMilliseconds: (isEmpty ? nil : oldestTimestamp(of: queue, reads: reads))
+                .map { max(replica.clock.wallMilliseconds - $0, 0) })
+    }
+
+    /// Timestamp of the oldest unsettled message. For old log segments the index has only a later one. With `reads`, the
+    /// message is then read, so that the next report is exact.
+    private func oldestTimestamp(of queue: LiveQueue, reads: Bool) -> Int64? {
+        guard let key = queue.key else { return queue.reader.own.values.lazy.map(\.timestamp).min() }
+        guard let (estimate, isExact) = replica.broker.firstTimestamp(of: key),
+            let offset = replica.broker.partition(key)?.logStartOffset
+        else { return nil }
+        if isExact { return estimate }
+        if queue.oldest?.offset != offset, reads, offset < queue.dispatch.end,
+            case .message(let stored) = lookUp(offset, in: queue)
+        {
+            queue.oldest = (offset, stored.timestamp)
+        }
+        return queue.oldest.flatMap { $0.offset == offset ? $0.time : nil } ?? estimate
+    }
+
+    /// Exchanges of a virtual host with their bindings, sorted by name, without the default exchange.
+    package func exchanges(host: ByteString) -> [ExchangeReport] {
+        let table = replica.broker.routing
+        let stored = table.exchanges[table.places(in: host)].map(\.declaration.name)
+        let names = Set(stored + ExchangeDeclaration.standard.map { QueueName(host: host, name: $0.name) })
+        return names.sorted().compactMap { table[$0] }.map { exchange in
+            let source = exchange.declaration.name
+            let bindings = exchange.bindings.all + router.transientBindings(of: source)
+            return ExchangeReport(
+                declaration: exchange.declaration, bindings: bindings.compactMap { request(for: $0, from: source) })
+        }
+    }
+
+    private func request(for binding: Binding, from source: QueueName) -> BindingRequest? {
+        var request = BindingRequest(
+            source: source, target: .exchange, destination: "", key: binding.key, arguments: binding.arguments)
+        switch binding.destination {
+        case .exchange(let name): request.destination = name
+        case .queue(let id):
+            guard let queue = queue(id) else { return nil }
+            (request.target, request.destination) = (.queue, queue.name.name)
+        }
+        return request
+    }
+}

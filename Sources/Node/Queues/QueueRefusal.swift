@@ -1,0 +1,71 @@
+import Broker
+import Bytes
+import Records
+
+/// Reason why the desk refuses a request. The texts follow RabbitMQ's, because some clients compare them.
+package struct QueueRefusal: Error, Equatable, Sendable {
+    package enum Kind: Sendable {
+        case notFound
+        /// The queue is exclusive to another connection.
+        case locked
+        /// The request contradicts the state or a limit, or has invalid arguments.
+        case conflict
+        case forbidden
+        /// Leadership has ended. The next leader may still carry the request out.
+        case notLeading
+    }
+
+    package let kind: Kind
+    package let text: String
+
+    init(_ kind: Kind, _ text: String) {
+        self.kind = kind
+        self.text = text
+    }
+
+    package static let notLeading = QueueRefusal(.notLeading, "the leader has changed; connect again")
+    static let defaultExchange = QueueRefusal(.forbidden, "operation not permitted on the default exchange")
+
+    init(missing kind: String, _ name: QueueName) { self.init(.notFound, "no \(name.words(kind))") }
+
+    init(_ fault: ArgumentFault, of kind: String, _ name: QueueName) {
+        self.init(.conflict, "invalid arg '\(fault.argument)' for \(name.words(kind)): expected \(fault.expected)")
+    }
+
+    init(_ error: BrokerError) {
+        self.init(error == .unknownTopic || error == .unknownExchange ? .notFound : .conflict, "\(error)")
+    }
+}
+
+extension QueueName {
+    /// Description for messages. `kind` is "queue" or "exchange".
+    func words(_ kind: String) -> String { "\(kind) '\(name)' in vhost '\(host)'" }
+}
+
+/// Compares a declaration with the existing queue or exchange of the same name.
+struct Equivalence {
+    let kind: String
+    let name: QueueName
+
+    func require<Value: Equatable>(_ field: String, _ received: Value, _ current: Value) throws(QueueRefusal) {
+        if received != current { throw refusal(field, "'\(received)'", "'\(current)'") }
+    }
+
+    func require(_ names: [ByteString], _ received: FieldTable, _ current: FieldTable) throws(QueueRefusal) {
+        for name in names {
+            let (new, old) = (received[name], current[name])
+            if (new ?? .void).isEquivalent(to: old ?? .void) { continue }
+            throw refusal(name.description, Self.words(new), Self.words(old))
+        }
+    }
+
+    private func refusal(_ field: String, _ received: String, _ current: String) -> QueueRefusal {
+        QueueRefusal(
+            .conflict, "inequivalent arg '\(field)' for \(name.words(kind)): received \(received) but current is \(current)")
+    }
+
+    private static func words(_ value: FieldValue?) -> String {
+        if case .bool(let flag) = value { return "'\(flag)'" }
+        return (value?.text?.description ?? value?.integer?.description).map { "'\($0)'" } ?? "none"
+    }
+}

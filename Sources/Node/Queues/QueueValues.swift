@@ -1,0 +1,117 @@
+import Broker
+import Bytes
+import Records
+
+/// Identifies one client connection (`QueueDesk.newClient`). 0 is the operator, who may use all exclusive queues.
+package typealias QueueClient = UInt64
+
+package typealias QueueAnswer<Value> = (Result<Value, QueueRefusal>) -> Void
+
+package struct QueueCounts: Equatable, Sendable {
+    package let ready: Int
+    package let consumers: Int
+}
+
+/// Proof that a client holds a message. Its session must pass it to `QueueDesk.settle` exactly once.
+package struct Receipt: Equatable, Sendable {
+    package let queue: QueueID
+    let message: Dispatch.Summary
+    let failures: Int
+
+    package var offset: Int64 { message.offset }
+}
+
+/// A message for a client.
+package struct Handout: Sendable {
+    package let message: QueueMessage
+    /// Nil if the client does not acknowledge messages. The message is then settled already.
+    package let receipt: Receipt?
+    /// False only if no leader has delivered this message before.
+    package let isRedelivered: Bool
+    /// Number of failed deliveries since this node began to lead.
+    package let failures: Int
+}
+
+/// A client's decision about a message that it holds.
+package enum Verdict: Sendable {
+    case ack
+    /// The message becomes a dead letter.
+    case reject
+    /// The message is delivered again.
+    case requeue
+    /// Like `requeue`, but the delivery counts as failed (`x-delivery-limit`).
+    case fail
+}
+
+/// Subscription of a client to one queue.
+package protocol QueueConsumer: AnyObject {
+    /// Whether the client can take another message now. Call `QueueDesk.wake` when this becomes true.
+    var hasRoom: Bool { get }
+    /// Sends a message to the client. It must not call the desk.
+    func give(_ handout: Handout)
+    /// Called when the subscription has ended because the queue was deleted.
+    func queueDeleted()
+}
+
+package struct ConsumerOptions: Sendable {
+    /// Whether the queue must have no other consumer.
+    package var isExclusive = false
+    package var acknowledges = true
+    /// Consumers get messages only while all with a higher priority have no room.
+    package var priority: Int64 = 0
+
+    package init() {}
+}
+
+/// A binding as clients name it.
+package struct BindingRequest: Equatable, Sendable {
+    package enum Target: Sendable {
+        case queue, exchange
+    }
+
+    package var source: QueueName
+    package var target: Target
+    /// Name of the queue or exchange, in the virtual host of `source`.
+    package var destination: ByteString
+    package var key: ByteString
+    package var arguments: FieldTable
+
+    package init(source: QueueName, target: Target, destination: ByteString, key: ByteString, arguments: FieldTable) {
+        self.source = source
+        self.target = target
+        self.destination = destination
+        self.key = key
+        self.arguments = arguments
+    }
+}
+
+/// A message and the queues that get a copy of it. It is valid until the caller returns to the event loop.
+package struct Publication: Sendable {
+    /// Approximate size in bytes of a record's own fields, with its share of the batch header and the table row.
+    private static let overhead = 128
+
+    /// Empty if the message is unroutable.
+    package var queues: [QueueID]
+    let message: QueueMessage
+    let key: ByteSlice?
+    /// Value of the property `expiration`, in milliseconds.
+    let lifetime: Int64?
+    let priority: UInt8
+
+    init(_ message: QueueMessage, _ properties: MessageProperties, to queues: [QueueID]) {
+        self.queues = queues
+        self.message = message
+        key = properties.recordKey
+        lifetime = properties.lifetime
+        priority = properties.priority ?? 0
+    }
+
+    /// Approximate size of one copy, in bytes.
+    var size: Int {
+        message.body.count + message.properties.count + message.exchange.count + message.routingKey.count
+            + (key?.count ?? 0) + Self.overhead
+    }
+
+    /// Approximate size of all copies, in bytes.
+    package var byteCount: Int { size * queues.count }
+}

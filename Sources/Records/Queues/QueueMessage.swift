@@ -1,0 +1,93 @@
+import Bytes
+
+/// A message in a queue. It is stored as one record, which Kafka clients can read:
+///
+/// | record | message |
+/// |---|---|
+/// | value | body |
+/// | key | header `x-record-key` |
+/// | header `hf.amqp` | exchange and routing key, each with its length (u8), then the properties |
+package struct QueueMessage: Equatable, Sendable {
+    package static let envelopeHeader = "hf.amqp"
+    package static let keyHeader: ByteString = "x-record-key"
+
+    /// Exchange and routing key of the publish, at most 255 bytes each.
+    package var exchange: ByteString
+    package var routingKey: ByteString
+    /// Valid `MessageProperties`, as they are on the wire.
+    package var properties: ByteSlice
+    package var body: ByteSlice
+
+    package init(exchange: ByteString, routingKey: ByteString, properties: ByteSlice, body: ByteSlice) {
+        self.exchange = exchange
+        self.routingKey = routingKey
+        self.properties = properties
+        self.body = body
+    }
+
+    /// Value of the record's header `hf.amqp`.
+    package var envelope: ByteSlice {
+        var writer = ByteWriter(capacity: 2 + exchange.count + routingKey.count + properties.count)
+        writer.uint8(UInt8(exchange.count))
+        writer.bytes(exchange.bytes)
+        writer.uint8(UInt8(routingKey.count))
+        writer.bytes(routingKey.bytes)
+        writer.bytes(properties)
+        return writer.finish()
+    }
+
+    /// Reads a record of the queue `queue`. Also returns the decoded properties.
+    ///
+    /// Any Kafka producer can write the header `hf.amqp`. If it does not decode, it counts as an ordinary header.
+    package static func read(_ record: Record, of queue: ByteString) -> (QueueMessage, MessageProperties) {
+        let body = record.value ?? .empty
+        guard let envelope = record.headers.first(where: { $0.name == envelopeHeader })?.value else {
+            return convert(record, of: queue)
+        }
+        do throws(DecodeError) {
+            var reader = ByteReader(envelope)
+            let exchange = ByteString(try reader.bytes(Int(try reader.uint8())))
+            let key = ByteString(try reader.bytes(Int(try reader.uint8())))
+            let properties = try reader.bytes(reader.remaining)
+            let message = QueueMessage(exchange: exchange, routingKey: key, properties: properties, body: body)
+            return (message, try MessageProperties(properties))
+        } catch {
+            return convert(record, of: queue)
+        }
+    }
+
+    /// Makes a message of a Kafka client's record, as if it had been published through the default exchange.
+    private static func convert(_ record: Record, of queue: ByteString) -> (QueueMessage, MessageProperties) {
+        var headers = FieldTable()
+        for header in record.headers {
+            let name = ByteString(Array(header.name.utf8.prefix(255)))
+            headers.fields.append(.init(name: name, value: header.value.map { .text(ByteString($0)) } ?? .void))
+        }
+        if let key = record.key { headers[keyHeader] = .text(ByteString(key)) }
+        var properties = MessageProperties()
+        if !headers.isEmpty { properties.headers = headers }
+        properties.deliveryMode = 2
+        properties.timestamp = UInt64(max(record.timestamp, 0) / 1000)
+        let message = QueueMessage(
+            exchange: "", routingKey: queue, properties: properties.encode(), body: record.value ?? .empty)
+        return (message, properties)
+    }
+}
+
+extension MessageProperties {
+    /// Longest lifetime of a message or a queue, in milliseconds: ten years, as in RabbitMQ.
+    package static let maximumLifetime: Int64 = 315_360_000_000
+
+    /// `expiration` in milliseconds; nil if it is missing or not a number from 0 to `maximumLifetime`.
+    package var lifetime: Int64? {
+        expiration.flatMap { Int64($0.description) }.flatMap { (0...Self.maximumLifetime).contains($0) ? $0 : nil }
+    }
+
+    /// Key of the message's record.
+    package var recordKey: ByteSlice? {
+        switch headers?[QueueMessage.keyHeader] {
+        case .text(let key), .bytes(let key): ByteSlice(key.bytes)
+        default: nil
+        }
+    }
+}
