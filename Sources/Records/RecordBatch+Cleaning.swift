@@ -23,6 +23,15 @@ extension RecordBatch {
         return finish(&writer, recordCount: 0, maxTimestamp: -1)
     }
 
+    /// Returns a batch without records that ends before `nextOffset`. It stands for batches that were not kept.
+    package static func empty(before nextOffset: Int64) -> ByteSlice {
+        var builder = RecordBatchBuilder(capacity: 80)
+        builder.append(key: nil, value: nil, timestamp: -1)
+        let batch = emptied(builder.finish())
+        assign(baseOffset: nextOffset - 1, leaderEpoch: -1, in: batch)
+        return batch
+    }
+
     private static func finish(_ writer: inout ByteWriter, recordCount: Int32, maxTimestamp: Int64) -> ByteSlice {
         writer.patch(Int32(writer.count - RecordBatchHeader.lengthOverhead), at: 8)
         writer.patch(maxTimestamp, at: 35)

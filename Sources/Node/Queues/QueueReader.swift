@@ -54,6 +54,7 @@ extension QueueDesk {
         let limit = queue.dispatch.end
         let aborted = replica.broker.partition(key)?.transactions.aborted(from: offset, before: limit) ?? []
         let reader = RangeReader(replica, key, from: offset, to: limit)
+        reader.needsOnlyRecords = true
         reader.next(maximumBytes: Self.readBytes, maximumRanges: Self.readRanges) { [weak self] stretch in
             guard let self, isOpen else { return }
             var batches: [(ByteSlice, RecordBatchHeader)] = []

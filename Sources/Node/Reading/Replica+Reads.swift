@@ -2,6 +2,7 @@ import Broker
 import Bytes
 import LogStore
 import Ports
+import Records
 
 extension Replica {
     /// Approximate number of bytes that one job verifies, so that a large answer does not block the reader thread.
@@ -66,6 +67,39 @@ extension Replica {
     /// Answers nil if `range` cannot be read now. If it is in memory, `answer` is called before this function returns.
     package func read(_ range: StoredRange, _ answer: @escaping (ByteSlice?) -> Void) {
         withSlots(of: uncached([range])) { replica, _ in replica.readLocated(range, answer) }
+    }
+
+    /// Like `read`, but takes only `range` from the disk, not its whole entry, which may have batches of many queues.
+    /// The batches' own checksums then vouch for the records, though not for the leader epochs in their headers.
+    func readRecords(_ range: StoredRange, _ answer: @escaping (ByteSlice?) -> Void) {
+        withSlots(of: uncached([range])) { replica, _ in
+            guard replica.cache.entry(range.index) == nil, let location = replica.log.location(of: range.index),
+                range.position + range.length <= location.payloadLength
+            else { return replica.readLocated(range, answer) }
+            let offset = location.payloadOffset + UInt64(range.position)
+            replica.readBytes(location.file, offset: offset, count: range.length) { replica, bytes in
+                guard let bytes, replica.log.holds(location), Self.isIntact(bytes, range) else {
+                    return replica.read(range, answer)
+                }
+                answer(bytes)
+            }
+        }
+    }
+
+    /// Whether `bytes` are batches with right checksums that have all offsets of `range`, one after the other.
+    private static func isIntact(_ bytes: ByteSlice, _ range: StoredRange) -> Bool {
+        var (rest, next) = (bytes, range.baseOffset)
+        do throws(RecordError) {
+            while !rest.isEmpty {
+                let header = try RecordBatch.framedHeader(rest)
+                try RecordBatch.validateStored(rest)
+                guard header.baseOffset == next else { return false }
+                (rest, next) = (rest.dropFirst(header.totalLength), header.lastOffset &+ 1)
+            }
+        } catch {
+            return false
+        }
+        return next == range.nextOffset
     }
 
     private func readLocated(_ range: StoredRange, _ answer: @escaping (ByteSlice?) -> Void) {

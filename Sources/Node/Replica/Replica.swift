@@ -173,7 +173,8 @@ package final class Replica {
         } else if !raft.isReady {
             endAdmission()
         }
-        if admission != nil, desk == nil, broker.level >= .queues { desk = QueueDesk(self, entropy: entropy) }
+        guard admission != nil, desk == nil, fault == nil, broker.level >= .queues else { return }
+        desk = QueueDesk(self, entropy: entropy)
     }
 
     func endAdmission() {

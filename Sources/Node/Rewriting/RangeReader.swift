@@ -25,6 +25,8 @@ final class RangeReader {
     private(set) var offset: Int64
     let end: Int64
     private var rows: PartitionRows?
+    /// Whether the batches are only decoded, not stored again or sent as they are. See `Replica.readRecords`.
+    var needsOnlyRecords = false
 
     init(_ replica: Replica, _ key: PartitionKey, from offset: Int64, to end: Int64) {
         self.replica = replica
@@ -38,6 +40,9 @@ final class RangeReader {
         guard offset <= self.offset else { fatalError("RangeReader: \(key) is at \(self.offset), back to \(offset)") }
         self.offset = offset
     }
+
+    /// Continues at a later offset. The next read may still return some batches before it.
+    func skip(to offset: Int64) { self.offset = max(self.offset, offset) }
 
     /// Reads about `maximumBytes`, but at least one range. Answers nil if the batches are deleted or unreadable now.
     func next(maximumBytes: Int, maximumRanges: Int = .max, _ answer: @escaping (Stretch?) -> Void) {
@@ -60,7 +65,7 @@ final class RangeReader {
 
     /// Reads `ranges` in a loop. Recursion could get too deep, because reads from memory answer at once.
     private func read(_ ranges: [StoredRange], _ answer: @escaping (Stretch?) -> Void) {
-        let reading = Reading(ranges, replica) { [self] bytes in
+        let reading = Reading(ranges, needsOnlyRecords ? replica.readRecords : replica.read) { [self] bytes in
             guard let bytes else { return answer(nil) }
             let last = ranges[ranges.count - 1].nextOffset
             let stretch = Stretch(ranges: ranges, bytes: bytes, nextOffset: min(last, end))
@@ -71,8 +76,10 @@ final class RangeReader {
     }
 
     private final class Reading {
+        typealias Read = (StoredRange, @escaping (ByteSlice?) -> Void) -> Void
+
         private let ranges: [StoredRange]
-        private let replica: Replica
+        private let read: Read
         private let answer: ([ByteSlice]?) -> Void
         private var bytes: [ByteSlice] = []
         private var isRunning = false
@@ -80,9 +87,9 @@ final class RangeReader {
         private var hasFailed = false
         private var isFinished = false
 
-        init(_ ranges: [StoredRange], _ replica: Replica, _ answer: @escaping ([ByteSlice]?) -> Void) {
+        init(_ ranges: [StoredRange], _ read: @escaping Read, _ answer: @escaping ([ByteSlice]?) -> Void) {
             self.ranges = ranges
-            self.replica = replica
+            self.read = read
             self.answer = answer
         }
 
@@ -92,7 +99,7 @@ final class RangeReader {
             defer { isRunning = false }
             while !isReading, !hasFailed, bytes.count < ranges.count {
                 isReading = true
-                replica.read(ranges[bytes.count]) { [self] found in
+                read(ranges[bytes.count]) { [self] found in
                     isReading = false
                     if let found { bytes.append(found) } else { hasFailed = true }
                     run()

@@ -1,6 +1,8 @@
 import Broker
+import Records
 
-/// Moves batches to the end of the log, without changing them.
+/// Moves batches to the end of the log, without changing them. Batches of a queue whose messages are all settled are
+/// left behind, and not even read.
 final class Relocation: RewriteTask {
     private unowned let rewriter: Rewriter
     private unowned let replica: Replica
@@ -12,6 +14,8 @@ final class Relocation: RewriteTask {
     private var step = ReplacementStep()
     private var reader: RangeReader?
     private var generation: UInt64 = 0
+    /// Offsets of the reader's partition whose records need not be kept. Settled messages never become unsettled.
+    private var disposable = OffsetRanges()
     private var part: ReplacementStep.OpenPart?
     private var movedBytes = 0
 
@@ -48,6 +52,7 @@ final class Relocation: RewriteTask {
                 continue
             }
             generation = movable.generation
+            disposable = replica.broker.disposable(in: key)
             reader = RangeReader(replica, key, from: movable.from, to: movable.end)
         }
         if rewriter.mayRead() { read() }
@@ -59,24 +64,33 @@ final class Relocation: RewriteTask {
         guard let reader else { return }
         let epoch = rewriter.epoch
         let start = reader.offset
-        reader.next(maximumBytes: replica.settings.rewriteStepBytes) { [self] stretch in
+        let limit = min(reader.end, start + RangeReader.maximumSpan)
+        reader.skip(to: min(disposable.firstAbsent(from: start), limit))
+        guard reader.offset < limit else {
+            // The end comes from another thread, as a read does. Direct calls could nest once for each partition.
+            return replica.compute({ [RewrittenRow(emptyBefore: limit)] }) { [self] rows in
+                if rewriter.epoch == epoch { take(rows, from: start, to: limit, lastIndex: 0) }
+            }
+        }
+        let bytes = min(replica.settings.rewriteStepBytes, disposable.isEmpty ? .max : PartitionIndex.mergedBytes)
+        reader.next(maximumBytes: bytes) { [self] stretch in
             guard rewriter.epoch == epoch else { return }
             guard let stretch else { return giveUp() }
             rewriter.charge(stretch.byteCount)
-            replica.compute({ stretch.rows(from: start) }) { [self] rows in
+            replica.compute({ [disposable] in stretch.rows(from: start, without: disposable) }) { [self] rows in
                 guard rewriter.epoch == epoch else { return }
                 guard let rows, !rows.isEmpty else { return giveUp() }
-                take(rows, stretch, from: start)
+                take(rows, from: start, to: stretch.nextOffset, lastIndex: stretch.lastIndex)
             }
         }
     }
 
-    private func take(_ rows: [RewrittenRow], _ stretch: RangeReader.Stretch, from start: Int64) {
+    private func take(_ rows: [RewrittenRow], from start: Int64, to end: Int64, lastIndex: UInt64) {
         guard let reader else { return }
         var part = self.part ?? .init(key: reader.key, generation: generation, baseOffset: start)
         for row in rows { part.append(row) }
-        part.nextOffset = stretch.nextOffset
-        part.storedIndex = max(part.storedIndex, stretch.lastIndex)
+        part.nextOffset = end
+        part.storedIndex = max(part.storedIndex, lastIndex)
         self.part = part
         if part.isTooWide || part.rows.last?.nextOffset != part.nextOffset { return giveUp() }
         let isEnd = reader.offset >= reader.end
@@ -116,16 +130,28 @@ final class Relocation: RewriteTask {
 }
 
 extension RangeReader.Stretch {
-    /// The batches that end at or after `start`, unchanged. Nil if the bytes are not batches.
-    fileprivate func rows(from start: Int64) -> [RewrittenRow]? {
+    /// The batches that end at or after `start`, unchanged, except those with only `disposable` offsets. If the last
+    /// one is left out, an empty batch takes its place. Nil if the bytes are not batches.
+    fileprivate func rows(from start: Int64, without disposable: OffsetRanges) -> [RewrittenRow]? {
+        var isLastLeftOut = false
         var rows: [RewrittenRow] = []
         let isReadable = forEachBatch { batch, header in
             if header.lastOffset < start { return }
+            isLastLeftOut = disposable.firstAbsent(from: max(header.baseOffset, start)) > header.lastOffset
+            if isLastLeftOut { return }
             rows.add(
                 RewrittenRow(
                     pieces: [batch], byteCount: batch.count, nextOffset: header.lastOffset + 1,
                     maxTimestamp: header.maxTimestamp))
         }
+        if isLastLeftOut { rows.add(RewrittenRow(emptyBefore: nextOffset)) }
         return isReadable ? rows : nil
+    }
+}
+
+extension RewrittenRow {
+    fileprivate init(emptyBefore nextOffset: Int64) {
+        let batch = RecordBatch.empty(before: nextOffset)
+        self.init(pieces: [batch], byteCount: batch.count, nextOffset: nextOffset, maxTimestamp: -1)
     }
 }
