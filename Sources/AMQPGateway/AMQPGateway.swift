@@ -15,7 +15,7 @@ package final class AMQPGateway: Gateway {
     package let settings: AMQPSettings
     let replica: Replica
     package internal(set) var metrics = AMQPMetrics()
-    /// Gets lines for the operator's log.
+    /// Gets a line for the operator's log when a connection is closed because of its client.
     package var onWarning: ((String) -> Void)?
 
     /// All sessions, oldest first. Those that have ended stay until the next sweep.
@@ -29,7 +29,6 @@ package final class AMQPGateway: Gateway {
     private var lastSweep: UInt64
     /// Time for which clients have held too much memory, in milliseconds.
     private var excessAge = 0
-    private var hasWarnedOfPriorities = false
 
     package init(_ hub: GatewayHub, settings: AMQPSettings) {
         self.hub = hub
@@ -96,14 +95,6 @@ package final class AMQPGateway: Gateway {
     func newName(_ prefix: String) -> ByteString {
         let entropy = hub.node.entropy
         return ByteString(prefix + String(entropy.next(), radix: 36) + "-" + String(entropy.next(), radix: 36))
-    }
-
-    /// Warns once, because clients declare their queues again and again.
-    func warnOfPriorities(_ queue: QueueName) {
-        if !hasWarnedOfPriorities {
-            onWarning?("queue \(queue.topicName) has x-max-priority, but messages are delivered in order of arrival")
-        }
-        hasWarnedOfPriorities = true
     }
 
     private func dismissIfDeposed() {

@@ -89,7 +89,6 @@ extension Channel {
         let declaration = QueueDeclaration(
             name: named(name), isDurable: options.contains(.durable), isAutoDelete: options.contains(.autoDelete),
             arguments: arguments)
-        if arguments["x-max-priority"] != nil { gateway.warnOfPriorities(declaration.name) }
         // An exclusive queue may be made after its connection has left the desk. Leaving again deletes it.
         ask(
             { desk.declare(declaration, isExclusive: options.contains(.exclusive), by: client, $0) },

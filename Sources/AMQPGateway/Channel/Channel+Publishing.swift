@@ -40,7 +40,7 @@ extension Channel {
         let size = incoming?.bodySize ?? 0
         let received = (incoming?.parts?.count ?? 0) + frame.payload.count
         guard received <= size else {
-            throw AMQPError(.unexpectedFrame, "content body of \(received) bytes is longer than the declared \(size)")
+            throw AMQPError(.frameError, "content body of \(received) bytes is longer than the declared \(size)")
         }
         if frame.payload.count == size { return try finishMessage(body: frame.payload) }
         if incoming?.parts == nil { incoming?.parts = ByteWriter(capacity: size) }

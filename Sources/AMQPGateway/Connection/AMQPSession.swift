@@ -130,8 +130,12 @@ final class AMQPSession: ClientSession {
     /// Closes the connection with an error. `canRead` is false if the input cannot be split into frames any more.
     func fail(_ error: AMQPError, canRead: Bool = true) {
         if phase != .closing, phase != .closed {
-            if error.code != .connectionForced { gateway.metrics.connectionErrors += 1 }
-            let method = error.code == .connectionForced ? 0 : currentMethod
+            let isClientsFault = error.code != .connectionForced
+            if isClientsFault {
+                gateway.metrics.connectionErrors += 1
+                gateway.onWarning?("AMQP client at \(link.client.host): \(error)")
+            }
+            let method = isClientsFault ? currentMethod : 0
             if phase != .awaitsHeader { send(.connectionClose(CloseReply(error, method: method))) }
             leave(.closing, reason: error.description)
         }
