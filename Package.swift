@@ -32,7 +32,7 @@ let package = Package(
         .systemLibrary(name: "COpenSSL", providers: [.apt(["libssl-dev"])]),
         .target(name: "Digests", dependencies: ["COpenSSL", "Bytes"]),
         .target(name: "SystemIO", dependencies: ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"]),
-        .target(name: "Server", dependencies: ["SystemIO", "GatewayCore", "KafkaGateway", "KafkaWire", "Node", "LogStore", "Broker", "Records", "Raft", "Ports", "Bytes"]),
+        .target(name: "Server", dependencies: ["SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "KafkaWire", "Node", "LogStore", "Broker", "Records", "Raft", "Ports", "Bytes"]),
         .target(name: "HoldfastClient", dependencies: ["KafkaWire", "Records", "Compression", "SystemIO", "Digests", "Bytes"]),
         .target(name: "Simulator", dependencies: ["Bytes", "Ports", "Raft", "Records", "Compression", "Broker", "LogStore", "Node", "KafkaWire", "GatewayCore", "KafkaGateway"]),
         .executableTarget(name: "holdfast", dependencies: ["Server", "HoldfastClient", "Simulator", "Node", "Raft", "Broker", "LogStore", "SystemIO", "Bytes", "Ports", "KafkaWire", "Records"]),

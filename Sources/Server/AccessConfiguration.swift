@@ -2,7 +2,7 @@ import GatewayCore
 import KafkaGateway
 import SystemIO
 
-/// Settings of the secure Kafka ports (TLS, logins) and of access control.
+/// Settings of the secure Kafka ports (TLS, logins), of the AMQP ports, and of access control.
 package struct AccessConfiguration: Sendable {
     struct Door: Sendable {
         let kafka: KafkaListener
@@ -12,6 +12,7 @@ package struct AccessConfiguration: Sendable {
     }
 
     private(set) var doors: [Door] = []
+    let amqp: AMQPConfiguration
     /// Certificate and key files; nil if no port uses TLS.
     let files: TLSFiles?
     let settings: AccessSettings
@@ -36,8 +37,12 @@ package struct AccessConfiguration: Sendable {
                 advertised: try Configuration.reachable(
                     Address(host: advertised.host, port: advertised.port + offset))))
         }
-        files = try doors.contains(where: \.kafka.usesTLS) ? Self.files(values) : nil
         settings = try Self.settings(values)
+        let hasPlainPort = try values.boolean("plain-listener")
+        amqp = try AMQPConfiguration(
+            values, guardsClients: settings.isEnforced || !hasPlainPort || doors.contains(where: \.kafka.needsLogin))
+        let usesTLS = doors.contains(where: \.kafka.usesTLS) || amqp.doors.contains(where: \.listener.usesTLS)
+        files = try usesTLS ? Self.files(values) : nil
     }
 
     private static func files(_ values: SettingValues) throws(ConfigurationError) -> TLSFiles {

@@ -1,3 +1,4 @@
+import AMQPGateway
 import Broker
 import Glibc
 import GatewayCore
@@ -13,6 +14,7 @@ extension Configuration {
         settings.raft.heartbeatTicks = max(heartbeatMilliseconds / settings.tickMilliseconds, 1)
         settings.log = LogStoreSettings(segmentBytes: UInt64(segmentBytes))
         settings.minimumFreeBytes = UInt64(minimumFreeBytes)
+        settings.maximumQueueEntryBytes = min(settings.maximumQueueEntryBytes, maximumRequestBytes)
         settings.cacheBytes = cacheBytes
         settings.snapshotIntervalBytes = snapshotBytes
         settings.levels = levels
@@ -52,6 +54,12 @@ extension Configuration {
         settings.listeners = listeners(\.listen)
         settings.maximumRequestBytes = maximumRequestBytes
         settings.maximumConnections = maximumConnections
+        return settings
+    }
+
+    var amqpSettings: AMQPSettings {
+        var settings = AMQPSettings()
+        settings.allowsRemoteGuests = access.amqp.allowsRemoteGuests
         return settings
     }
 

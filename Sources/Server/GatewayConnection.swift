@@ -7,56 +7,60 @@ import SystemIO
 /// Connects the socket of a client with its session in the gateway. Serves clients of every protocol.
 final class GatewayConnection: ConnectionHandler, ClientConnection {
     private let connection: Connection
-    private let hub: GatewayHub
+    private let kind: ClientDoor.Kind
     private let logger: LineLogger
-    private let maximumFrame: Int
-    private let port: String
     private var hasReceived = false
-    private var link: ClientLink?
+    /// Whether an AMQP session has closed the connection. That is how every such connection should end.
+    private var isClosingInOrder = false
+    private var input: (any ClientInput)?
 
     /// Largest frame of a client that has not logged in yet, in bytes.
     private static let maximumFrameBeforeLogin = 64 * 1024
 
-    /// `port` names the protocol in log lines. `user` is the subject of the client's certificate; nil if it has none.
-    init(
-        _ connection: Connection, gateway: any Gateway, of hub: GatewayHub, by listener: ClientListener, user: String?,
-        maximumFrame: Int, port: String, logger: LineLogger
-    ) {
+    /// `subject` is that of the client's certificate; nil if it has none.
+    init(_ connection: Connection, through door: ClientDoor, of hub: GatewayHub, subject: String?, logger: LineLogger) {
         self.connection = connection
-        self.hub = hub
         self.logger = logger
-        self.maximumFrame = maximumFrame
-        self.port = port
-        if listener.needsLogin { connection.maximumFrame = min(maximumFrame, Self.maximumFrameBeforeLogin) }
-        link = hub.open(self, by: listener, of: gateway, user: user)
+        kind = door.kind
+        guard case .kafka(let maximumFrame) = kind else {
+            input = hub.openOnLeader(self, by: door.listener, of: door.gateway, user: subject)
+            return
+        }
+        let needsLogin = door.listener.needsLogin
+        if needsLogin { connection.maximumFrame = min(maximumFrame, Self.maximumFrameBeforeLogin) }
+        // On a Kafka port with login, the login tells who the client is, not the subject of its certificate.
+        input = hub.open(self, by: door.listener, of: door.gateway, user: needsLogin ? nil : subject)
     }
 
-    func loginSucceeded() { connection.maximumFrame = maximumFrame }
+    func loginSucceeded() {
+        if case .kafka(let maximumFrame) = kind { connection.maximumFrame = maximumFrame }
+    }
 
     func connection(_ connection: Connection, received bytes: ByteSlice) {
         hasReceived = true
-        link?.receive(bytes)
+        input?.receive(bytes)
     }
 
     func connectionClosed(_ connection: Connection, reason: CloseReason) {
-        if let link { hub.close(link) }
-        link = nil
+        input?.connectionEnded()
+        input = nil
         if case .closedByPeer = reason { return }
-        let words = Self.words(for: reason, hasReceived: hasReceived, port: port)
+        if isClosingInOrder { return }
+        let words = Self.words(for: reason, hasReceived: hasReceived)
         logger.info("client connection closed", ["peer": connection.peer, "reason": words])
     }
 
     /// Describes for the log why a connection ended, for example because the client used another protocol.
-    static func words(for reason: CloseReason, hasReceived: Bool, port: String) -> String {
+    static func words(for reason: CloseReason, hasReceived: Bool) -> String {
         switch hasReceived ? nil : reason.foreignProtocol {
-        case .http?: "an HTTP client connected to the \(port) port"
+        case .http?: "an HTTP client connected to the Kafka port"
         case .tls?: "a TLS client connected to the plain port"
         case nil: reason.description
         }
     }
 
     func connectionDrained(_ connection: Connection) {
-        link?.drained()
+        input?.drained()
     }
 
     func send(_ pieces: [StoredBytes]) {
@@ -78,7 +82,12 @@ final class GatewayConnection: ConnectionHandler, ClientConnection {
     }
 
     func close(reason: String) {
-        logger.warning("closing client connection", ["peer": connection.peer, "reason": reason])
+        if case .amqp = kind {
+            isClosingInOrder = true
+            logger.info("closing client connection", ["peer": connection.peer, "reason": reason])
+        } else {
+            logger.warning("closing client connection", ["peer": connection.peer, "reason": reason])
+        }
         connection.closeAfterFlush()
     }
 

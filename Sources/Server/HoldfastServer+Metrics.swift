@@ -104,7 +104,7 @@ extension HoldfastServer {
         page.gauge("holdfast_unread_answer_bytes", "answers that clients have not read yet", gateways.unreadBytes)
         for (reason, count) in [
             ("silent", gateways.metrics.closedSilent), ("unread", gateways.metrics.closedUnread),
-            ("host", kafkaListeners?.hosts.refusedConnections ?? 0),
+            ("host", clientListeners?.hosts.refusedConnections ?? 0),
         ] {
             page.counter(
                 "holdfast_dropped_connections_total", "client connections closed because of a limit", count,
@@ -116,7 +116,7 @@ extension HoldfastServer {
         let kafka = kafka.metrics
         let clients = gateways.metrics
         page.gauge("holdfast_kafka_connections", "open Kafka connections", gateways.connectionCount)
-        if let memory = kafkaListeners?.memory {
+        if let memory = clientListeners?.memory {
             page.gauge("holdfast_kafka_arriving_bytes", "large requests that are arriving", memory.usedBytes)
             page.gauge(
                 "holdfast_kafka_waiting_connections", "clients whose large request waits for memory",

@@ -1,3 +1,4 @@
+import AMQPGateway
 import Bytes
 import GatewayCore
 import KafkaGateway
@@ -17,8 +18,9 @@ package final class HoldfastServer {
     let node: Node
     let gateways: GatewayHub
     let kafka: KafkaGateway
+    let amqp: AMQPGateway
     let commitNanoseconds = LogLinearHistogram()
-    private(set) var kafkaListeners: KafkaListeners?
+    private(set) var clientListeners: ClientListeners?
     private var adminServer: HTTPServer?
     let adminGuard: AdminGuard
     var adminRefusals = RefusalFilter()
@@ -27,6 +29,8 @@ package final class HoldfastServer {
     private var hadLeadership = false
     /// Time until which a stopping leader keeps its clients connected, in monotonic nanoseconds; 0 if not set.
     private var farewellEnd: UInt64 = 0
+    /// Time until which AMQP clients may read that the node stops, in monotonic nanoseconds; nil until they are told.
+    private var dismissalEnd: UInt64?
     /// Whether clients and peers are disconnected, so that the log receives nothing more.
     private var isSealed = false
     var loggedMembership: Membership?
@@ -71,6 +75,7 @@ package final class HoldfastServer {
         gateways = GatewayHub(node: node, settings: clients)
         gateways.stopwatch = { SystemClock.monotonicNanoseconds }
         kafka = KafkaGateway(gateways, settings: configuration.kafkaSettings)
+        amqp = AMQPGateway(gateways, settings: configuration.amqpSettings)
         observe()
         try openDoors()
         refreshPeers()
@@ -88,11 +93,11 @@ package final class HoldfastServer {
         loop.onTurnEnd { [unowned self] in
             self.node.endTurn()
             self.gateways.endTurn()
-            self.kafkaListeners?.memory.proceed()
+            self.clientListeners?.memory.proceed()
         }
         logger.info("serving", [
             "kafka": configuration.doors[0].listen, "peers": configuration.peerListen,
-            "admin": configuration.adminListen,
+            "admin": configuration.adminListen, "amqp": clientListeners?.address(of: amqp)?.description ?? "off",
         ])
         loop.run()
         queue.shutDown()
@@ -117,7 +122,8 @@ package final class HoldfastServer {
     }
 
     private func openDoors() throws(ServerFault) {
-        kafkaListeners = try KafkaListeners(configuration, loop, files: queue, gateway: kafka, logger: logger)
+        clientListeners = try ClientListeners(
+            configuration, loop, files: queue, kafka: kafka, amqp: amqp, logger: logger)
         let admin = HTTPServerSettings(host: configuration.adminListen.host, port: configuration.adminListen.port)
         adminServer = try Self.system { () throws(SystemError) in
             try HTTPServer(loop: loop, settings: admin, route: { [unowned self] in self.admitAdmin($0, $1) })
@@ -141,7 +147,7 @@ extension HoldfastServer {
         guard stoppingSince == nil else { return }
         stoppingSince = loop.monotonicNanoseconds
         logger.info("stopping", ["leader": node.replica.isLeader ? "yes" : "no"])
-        kafkaListeners?.close()
+        clientListeners?.close()
         hadLeadership = node.replica.isLeader
         node.beginHandOver()
     }
@@ -149,10 +155,19 @@ extension HoldfastServer {
     /// Whether another node leads, and clients have had time to learn of it.
     private var isHandedOver: Bool {
         if node.replica.isLeader || node.replica.isHandingOver { return false }
-        if farewellEnd == 0, hadLeadership, kafkaListeners?.connectionCount ?? 0 > 0 {
+        if farewellEnd == 0, hadLeadership, clientListeners?.connectionCount(of: kafka) ?? 0 > 0 {
             farewellEnd = loop.monotonicNanoseconds + Self.farewellNanoseconds
         }
         return loop.monotonicNanoseconds >= farewellEnd
+    }
+
+    /// Has the sessions of this node's AMQP clients closed with code 320. Returns whether that is done.
+    private func dismissAMQPClients() -> Bool {
+        if dismissalEnd == nil {
+            dismissalEnd = loop.monotonicNanoseconds + Self.farewellNanoseconds
+            gateways.dismissClients(of: amqp)
+        }
+        return clientListeners?.connectionCount(of: amqp) == 0 || loop.monotonicNanoseconds >= dismissalEnd ?? 0
     }
 
     private func continueStopping() {
@@ -162,8 +177,9 @@ extension HoldfastServer {
         guard isHandedOver || patienceIsOver || node.replica.raft.membership.voters.count == 1 else { return }
         guard queue.pendingBatches == 0 || patienceIsOver else { return }
         if !isSealed {
+            guard dismissAMQPClients() else { return }
             isSealed = true
-            kafkaListeners?.closeConnections("shutting down")
+            clientListeners?.closeConnections("shutting down")
             adminServer?.close()
             links.shutDown()
             node.replica.saveFlushedMark()
@@ -284,6 +300,7 @@ extension HoldfastServer {
         replica.onConfiguration = { [unowned self] in self.membershipChanged() }
         replica.onRemoved = { [unowned self] in self.leaveCluster($0) }
         node.serve(.admin) { [unowned self] in self.answerForwarded($0, $1) }
+        amqp.onWarning = { [logger] in logger.warning($0) }
         node.onPeerEvent = { [unowned self] in self.log($0) }
     }
 

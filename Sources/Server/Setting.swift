@@ -25,6 +25,12 @@ package struct Setting: Sendable {
         Setting("sasl-port-offset", "N", "also listen for logins without TLS, on port kafka-listen + N"),
         Setting("sasl-ssl-port-offset", "N", "also listen for logins with TLS, on port kafka-listen + N"),
         Setting("secure-host", "HOST", "host of the TLS and login ports (default: that of kafka-listen)"),
+        Setting("amqp-listen", "HOST:PORT|off", "address for RabbitMQ clients", "127.0.0.1:5672"),
+        Setting("amqp-tls-listen", "HOST:PORT|off", "address for RabbitMQ clients with TLS", "off"),
+        Setting(
+            "amqp-login", "true|false",
+            "check the passwords of RabbitMQ clients (default: true if Kafka clients are checked)"),
+        Setting("amqp-remote-guests", "true|false", "without amqp-login, serve other machines, too", "false"),
         Setting("tls-certificate", "FILE", "the node's certificate and the intermediate ones, PEM"),
         Setting("tls-key", "FILE", "key of the node's certificate, PEM"),
         Setting("tls-client-ca", "FILE", "clients need a certificate signed by one of these authorities, PEM"),
@@ -55,7 +61,7 @@ package struct Setting: Sendable {
         Setting(
             "arriving-request-bytes", "BYTES", "memory for arriving requests over 128 KB, all clients together",
             "268435456"),
-        Setting("max-connections", "N", "connections on each Kafka port", "10000"),
+        Setting("max-connections", "N", "connections on the plain ports together, and on each other port", "10000"),
         Setting("max-connections-per-host", "N", "client connections from one address (default: max-connections / 2)"),
         Setting("connections-max-idle-ms", "MS", "time after which a silent client is disconnected", "600000"),
         Setting("unread-answer-bytes", "BYTES", "answers that are not read yet, all clients together", "268435456"),

@@ -102,6 +102,9 @@ package struct SettingValues: Sendable {
         values[name] ?? Setting.all.first { $0.name == name }?.defaultValue
     }
 
+    /// Whether a flag, the environment or the file has the setting, so that its default does not apply.
+    func isGiven(_ name: String) -> Bool { values[name] != nil }
+
     package func text(_ name: String) throws(ConfigurationError) -> String {
         guard let value = value(name), !value.isEmpty else { throw ConfigurationError("--\(name) is required") }
         return value

@@ -39,7 +39,7 @@ extension Configuration {
             throw .configuration(ConfigurationError(error.description))
         }
         let listeners = [("peer-listen", peerListen), ("admin-listen", adminListen), ("kafka-listen", kafkaListen)]
-            + access.doors.map { ("secure-host", $0.listen) }
+            + access.doors.map { ("secure-host", $0.listen) } + access.amqp.doors.map { ($0.setting, $0.listen) }
         guard let (setting, address) = listeners.first(where: { !isLoopbackAddress($0.1.host) }) else { return nil }
         throw .configuration(ConfigurationError(
             "\(setting) is \(address), but \(data)/\(ClusterKey.fileName) does not exist. Without this key anybody "

@@ -129,6 +129,28 @@ import Testing
         ])
     }
 
+    @Test func onlyTheDefaultAMQPPortIsOptional() throws {
+        func doors(_ extra: [String]) throws -> [String] {
+            try configuration(Self.minimum + extra).access.amqp.doors.map { "\($0.listen) \($0.isOptional)" }
+        }
+        #expect(try doors([]) == ["127.0.0.1:5672 true"])
+        #expect(try doors(["--amqp-listen", "127.0.0.1:5672"]) == ["127.0.0.1:5672 false"])
+        let onlyTLS = ["--amqp-listen", "off", "--amqp-tls-listen", "h:5671"]
+        #expect(try doors(onlyTLS + ["--tls-certificate", "c", "--tls-key", "k"]) == ["h:5671 false"])
+        #expect(complaint(Self.minimum + onlyTLS).contains("--tls-certificate is required"))
+    }
+
+    @Test(arguments: [
+        ([], false), (["--amqp-login", "true"], true), (["--authorization", "true"], true),
+        (["--sasl-port-offset", "1"], true), (["--authorization", "true", "--amqp-login", "false"], false),
+        (["--plain-listener", "false", "--ssl-port-offset", "1", "--tls-certificate", "c", "--tls-key", "k"], true),
+    ] as [([String], Bool)])
+    func amqpNeedsLoginsIfKafkaClientsAreChecked(_ extra: [String], _ expected: Bool) throws {
+        #expect(try configuration(Self.minimum + extra).access.amqp.doors.map { $0.listener.needsLogin } == [expected])
+        let said = complaint(Self.minimum + extra + ["--amqp-remote-guests", "true"])
+        #expect(said.contains(expected ? "AMQP clients must log in" : "accepted"))
+    }
+
     @Test func mistakesInFilesAndEnvironmentAreNamed() {
         let arguments = Self.minimum + ["--config", "f"]
         #expect(complaint(arguments, files: ["f": "x = 1"]).contains("f:1: unknown setting 'x'"))

@@ -16,15 +16,15 @@ import Testing
     ] as [(Int32, Bool, String)])
     func clientsOfOtherProtocolsAreNamed(_ length: Int32, _ hasReceived: Bool, _ expected: String) {
         let reason = CloseReason.badFrame(.badLength(length, limit: 104_857_600))
-        #expect(GatewayConnection.words(for: reason, hasReceived: hasReceived, port: "Kafka") == expected)
+        #expect(GatewayConnection.words(for: reason, hasReceived: hasReceived) == expected)
     }
 
     @Test func aLowLimitOfOpenFilesIsNamedWithTheOneNeeded() {
-        let few = KafkaListeners.clientLimit(wanted: 10_000, openFiles: 20_000, securePorts: 1)
+        let few = ClientListeners.clientLimit(wanted: 10_000, openFiles: 20_000, securePorts: 1)
         #expect(few.limit == 2_500)
         let expected = "limited to 2,500 clients, not 10,000: raise open files from 20,000 to 80,000 (ulimit -n)"
         #expect(few.warning == expected)
-        let enough = KafkaListeners.clientLimit(wanted: 10_000, openFiles: 80_000, securePorts: 1)
+        let enough = ClientListeners.clientLimit(wanted: 10_000, openFiles: 80_000, securePorts: 1)
         #expect(enough.limit == 10_000 && enough.warning == nil)
     }
 
