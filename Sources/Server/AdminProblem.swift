@@ -24,6 +24,8 @@ struct AdminProblem: Error {
     static let outcomeUnknown = AdminProblem(
         503, "outcome-unknown", "leadership was lost before the change was committed; it may take effect later")
 
+    static let notReady = AdminProblem(503, "not-ready", "the leader is new and not ready yet; ask again")
+
     static func noLeader(_ node: String) -> AdminProblem {
         AdminProblem(503, "no-leader", "node \(node) knows no leader; check that a majority of the nodes is running")
     }
@@ -32,7 +34,7 @@ struct AdminProblem: Error {
     init(_ refusal: ChangeRefusal, node: String, members: String) {
         switch refusal {
         case .notLeader: self.init(503, "no-leader", "leadership was lost; ask again")
-        case .notReady: self.init(503, "not-ready", "the leader is new and not ready yet; ask again")
+        case .notReady: self = .notReady
         case .transferring: self.init(503, "transferring", "leadership is being handed over; ask again")
         case .pending(let index):
             self.init(409, "change-pending", "an earlier change (entry \(index)) is not committed yet; ask again")
@@ -63,5 +65,22 @@ struct AdminProblem: Error {
     var response: HTTPResponse {
         let document = JSONValue.object([("error", .string(words)), ("code", .string(code))])
         return .json(document.encoded + "\n", status: status)
+    }
+}
+
+extension ByteSlice {
+    /// Members of the JSON object that is the body of a request.
+    func jsonMembers() throws(AdminProblem) -> [(String, JSONValue)] {
+        guard let text = withUnsafeBytes({ String(validating: $0, as: UTF8.self) }) else {
+            throw .badRequest("the body is not UTF-8")
+        }
+        let document: JSONValue
+        do {
+            document = try JSONValue(parsing: text)
+        } catch {
+            throw .badRequest("the body is \(error)")
+        }
+        guard case .object(let members) = document else { throw .badRequest("the body is not a JSON object") }
+        return members
     }
 }

@@ -20,6 +20,7 @@ package struct Configuration: Sendable {
     package var peers: [NodeID: Address]
     package var adminListen: Address
     var trust: TrustConfiguration
+    var queuesInMetrics: Int
     package var autoCreateTopics: Bool
     package var defaultPartitions: Int
     package var groupRebalanceDelayMilliseconds: Int
@@ -57,6 +58,7 @@ package struct Configuration: Sendable {
         adminListen = try values.address("admin-listen")
         peers = try values.addresses("peers")
         trust = try TrustConfiguration(values)
+        queuesInMetrics = try values.integer("metrics-max-queues", in: 0...10_000)
         let advertised = try values.optionalAddress("kafka-advertise")
         kafkaAdvertise = try Self.reachable(advertised ?? kafkaListen)
         rack = try values.optionalText("rack") ?? ""

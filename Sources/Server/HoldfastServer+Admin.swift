@@ -5,9 +5,11 @@ import Ports
 import SystemIO
 
 extension HoldfastServer {
-    /// Answers a request of the admin port. Only backups and changes of the cluster use POST.
+    /// Answers a request of the admin port. Only backups and changes use POST.
     func answerAdmin(_ request: HTTPRequest, _ reply: HTTPReply) {
-        if request.path.hasPrefix("/cluster/") || request.path.hasPrefix("/backup/") {
+        let isAboutQueues = QueueRequest.handles(request.path)
+        let changesQueues = isAboutQueues && !QueueRequest.isRead(request.path)
+        if changesQueues || request.path.hasPrefix("/cluster/") || request.path.hasPrefix("/backup/") {
             guard request.method == "POST" else {
                 return reply.send(.text("\(request.path) takes POST\n", status: 405))
             }
@@ -18,9 +20,11 @@ extension HoldfastServer {
                 return reply.send(AdminProblem(415, "bad-request", words).response)
             }
             if request.path.hasPrefix("/backup/") { return answerBackup(request) { reply.send($0) } }
+            if changesQueues { return answerQueues(request.path, request.body) { reply.send($0) } }
             return answerMembership(request.path, request.body) { reply.send($0) }
         }
         guard request.method != "POST" else { return reply.send(.text("\(request.path) takes GET\n", status: 405)) }
+        if isAboutQueues { return answerQueues(request.path, request.queryAsJSON) { reply.send($0) } }
         if request.path == "/outcome" { return answerOutcome(request) { reply.send($0) } }
         if request.path == "/digest" { return answerDigest { reply.send($0) } }
         reply.send(answerAdmin(request))
@@ -49,7 +53,9 @@ extension HoldfastServer {
         case "/metrics":
             HTTPResponse(contentType: "text/plain; version=0.0.4; charset=utf-8", body: ByteSlice(utf8: metricsText))
         case "/":
-            .text("holdfast node \(configuration.node): /status /digest /metrics /outcome /health/live /health/ready\n")
+            .text(
+                "holdfast node \(configuration.node): /status /digest /metrics /outcome /queue/list /exchange/list "
+                    + "/health/live /health/ready\n")
         default: .notFound
         }
     }
@@ -83,7 +89,7 @@ extension HoldfastServer {
                 ("connected", .bool(follower.isConnected)),
             ])
         }
-        let topics = node.replica.broker.topics.map { topic in
+        let topics = node.replica.broker.topicsWithoutQueues.map { topic in
             JSONValue.object([
                 ("name", .string(topic.name)), ("partitions", number(topic.partitions.count)),
                 ("records", number(topic.partitions.reduce(0) { $0 + $1.endOffset - $1.logStartOffset })),
@@ -109,7 +115,8 @@ extension HoldfastServer {
             ("learners", .array(status.learners.map { number($0.rawValue) })),
             ("configuration", number(status.configurationIndex)), ("member", .bool(status.isMember)),
             ("inTouch", number(node.replica.votersInTouch)), ("followers", .array(followers)),
-            ("topics", .array(topics)), ("groups", groupsDocument),
+            ("topics", .array(topics)), ("groups", groupsDocument), ("queues", queuesDocument),
+            ("amqp", clientListeners?.address(of: amqp).map { .string("\($0)") } ?? .null),
             ("kafka", .string("\(configuration.doors[0].listen)")),
             ("connections", number(gateways.connectionCount)),
             ("resident", number(ProcessMetrics.residentBytes ?? 0)),
@@ -117,4 +124,15 @@ extension HoldfastServer {
     }
 
     private func number(_ value: some BinaryInteger) -> JSONValue { .integer(Int64(clamping: value)) }
+}
+
+extension HTTPRequest {
+    /// The query as a JSON object of texts. In this form it is passed on to the leader.
+    var queryAsJSON: ByteSlice { ByteSlice(utf8: JSONValue.object(query.map { ($0.name, .string($0.value)) }).encoded) }
+}
+
+extension Broker {
+    fileprivate var topicsWithoutQueues: [Topic] {
+        topicNumbers.filter { queue(ofTopic: $0) == nil }.compactMap(topic(number:))
+    }
 }

@@ -117,6 +117,7 @@ extension HoldfastServer {
             let body = try reader.bytes(reader.remaining)
             if path == Self.backupIndexPath { return answerBackupIndex(relay) }
             if path == "/outcome" { return answerOutcome(forwarded: body, relay) }
+            if QueueRequest.handles(path) { return answerQueues(path, body, relay) }
             answerMembership(path, body, relay)
         } catch {
             relay(AdminProblem.badRequest("\(error)").response)

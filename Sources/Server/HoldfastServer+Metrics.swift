@@ -1,3 +1,4 @@
+import AMQPGateway
 import Bytes
 import KafkaGateway
 import Node
@@ -41,6 +42,8 @@ extension HoldfastServer {
         clientMetrics(into: &page)
         kafkaMetrics(into: &page)
         groupMetrics(into: &page)
+        amqpMetrics(into: &page)
+        queueMetrics(into: &page)
         page.histogram(
             "holdfast_loop_turn_seconds", "duration of one turn of the event loop", loop.turnNanoseconds.snapshot(),
             .seconds)
@@ -112,10 +115,38 @@ extension HoldfastServer {
         }
     }
 
+    private func amqpMetrics(into page: inout MetricsPage) {
+        page.gauge(
+            "holdfast_amqp_connections", "open AMQP connections to this node",
+            clientListeners?.connectionCount(of: self.amqp) ?? 0)
+        page.gauge(
+            "holdfast_amqp_relayed_connections", "those whose bytes this node passes on to the leader",
+            gateways.relayedCount)
+        let amqp = amqp.metrics
+        page.gauge("holdfast_amqp_sessions", "AMQP connections to all nodes that this leader serves", amqp.connections)
+        page.gauge("holdfast_amqp_channels", "open channels of those connections", amqp.channels)
+        page.gauge("holdfast_amqp_held_bytes", "memory that those connections hold", amqp.heldBytes)
+        for (name, help, count) in [
+            ("published", "messages received", amqp.published),
+            ("published_bytes", "bytes of messages received", amqp.publishedBytes),
+            ("unroutable", "messages that reached no queue", amqp.unroutable),
+            ("refused", "messages that a full queue refused", amqp.refused),
+            ("delivered", "messages sent", amqp.delivered),
+            ("delivered_bytes", "bytes of messages sent", amqp.deliveredBytes),
+            ("channel_errors", "channels closed because of their client", amqp.channelErrors),
+            ("connection_errors", "connections closed because of their client", amqp.connectionErrors),
+            ("missed_heartbeats", "connections closed for missed heartbeats", amqp.missedHeartbeats),
+        ] {
+            page.counter("holdfast_amqp_\(name)_total", help, count)
+        }
+    }
+
     private func kafkaMetrics(into page: inout MetricsPage) {
         let kafka = kafka.metrics
         let clients = gateways.metrics
-        page.gauge("holdfast_kafka_connections", "open Kafka connections", gateways.connectionCount)
+        page.gauge(
+            "holdfast_kafka_connections", "open Kafka connections",
+            clientListeners?.connectionCount(of: self.kafka) ?? 0)
         if let memory = clientListeners?.memory {
             page.gauge("holdfast_kafka_arriving_bytes", "large requests that are arriving", memory.usedBytes)
             page.gauge(

@@ -10,8 +10,7 @@ extension HoldfastServer {
         do throws(AdminProblem) {
             let asked = try OutcomeRequest(request.query)
             if node.replica.isLeader { return answerOutcome(asked, answer) }
-            let fields = JSONValue.object(request.query.map { ($0.name, .string($0.value)) })
-            passOn(path: request.path, ByteSlice(utf8: fields.encoded), answer)
+            passOn(path: request.path, request.queryAsJSON, answer)
         } catch {
             answer(error.response)
         }

@@ -12,15 +12,8 @@ enum MembershipRequest {
     case upgrade
 
     init(path: String, body: ByteSlice) throws(AdminProblem) {
-        let text = body.withUnsafeBytes { String(validating: $0, as: UTF8.self) }
-        guard let text else { throw .badRequest("the body is not UTF-8") }
-        let document: JSONValue
-        do {
-            document = try JSONValue(parsing: text)
-        } catch {
-            throw .badRequest("the body is \(error)")
-        }
-        guard case .object(let members) = document else { throw .badRequest("the body is not a JSON object") }
+        let members = try body.jsonMembers()
+        let document = JSONValue.object(members)
         let known: [String]
         switch path {
         case "/cluster/add":

@@ -33,15 +33,7 @@ struct OutcomeRequest {
     }
 
     init(body: ByteSlice) throws(AdminProblem) {
-        let text = body.withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
-        let document: JSONValue
-        do throws(JSONError) {
-            document = try JSONValue(parsing: text)
-        } catch {
-            throw .badRequest("the body is \(error)")
-        }
-        guard case .object(let members) = document else { throw .badRequest("the body is not a JSON object") }
-        try self.init(members.map { (name: $0.0, value: $0.1.text ?? "") })
+        try self.init(body.jsonMembers().map { (name: $0.0, value: $0.1.text ?? "") })
     }
 
     private static func number(

@@ -45,6 +45,7 @@ package struct Setting: Sendable {
         Setting("admin-listen", "HOST:PORT", "address for /metrics, /health and /status", "127.0.0.1:8081"),
         Setting("admin-hosts", "NAME,...", "further host names by which the admin port is reached"),
         Setting("admin-open-reads", "true|false", "GET requests need no token; /health never needs one", "true"),
+        Setting("metrics-max-queues", "N", "most queues with series of their own in /metrics", "1000"),
         Setting("auto-create-topics", "true|false", "create a topic when a client first asks for it", "true"),
         Setting("default-partitions", "N", "partitions of a topic created without a count", "1"),
         Setting("group-rebalance-delay-ms", "MS", "time that a new group waits for more members", "3000"),

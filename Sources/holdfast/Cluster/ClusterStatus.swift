@@ -44,6 +44,8 @@ struct ClusterStatus {
 
     private var topics: [JSONValue] { best?["topics"]?.elements ?? [] }
     private var groups: [JSONValue] { best?["groups"]?.elements ?? [] }
+    /// Figures of the queues; null if the leader has not answered.
+    private var queues: JSONValue { best?["queues"] ?? .null }
 
     // MARK: For programs
 
@@ -51,7 +53,7 @@ struct ClusterStatus {
         .object([
             ("nodes", .array(nodes.map(Self.json))), ("leader", leader.map { .integer($0) } ?? .null),
             ("term", .integer(term)), ("topics", .array(topics)),
-            ("groups", .array(groups)),
+            ("groups", .array(groups)), ("queues", queues),
         ])
     }
 
@@ -93,7 +95,16 @@ struct ClusterStatus {
                 ]
             }).text
         }
-        return text + "\n" + summary + "\n"
+        return text + queueTable + "\n" + summary + "\n"
+    }
+
+    /// The first queues, and the sums of all if there are more.
+    private var queueTable: String {
+        guard case .object(let totals) = queues, let count = queues["count"]?.int, count > 0 else { return "" }
+        let first = queues["first"]?.elements ?? []
+        guard count > first.count else { return "\n" + QueueText.table(ofQueues: first) }
+        let sums = JSONValue.object([("name", .string("(all \(count))"))] + totals)
+        return "\n" + QueueText.table(ofQueues: first + [sums]) + "'holdfast queue list' shows every queue\n"
     }
 
     private var summary: String {

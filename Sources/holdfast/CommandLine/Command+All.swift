@@ -4,6 +4,8 @@ extension Command {
         format, serve, health, status, clusterAdd, clusterPromote, clusterRemove, clusterTransfer, clusterUpgrade,
         topicCreate,
         topicList, topicDescribe, topicConfigure, topicDelete, groupList, groupDescribe, groupResetOffsets, groupDelete,
+        queueList, queueDescribe, queueDeclare, queuePurge, queueRedrive, queueDelete, exchangeList, exchangeDescribe,
+        exchangeDeclare, exchangeBind, exchangeUnbind, exchangeDelete,
         quotaList, quotaSet, userList, userSet, userDelete, aclList, aclAdd, aclRemove, produce, consume, outcome,
         bench, fill, contextList, contextUse, contextShow, contextAdd, contextRemove, completion, verify, simulate,
         backup, restore, recover, version, token, help,

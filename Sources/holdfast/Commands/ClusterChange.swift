@@ -10,7 +10,7 @@ struct ClusterChange {
         "no-leader", "not-ready", "transferring", "change-pending", "no-quorum", "unreachable",
     ]
     /// Codes of answers that leave open whether the change was made.
-    private static let uncertain: Set<String> = ["outcome-unknown", "no-answer"]
+    static let uncertain: Set<String> = ["outcome-unknown", "no-answer"]
 
     private var nodes: AdminNodes
 

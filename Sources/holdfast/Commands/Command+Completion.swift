@@ -1,3 +1,4 @@
+import Bytes
 import HoldfastClient
 
 extension Command {
@@ -25,10 +26,15 @@ extension Command {
         return 0
     }
 
-    /// Names of topics, groups or contexts. The user waits while typing, so the cluster has one second to answer.
+    /// Names of topics, groups, queues, exchanges or contexts. The user is typing, so the cluster has one second.
     private static func knownValues(of flag: String, _ cluster: [String]) -> [String] {
         do throws(CommandFailure) {
             if flag == "context" { return try ContextFile.read().all.map(\.name) }
+            if ["queue", "exchange", "to-exchange"].contains(flag) {
+                var admin = try QueueAdmin(try Arguments(cluster + ["--timeout", "1"], for: exchangeList))
+                let found = flag == "queue" ? try admin.get("/queue/list")["queues"]?.elements : try admin.exchanges()
+                return (found ?? []).filter { $0["name"] != .string("") }.map { QueueText.cell($0["name"]) }
+            }
             guard flag == "topic" || flag == "group" else { return [] }
             let command = Command("", "", flags: Flag.kafkaCluster) { _ throws(CommandFailure) in 0 }
             let admin = try KafkaCluster(try Arguments(cluster + ["--timeout", "1"], for: command)).admin()

@@ -1,6 +1,4 @@
 import Bytes
-import Server
-import SystemIO
 
 extension Command {
     static let outcome = Command(
@@ -46,58 +44,12 @@ private struct OutcomeQuestion {
         path = "/outcome?producer-id=\(try arguments.integer("producer-id", in: 0...Int.max))"
             + "&epoch=\(try arguments.integer("epoch", in: 0...Int(Int16.max)))"
             + "&sequence=\(try arguments.integer("sequence", in: 0...Int(Int32.max)))"
-            + "&topic=\(Self.encoded(topic))"
+            + "&topic=\(AdminNodes.encoded(topic))"
             + "&partition=\(try arguments.integer("partition", in: 0...Int(Int32.max)))"
             + "&search-bytes=\(try arguments.integer("search-bytes", in: 0...1 << 40))"
     }
 
-    /// Encodes text for the query of a URL. Every byte except letters and digits becomes %XX.
-    private static func encoded(_ text: String) -> String {
-        let digits = Array("0123456789ABCDEF")
-        return text.utf8.reduce(into: "") { encoded, byte in
-            let scalar = Unicode.Scalar(byte)
-            if scalar.isASCII, scalar.properties.isAlphabetic || (0x30...0x39).contains(byte) {
-                encoded.unicodeScalars.append(scalar)
-            } else {
-                encoded += "%\(digits[Int(byte >> 4)])\(digits[Int(byte & 15)])"
-            }
-        }
-    }
-
-    /// Asks the nodes in turn whether the record is stored, until one knows the answer or the time limit is over.
-    mutating func ask() throws(CommandFailure) -> JSONValue {
-        var last = "no node answers"
-        Progress.show("waiting for the cluster")
-        while true {
-            var isReached = false
-            for admin in nodes.addresses {
-                do throws(BlockingError) {
-                    let response = try BlockingHTTP.get(
-                        host: admin.host, port: admin.port, path: path, token: nodes.token,
-                        connectMilliseconds: nodes.connectMilliseconds)
-                    isReached = true
-                    let document = try Self.document(response)
-                    if response.status == 200 { return document }
-                    last = document["error"]?.text ?? "HTTP status \(response.status)"
-                    if response.status < 500 { throw .badResponse(last) }
-                } catch {
-                    if case .badResponse(let words) = error { throw .failed(words) }
-                    isReached = isReached || error.wasConnected
-                    last = error.description
-                }
-            }
-            try nodes.pause(last, isReached: isReached)
-        }
-    }
-
-    private static func document(_ response: BlockingHTTP.Response) throws(BlockingError) -> JSONValue {
-        let text = response.body.withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
-        do throws(JSONError) {
-            return try JSONValue(parsing: text)
-        } catch {
-            throw .badResponse("HTTP status \(response.status): \(text.prefix(200))")
-        }
-    }
+    mutating func ask() throws(CommandFailure) -> JSONValue { try nodes.ask(path) }
 
     static func words(_ document: JSONValue) -> String {
         let outcome = document["outcome"]?.text ?? "?"

@@ -5,7 +5,7 @@ import SystemIO
 
 extension Command {
     static let status = Command(
-        "status", "show nodes, leader, topics and consumer groups",
+        "status", "show nodes, leader, topics, consumer groups and queues",
         flags: [
             .json
         ] + Flag.adminCluster,
@@ -14,6 +14,8 @@ extension Command {
             APPLIED  last log entry that the node has processed
             LAG      of a node: log entries that it has not stored yet; of a group: records that it has not read yet
             COPIES   nodes that must have a record before it is acknowledged, of all voting nodes
+
+            'holdfast help queue list' explains the columns of the queues.
 
             The exit code is 0 if a majority of the nodes in --admin agree on a leader, otherwise 1.
             """

@@ -1,0 +1,155 @@
+import Broker
+import Bytes
+import Node
+import SystemIO
+
+/// Requests of the admin port about queues and exchanges. Only the leader knows their consumers, so it answers.
+extension HoldfastServer {
+    /// The operator, who may also use the exclusive queues of clients.
+    private static let client: QueueClient = 0
+    /// Most queues that `/status` shows one by one.
+    private static let queuesInStatus = 20
+
+    /// `body` is a JSON object with the parameters.
+    func answerQueues(_ path: String, _ body: ByteSlice, _ answer: @escaping (HTTPResponse) -> Void) {
+        let request: QueueRequest
+        do throws(AdminProblem) {
+            request = try QueueRequest(path: path, body: body)
+        } catch {
+            return answer(error.response)
+        }
+        let replica = node.replica
+        guard replica.level >= .queues else {
+            let words = "queues need cluster level \(ClusterLevel.queues), and the cluster has level \(replica.level); "
+                + "run 'holdfast cluster upgrade'"
+            return answer(AdminProblem(409, "level-too-low", words).response)
+        }
+        guard replica.isLeader else { return passOn(path: path, body, answer) }
+        guard let desk = replica.desk else { return answer(AdminProblem.notReady.response) }
+        if !QueueRequest.isRead(path) { logger.info("change requested", ["path": path, "parameters": body.text]) }
+        // A deposed leader must not answer from an old state.
+        desk.whenStored { [unowned self] isLeading in
+            guard isLeading else { return answer(AdminProblem.noLeader("\(configuration.node)").response) }
+            Self.carryOut(request, at: desk) { result in
+                switch result {
+                case .success(let members): answer(.json(JSONValue.object(members).encoded + "\n"))
+                case .failure(let problem): answer(problem.response)
+                }
+            }
+        }
+    }
+
+    private typealias Members = [(String, JSONValue)]
+
+    private static func carryOut(
+        _ request: QueueRequest, at desk: QueueDesk, _ done: @escaping (Result<Members, AdminProblem>) -> Void
+    ) {
+        func answer<Value>(_ counts: @escaping (Value) -> [(String, Int)] = { _ in [] }) -> QueueAnswer<Value> {
+            { done($0.map { counts($0).map { ($0.0, .integer(Int64($0.1))) } }.mapError { AdminProblem($0) }) }
+        }
+        switch request {
+        case .listQueues(let host, let from, let limit):
+            let reports = desk.reports(host: host, from: from, limit: limit + 1)
+            let next = reports.count > limit ? JSONValue.string(reports[limit].declaration.name.topicName) : .null
+            done(.success([("queues", .array(reports.prefix(limit).map { .object($0.members) })), ("next", next)]))
+        case .describeQueue(let name):
+            guard let report = desk.report(of: name) else { return done(.failure(.missing("queue", name))) }
+            let bindings = desk.exchanges(host: name.host).flatMap { exchange in
+                exchange.bindings.filter { $0.target == .queue && $0.destination == name.name }
+            }
+            done(.success(report.members + [("bindings", .array(bindings.map(\.json)))]))
+        case .declareQueue(let queue): desk.declare(queue, isExclusive: false, by: client, answer())
+        case .purge(let name): desk.purge(queue: name, by: client, answer { [("messages", $0)] })
+        case .deleteQueue(let name, let ifUnused, let ifEmpty):
+            guard desk.report(of: name) != nil else { return done(.failure(.missing("queue", name))) }
+            desk.delete(queue: name, ifUnused: ifUnused, ifEmpty: ifEmpty, by: client, answer { [("messages", $0)] })
+        case .redrive(let name, let limit):
+            desk.redrive(name, limit: limit, answer { [("moved", $0.moved), ("left", $0.left)] })
+        case .listExchanges(let host):
+            done(.success([("exchanges", .array(desk.exchanges(host: host).map { exchange in
+                .object(exchange.declaration.members + [("bindingCount", .integer(Int64(exchange.bindings.count)))])
+            }))]))
+        case .describeExchange(let name):
+            guard let exchange = desk.exchange(name) else { return done(.failure(.missing("exchange", name))) }
+            done(.success(exchange.declaration.members + [("bindings", .array(exchange.bindings.map(\.json)))]))
+        case .declareExchange(let exchange): desk.declare(exchange, answer())
+        case .deleteExchange(let name, let ifUnused):
+            guard desk.exchange(name) != nil else { return done(.failure(.missing("exchange", name))) }
+            desk.delete(exchange: name, ifUnused: ifUnused, answer())
+        case .bind(let binding): desk.bind(binding, by: client, answer())
+        case .unbind(let binding): desk.unbind(binding, by: client, answer())
+        }
+    }
+
+    /// Figures of all queues together and of the first ones by name; null on a node that does not lead.
+    var queuesDocument: JSONValue {
+        guard let desk = node.replica.desk else { return .null }
+        let totals = desk.totals
+        let first = desk.reports(host: nil, from: "", limit: Self.queuesInStatus)
+        return .object(
+            [("count", .integer(Int64(totals.queues)))] + totals.figures
+                + [("first", .array(first.map { .object($0.members) }))])
+    }
+
+    /// Adds the metrics of the queues, on the leader only. Sums cover all queues; only the first have their own series.
+    func queueMetrics(into page: inout MetricsPage) {
+        guard let desk = node.replica.desk else { return }
+        let totals = desk.totals
+        page.gauge("holdfast_queues", "queues in all virtual hosts", totals.queues)
+        page.add(queues: [("", totals)], prefix: "holdfast_queues")
+        let reports = desk.reports(host: nil, from: "", limit: configuration.queuesInMetrics)
+        // Exclusive queues have random names and short lives. Each would leave its series in Prometheus.
+        let series = reports.filter { !$0.isExclusive }.map { report -> (String, any QueueFigures) in
+            let name = report.declaration.name
+            let (host, queue) = (MetricsPage.escaped("\(name.host)"), MetricsPage.escaped("\(name.name)"))
+            return ("vhost=\"\(host)\",queue=\"\(queue)\"", report)
+        }
+        page.add(queues: series, prefix: "holdfast_queue")
+    }
+}
+
+extension MetricsPage {
+    fileprivate mutating func add(queues: [(labels: String, figures: any QueueFigures)], prefix: String) {
+        func gauges(_ name: String, _ help: String, _ value: (any QueueFigures) -> Int) {
+            for queue in queues { gauge("\(prefix)_\(name)", help, value(queue.figures), labels: queue.labels) }
+        }
+        func counters(_ name: String, _ help: String, _ value: (QueueCounters) -> UInt64) {
+            for queue in queues {
+                counter("\(prefix)_\(name)_total", help, value(queue.figures.counters), labels: queue.labels)
+            }
+        }
+        gauges("ready", "messages that wait for a consumer") { $0.ready }
+        gauges("unacked", "messages that consumers hold") { $0.unacked }
+        gauges("consumers", "subscribed consumers") { $0.consumers }
+        gauges("oldest_unacked_seconds", "age of the oldest message that is not acked") {
+            Int(clamping: ($0.oldestMilliseconds ?? 0) / 1000)
+        }
+        counters("published", "messages stored under this leader") { $0.published }
+        counters("delivered", "deliveries by this leader") { $0.delivered }
+        counters("acked", "messages acked under this leader") { $0.acked }
+        counters("redelivered", "deliveries with the flag redelivered") { $0.redelivered }
+        counters("dead_lettered", "messages moved as dead letters") { $0.deadLettered }
+        counters("dropped", "messages dropped by a rule of their queue") { $0.dropped }
+    }
+}
+
+extension QueueDesk {
+    fileprivate func exchange(_ name: QueueName) -> ExchangeReport? {
+        exchanges(host: name.host).first { $0.declaration.name == name }
+    }
+}
+
+extension AdminProblem {
+    fileprivate static func missing(_ kind: String, _ name: QueueName) -> AdminProblem {
+        AdminProblem(404, "not-found", "no \(kind) '\(name.name)' in vhost '\(name.host)'")
+    }
+
+    fileprivate init(_ refusal: QueueRefusal) {
+        switch refusal.kind {
+        case .notFound: self.init(404, "not-found", refusal.text)
+        case .locked, .conflict: self.init(409, "conflict", refusal.text)
+        case .forbidden: self.init(403, "forbidden", refusal.text)
+        case .notLeading: self = .outcomeUnknown
+        }
+    }
+}

@@ -1,0 +1,90 @@
+import Broker
+import Bytes
+import Node
+import Records
+
+// Queues and exchanges as the admin port shows them.
+
+extension QueueName {
+    fileprivate var members: [(String, JSONValue)] { [("name", .string("\(name)")), ("vhost", .string("\(host)"))] }
+}
+
+/// Figures that one queue and all queues together have alike.
+protocol QueueFigures {
+    var ready: Int { get }
+    var unacked: Int { get }
+    var consumers: Int { get }
+    var counters: QueueCounters { get }
+    var publishedPerSecond: Int { get }
+    var deliveredPerSecond: Int { get }
+    var oldestMilliseconds: Int64? { get }
+}
+
+extension QueueFigures {
+    var figures: [(String, JSONValue)] {
+        let levels = [
+            ("ready", ready), ("unacked", unacked), ("consumers", consumers),
+            ("publishedPerSecond", publishedPerSecond), ("deliveredPerSecond", deliveredPerSecond),
+        ]
+        let counts = [
+            ("published", counters.published), ("delivered", counters.delivered), ("acked", counters.acked),
+            ("redelivered", counters.redelivered), ("deadLettered", counters.deadLettered),
+            ("dropped", counters.dropped),
+        ]
+        return levels.map { ($0.0, .integer(Int64($0.1))) } + counts.map { ($0.0, .integer(Int64(clamping: $0.1))) }
+            + [("oldestMilliseconds", oldestMilliseconds.map { .integer($0) } ?? .null)]
+    }
+}
+
+extension QueueTotals: QueueFigures {}
+
+extension QueueReport: QueueFigures {
+    var members: [(String, JSONValue)] {
+        declaration.name.members + [
+            ("topic", isExclusive ? .null : .string(declaration.name.topicName)),
+            ("durable", .bool(declaration.isDurable)), ("autoDelete", .bool(declaration.isAutoDelete)),
+            ("exclusive", .bool(isExclusive)), ("arguments", declaration.arguments.json),
+        ] + figures
+    }
+}
+
+extension ExchangeDeclaration {
+    var members: [(String, JSONValue)] {
+        name.members + [
+            ("type", .string(type.name)), ("durable", .bool(isDurable)), ("autoDelete", .bool(isAutoDelete)),
+            ("internal", .bool(isInternal)), ("arguments", arguments.json),
+        ]
+    }
+}
+
+extension BindingRequest {
+    var json: JSONValue {
+        .object([
+            ("source", .string("\(source.name)")), (target == .queue ? "queue" : "exchange", .string("\(destination)")),
+            ("key", .string("\(key)")), ("arguments", arguments.json),
+        ])
+    }
+}
+
+extension FieldTable {
+    fileprivate var json: JSONValue { .object(fields.map { ("\($0.name)", $0.value.json) }) }
+}
+
+extension FieldValue {
+    fileprivate var json: JSONValue {
+        switch self {
+        case .bool(let flag): .bool(flag)
+        case .int8, .uint8, .int16, .uint16, .int32, .uint32, .int64, .void: integer.map { .integer($0) } ?? .null
+        case .float(let bits): Self.json(Double(Float(bitPattern: bits)))
+        case .double(let bits): Self.json(Double(bitPattern: bits))
+        case .decimal(let scale, let value): Self.json((0..<scale).reduce(Double(value)) { sum, _ in sum / 10 })
+        case .text(let text), .bytes(let text): .string("\(text)")
+        case .timestamp(let seconds): .integer(Int64(clamping: seconds))
+        case .array(let values): .array(values.map(\.json))
+        case .table(let table): table.json
+        }
+    }
+
+    /// JSON has no numbers for infinity and NaN.
+    private static func json(_ number: Double) -> JSONValue { number.isFinite ? .double(number) : .string("\(number)") }
+}

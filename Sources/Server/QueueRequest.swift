@@ -1,0 +1,134 @@
+import Broker
+import Bytes
+import Node
+import Records
+
+/// Request of the admin port about queues or exchanges. The parameters are the members of a JSON object; those of a
+/// GET request come from its query. `vhost` is "/" unless it is given.
+enum QueueRequest {
+    /// `host` is nil for all virtual hosts. `from` is the topic name of the first queue to list.
+    case listQueues(host: ByteString?, from: String, limit: Int)
+    case describeQueue(QueueName)
+    case declareQueue(QueueDeclaration)
+    case purge(QueueName)
+    case deleteQueue(QueueName, ifUnused: Bool, ifEmpty: Bool)
+    case redrive(QueueName, limit: Int)
+    case listExchanges(host: ByteString)
+    case describeExchange(QueueName)
+    case declareExchange(ExchangeDeclaration)
+    case deleteExchange(QueueName, ifUnused: Bool)
+    case bind(BindingRequest)
+    case unbind(BindingRequest)
+
+    /// Most queues that one request lists, and most messages that it moves.
+    static let maximumLimit = 1000
+
+    static func handles(_ path: String) -> Bool { path.hasPrefix("/queue/") || path.hasPrefix("/exchange/") }
+
+    /// Whether `path` takes GET. All other paths change the cluster, and take POST.
+    static func isRead(_ path: String) -> Bool { path.hasSuffix("/list") || path.hasSuffix("/describe") }
+
+    init(path: String, body: ByteSlice) throws(AdminProblem) {
+        var given = try Parameters(body)
+        switch path {
+        case "/queue/list":
+            self = .listQueues(
+                host: try given.text("vhost"), from: try given.text("from", most: 2000)?.description ?? "",
+                limit: try given.limit())
+        case "/queue/describe": self = .describeQueue(try given.name())
+        case "/queue/declare":
+            let name = try given.name()
+            guard !name.name.hasPrefix("amq.") else { throw .badRequest("names that begin with 'amq.' are reserved") }
+            self = .declareQueue(
+                QueueDeclaration(name: name, isDurable: true, isAutoDelete: false, arguments: try given.arguments()))
+        case "/queue/purge": self = .purge(try given.name())
+        case "/queue/delete":
+            self = .deleteQueue(
+                try given.name(), ifUnused: try given.flag("ifUnused"), ifEmpty: try given.flag("ifEmpty"))
+        case "/queue/redrive": self = .redrive(try given.name(), limit: try given.limit())
+        case "/exchange/list": self = .listExchanges(host: try given.text("vhost") ?? "/")
+        case "/exchange/describe": self = .describeExchange(try given.name())
+        case "/exchange/declare":
+            self = .declareExchange(ExchangeDeclaration(
+                name: try given.name(), type: try given.type(), isDurable: true, isAutoDelete: false,
+                isInternal: try given.flag("internal"), arguments: try given.arguments()))
+        case "/exchange/delete": self = .deleteExchange(try given.name(), ifUnused: try given.flag("ifUnused"))
+        case "/exchange/bind": self = .bind(try given.binding())
+        case "/exchange/unbind": self = .unbind(try given.binding())
+        default: throw AdminProblem(404, "not-found", "there is no \(path)")
+        }
+        if let other = given.rest.first { throw .badRequest("'\(other.0)' is unknown, or given twice") }
+    }
+}
+
+private struct Parameters {
+    /// Members that were not read yet.
+    private(set) var rest: [(String, JSONValue)]
+
+    init(_ body: ByteSlice) throws(AdminProblem) { rest = try body.jsonMembers() }
+
+    private mutating func take(_ name: String) -> JSONValue? {
+        rest.firstIndex { $0.0 == name }.map { rest.remove(at: $0).1 }
+    }
+
+    /// AMQP's names and keys have at most 255 bytes.
+    mutating func text(_ name: String, most: Int = 255) throws(AdminProblem) -> ByteString? {
+        guard let value = take(name) else { return nil }
+        guard let text = value.text, text.utf8.count <= most else {
+            throw .badRequest("'\(name)' is not a text of at most \(most) bytes")
+        }
+        return ByteString(text)
+    }
+
+    mutating func name() throws(AdminProblem) -> QueueName {
+        guard let name = try text("name"), !name.isEmpty else { throw .badRequest("'name' is missing") }
+        return QueueName(host: try text("vhost") ?? "/", name: name)
+    }
+
+    mutating func flag(_ name: String) throws(AdminProblem) -> Bool {
+        guard let flag = (take(name) ?? .bool(false)).flag else { throw .badRequest("'\(name)' is not true or false") }
+        return flag
+    }
+
+    mutating func limit() throws(AdminProblem) -> Int {
+        guard let value = take("limit") else { return QueueRequest.maximumLimit }
+        guard let limit = value.int ?? value.text.flatMap({ Int64($0) }), limit > 0, limit <= QueueRequest.maximumLimit
+        else { throw .badRequest("'limit' is not a number from 1 to \(QueueRequest.maximumLimit)") }
+        return Int(limit)
+    }
+
+    mutating func type() throws(AdminProblem) -> ExchangeType {
+        let name = try text("type")?.description
+        guard let type = ExchangeType.allCases.first(where: { $0.name == name }) else {
+            throw .badRequest("'type' is not one of \(ExchangeType.allCases.map(\.name).joined(separator: ", "))")
+        }
+        return type
+    }
+
+    mutating func arguments() throws(AdminProblem) -> FieldTable {
+        guard case .object(let members) = take("arguments") ?? .object([]) else {
+            throw .badRequest("'arguments' is not a JSON object")
+        }
+        var table = FieldTable()
+        for (name, value) in members {
+            guard name.utf8.count <= 255 else { throw .badRequest("the name of an argument has more than 255 bytes") }
+            switch value {
+            case .bool(let flag): table[ByteString(name)] = .bool(flag)
+            case .integer(let number): table[ByteString(name)] = .int64(number)
+            case .string(let text): table[ByteString(name)] = .text(ByteString(text))
+            default: throw .badRequest("argument '\(name)' is not a text, a whole number, true or false")
+            }
+        }
+        return table
+    }
+
+    mutating func binding() throws(AdminProblem) -> BindingRequest {
+        let (source, queue, exchange) = (try name(), try text("queue"), try text("exchange"))
+        guard let destination = queue ?? exchange, queue == nil || exchange == nil else {
+            throw .badRequest("a binding leads to either 'queue' or 'exchange'")
+        }
+        return BindingRequest(
+            source: source, target: queue == nil ? .exchange : .queue, destination: destination,
+            key: try text("key") ?? "", arguments: try arguments())
+    }
+}

@@ -1,0 +1,77 @@
+import Bytes
+
+extension Command {
+    private static let exchangeFlag = Flag("exchange", "NAME", "name of the exchange", need: .required, isOperand: true)
+    private static let exchangeFlags = [.vhost, .json] + Flag.adminCluster
+    private static let bindingFlags = [
+        exchangeFlag, Flag("queue", "QUEUE", "queue that gets the messages"),
+        Flag("to-exchange", "EXCHANGE", "exchange that gets the messages, instead of a queue"),
+        Flag("key", "KEY", "routing key or pattern [empty]"), .argument,
+    ] + exchangeFlags
+
+    static let exchangeList = Command(
+        "exchange list", "list the exchanges of a virtual host", flags: exchangeFlags
+    ) { arguments throws(CommandFailure) in
+        var admin = try QueueAdmin(arguments)
+        let exchanges = try admin.exchanges()
+        return try admin.print(.array(exchanges), or: QueueText.table(ofExchanges: exchanges))
+    }
+
+    static let exchangeDescribe = Command(
+        "exchange describe", "show an exchange's type, arguments and bindings", flags: [exchangeFlag] + exchangeFlags
+    ) { arguments throws(CommandFailure) in
+        var admin = try QueueAdmin(arguments, about: "exchange")
+        let exchange = try admin.get("/exchange/describe")
+        return try admin.print(exchange, or: QueueText.page(ofExchange: exchange))
+    }
+
+    static let exchangeDeclare = Command(
+        "exchange declare", "create a durable exchange, unless it exists",
+        flags: [
+            exchangeFlag, Flag("type", "direct|fanout|topic|headers", "how it routes", default: "direct"),
+            Flag(switch: "internal", "only other exchanges may send to it"), .argument,
+        ] + exchangeFlags
+    ) { arguments throws(CommandFailure) in
+        var admin = try QueueAdmin(arguments, about: "exchange")
+        let answer = try admin.post("/exchange/declare", [
+            ("type", .string(try arguments.text("type"))), ("internal", .bool(arguments.has("internal"))),
+            try admin.declaredArguments(),
+        ])
+        return try admin.print(answer, or: "declared exchange '\(try arguments.text("exchange"))'\n")
+    }
+
+    static let exchangeBind = Command(
+        "exchange bind", "route messages of an exchange to a queue or another exchange", flags: bindingFlags,
+        details: "Example: holdfast exchange bind events --queue audit --key 'order.#'"
+    ) { arguments throws(CommandFailure) in try changeBinding("bind", arguments, done: "added") }
+
+    static let exchangeUnbind = Command(
+        "exchange unbind", "remove a binding", flags: bindingFlags,
+        details: "Key and arguments must be those of the binding. It is no error if there is no such binding."
+    ) { arguments throws(CommandFailure) in try changeBinding("unbind", arguments, done: "removed") }
+
+    static let exchangeDelete = Command(
+        "exchange delete", "delete an exchange and its bindings",
+        flags: [exchangeFlag, Flag(switch: "if-unused", "refuse if the exchange has bindings")] + exchangeFlags
+    ) { arguments throws(CommandFailure) in
+        var admin = try QueueAdmin(arguments, about: "exchange")
+        let answer = try admin.post("/exchange/delete", [("ifUnused", .bool(arguments.has("if-unused")))])
+        return try admin.print(answer, or: "deleted exchange '\(try arguments.text("exchange"))'\n")
+    }
+
+    private static func changeBinding(
+        _ action: String, _ arguments: Arguments, done: String
+    ) throws(CommandFailure) -> Int32 {
+        guard arguments.has("queue") != arguments.has("to-exchange") else {
+            throw .usage("give either --queue or --to-exchange")
+        }
+        let (kind, flag) = arguments.has("queue") ? ("queue", "queue") : ("exchange", "to-exchange")
+        let destination = try arguments.text(flag)
+        var admin = try QueueAdmin(arguments, about: "exchange")
+        let answer = try admin.post("/exchange/\(action)", [
+            (kind, .string(destination)), ("key", .string(arguments.given("key") ?? "")), try admin.declaredArguments(),
+        ])
+        let source = try arguments.text("exchange")
+        return try admin.print(answer, or: "\(done) the binding from '\(source)' to \(kind) '\(destination)'\n")
+    }
+}

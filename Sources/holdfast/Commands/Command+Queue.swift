@@ -1,0 +1,95 @@
+import Bytes
+
+extension Command {
+    private static let queueFlag = Flag("queue", "NAME", "name of the queue", need: .required, isOperand: true)
+    private static let queueFlags = [.vhost, .json] + Flag.adminCluster
+
+    static let queueList = Command(
+        "queue list", "list the queues",
+        flags: [Flag("vhost", "NAME", "only this virtual host [all]"), .json] + Flag.adminCluster,
+        details: """
+            READY        messages that wait for a consumer
+            UNACKED      messages that consumers hold
+            IN/S, OUT/S  messages published and delivered per second
+            REDELIVERED  deliveries with the flag 'redelivered', under the present leader
+            DEAD         messages moved out as dead letters, under the present leader
+            OLDEST       age of the oldest message that is not acked
+            """
+    ) { arguments throws(CommandFailure) in
+        var admin = try QueueAdmin(arguments)
+        let queues = try admin.queues()
+        return try admin.print(.array(queues), or: QueueText.table(ofQueues: queues))
+    }
+
+    static let queueDescribe = Command(
+        "queue describe", "show a queue's messages, consumers, arguments and bindings", flags: [queueFlag] + queueFlags,
+        details: "The counts of published, delivered and acked messages begin anew when the leader changes."
+    ) { arguments throws(CommandFailure) in
+        var admin = try QueueAdmin(arguments, about: "queue")
+        let queue = try admin.get("/queue/describe")
+        return try admin.print(queue, or: QueueText.page(ofQueue: queue))
+    }
+
+    static let queueDeclare = Command(
+        "queue declare", "create a durable queue, unless it exists", flags: [queueFlag, .argument] + queueFlags,
+        details: "Example: holdfast queue declare jobs --argument x-message-ttl=60000"
+    ) { arguments throws(CommandFailure) in
+        var admin = try QueueAdmin(arguments, about: "queue")
+        let answer = try admin.post("/queue/declare", [try admin.declaredArguments()])
+        return try admin.print(answer, or: "declared queue '\(try arguments.text("queue"))'\n")
+    }
+
+    static let queuePurge = Command(
+        "queue purge", "delete the ready messages of a queue", flags: [queueFlag] + queueFlags,
+        details: "Messages that consumers hold stay."
+    ) { arguments throws(CommandFailure) in
+        var admin = try QueueAdmin(arguments, about: "queue")
+        let answer = try admin.post("/queue/purge")
+        let count = messages(answer["messages"]?.int)
+        return try admin.print(answer, or: "deleted \(count) of queue '\(try arguments.text("queue"))'\n")
+    }
+
+    static let queueDelete = Command(
+        "queue delete", "delete a queue, its messages and its bindings",
+        flags: [
+            queueFlag, Flag(switch: "if-unused", "refuse if the queue has consumers"),
+            Flag(switch: "if-empty", "refuse if the queue has messages"),
+        ] + queueFlags
+    ) { arguments throws(CommandFailure) in
+        var admin = try QueueAdmin(arguments, about: "queue")
+        let answer = try admin.post(
+            "/queue/delete",
+            [("ifUnused", .bool(arguments.has("if-unused"))), ("ifEmpty", .bool(arguments.has("if-empty")))])
+        let count = messages(answer["messages"]?.int)
+        return try admin.print(answer, or: "deleted queue '\(try arguments.text("queue"))' with \(count)\n")
+    }
+
+    static let queueRedrive = Command(
+        "queue redrive", "move dead letters back to the queues they came from",
+        flags: [queueFlag, Flag("limit", "N", "move at most this many messages [all that are there now]")] + queueFlags,
+        details: """
+            NAME is the queue that holds the dead letters. Each message moves in one log entry, so it is never in both
+            queues, and never in neither. The exit code is 1 if a message that should move stays, for example because
+            its queue is gone.
+
+            Example: holdfast queue redrive dlq.jobs
+            """
+    ) { arguments throws(CommandFailure) in
+        var admin = try QueueAdmin(arguments, about: "queue")
+        let limit = arguments.has("limit") ? Int64(try arguments.integer("limit", in: 1...Int.max)) : .max
+        // Messages may fail and return at once. Without this bound, the command would move them for ever.
+        let wanted = min(limit, try admin.get("/queue/describe")["ready"]?.int ?? 0)
+        var (moved, left): (Int64, Int64) = (0, 0)
+        while moved < wanted {
+            let answer = try admin.post("/queue/redrive", [("limit", .integer(min(wanted - moved, 1000)))])
+            left = answer["left"]?.int ?? 0
+            guard let count = answer["moved"]?.int, count > 0 else { break }
+            moved += count
+        }
+        let text = "moved \(messages(moved)); \(left) left in queue '\(try arguments.text("queue"))'\n"
+        _ = try admin.print(.object([("moved", .integer(moved)), ("left", .integer(left))]), or: text)
+        return moved < wanted && left > 0 ? 1 : 0
+    }
+
+    private static func messages(_ count: Int64?) -> String { count == 1 ? "1 message" : "\(count ?? 0) messages" }
+}

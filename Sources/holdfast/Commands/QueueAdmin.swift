@@ -1,0 +1,70 @@
+import Bytes
+
+/// Sends the requests of `holdfast queue` and `holdfast exchange` to the admin ports, and prints the answers.
+struct QueueAdmin {
+    private var nodes: AdminNodes
+    private let arguments: Arguments
+    /// Members that all requests of the command have: the virtual host and the name.
+    private let subject: [(String, String)]
+
+    /// `flag` has the name of the queue or exchange; nil if the command is about several.
+    init(_ arguments: Arguments, about flag: String? = nil) throws(CommandFailure) {
+        nodes = try AdminNodes(arguments)
+        self.arguments = arguments
+        var subject = arguments.optional("vhost").map { [("vhost", $0)] } ?? []
+        if let flag { subject.append(("name", try arguments.text(flag))) }
+        self.subject = subject
+    }
+
+    mutating func get(_ path: String, _ parameters: [(String, String)] = []) throws(CommandFailure) -> JSONValue {
+        let query = (subject + parameters).map { "\($0.0)=\(AdminNodes.encoded($0.1))" }.joined(separator: "&")
+        return try nodes.ask("\(path)?\(query)")
+    }
+
+    mutating func post(_ path: String, _ members: [(String, JSONValue)] = []) throws(CommandFailure) -> JSONValue {
+        try nodes.ask(path, posting: .object(subject.map { ($0.0, .string($0.1)) } + members))
+    }
+
+    /// All queues, in pages.
+    mutating func queues() throws(CommandFailure) -> [JSONValue] {
+        var queues: [JSONValue] = []
+        var next: String? = ""
+        while let from = next {
+            let page = try get("/queue/list", [("from", from)])
+            queues += page["queues"]?.elements ?? []
+            next = page["next"]?.text
+        }
+        return queues
+    }
+
+    mutating func exchanges() throws(CommandFailure) -> [JSONValue] {
+        try get("/exchange/list")["exchanges"]?.elements ?? []
+    }
+
+    /// Prints `document` if the command has `--json`, otherwise `text`. Returns the exit code.
+    func print(_ document: JSONValue, or text: String) throws(CommandFailure) -> Int32 {
+        try Output.printAll(arguments.has("json") ? document.encoded + "\n" : text)
+        return 0
+    }
+
+    /// The values of `--argument` as a member of a request. A value is a number or true or false if it looks so.
+    func declaredArguments() throws(CommandFailure) -> (String, JSONValue) {
+        let members = try arguments.all("argument").map { text throws(CommandFailure) -> (String, JSONValue) in
+            guard let (name, value) = Command.setting(text) else {
+                throw .usage("--argument '\(text)' is not NAME=VALUE")
+            }
+            if value.count >= 2, value.hasPrefix("\""), value.hasSuffix("\"") {
+                return (name, .string(String(value.dropFirst().dropLast())))
+            }
+            return (name, Int64(value).map { .integer($0) } ?? Bool(value).map { .bool($0) } ?? .string(value))
+        }
+        return ("arguments", .object(members))
+    }
+}
+
+extension Flag {
+    static let vhost = Flag("vhost", "NAME", "virtual host", default: "/")
+    static let argument = Flag(
+        "argument", "NAME=VALUE", "argument, as AMQP clients give it; write a text of digits in double quotes",
+        need: .repeated)
+}

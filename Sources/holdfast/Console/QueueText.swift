@@ -1,0 +1,72 @@
+import Bytes
+
+/// Queues, exchanges and bindings as text for people, from the documents of the admin port.
+enum QueueText {
+    static func table(ofQueues queues: [JSONValue]) -> String {
+        let columns = [
+            ("QUEUE", "name"), ("VHOST", "vhost"), ("READY", "ready"), ("UNACKED", "unacked"),
+            ("CONSUMERS", "consumers"), ("IN/S", "publishedPerSecond"), ("OUT/S", "deliveredPerSecond"),
+            ("REDELIVERED", "redelivered"), ("DEAD", "deadLettered"),
+        ]
+        let rows = queues.map { queue in columns.map { cell(queue[$0.1]) } + [age(queue)] }
+        return TextTable(rows: [columns.map(\.0) + ["OLDEST"]] + rows).text
+    }
+
+    static func table(ofExchanges exchanges: [JSONValue]) -> String {
+        let rows = exchanges.map { exchange in ["name", "type", "bindingCount"].map { cell(exchange[$0]) } }
+        return TextTable(rows: [["EXCHANGE", "TYPE", "BINDINGS"]] + rows).text
+    }
+
+    static func page(ofQueue queue: JSONValue) -> String {
+        let figures = [
+            ["ready", cell(queue["ready"])], ["unacked", cell(queue["unacked"])],
+            ["consumers", cell(queue["consumers"])], ["oldest unacked", age(queue)],
+            ["published", "\(cell(queue["published"])) (\(cell(queue["publishedPerSecond"]))/s)"],
+            ["delivered", "\(cell(queue["delivered"])) (\(cell(queue["deliveredPerSecond"]))/s)"],
+            ["acked", cell(queue["acked"])], ["redelivered", cell(queue["redelivered"])],
+            ["dead letters", cell(queue["deadLettered"])], ["dropped", cell(queue["dropped"])],
+            ["Kafka topic", cell(queue["topic"])],
+        ]
+        return title("queue", queue) + "\n" + TextTable(rows: figures).text + argumentsAndBindings(of: queue)
+    }
+
+    static func page(ofExchange exchange: JSONValue) -> String {
+        title("\(cell(exchange["type"])) exchange", exchange) + argumentsAndBindings(of: exchange)
+    }
+
+    private static func title(_ kind: String, _ document: JSONValue) -> String {
+        let marks = [
+            ("durable", "durable"), ("autoDelete", "auto-delete"), ("exclusive", "exclusive"), ("internal", "internal"),
+        ]
+        return "\(kind) '\(cell(document["name"]))' in vhost '\(cell(document["vhost"]))'"
+            + marks.filter { document[$0.0]?.flag == true }.map { ", \($0.1)" }.joined() + "\n"
+    }
+
+    private static func argumentsAndBindings(of document: JSONValue) -> String {
+        var text = ""
+        if case .object(let arguments)? = document["arguments"], !arguments.isEmpty {
+            let rows = arguments.map { [cell(.string($0.0)), cell($0.1)] }
+            text += "\n" + TextTable(rows: [["ARGUMENT", "VALUE"]] + rows).text
+        }
+        let bindings = (document["bindings"]?.elements ?? []).map { binding in
+            let kind = binding["queue"] == nil ? "exchange" : "queue"
+            let arguments = binding["arguments"] == .object([]) ? nil : binding["arguments"]
+            return [cell(binding["source"]), "\(kind) \(cell(binding[kind]))", cell(binding["key"]), cell(arguments)]
+        }
+        if bindings.isEmpty { return text }
+        return text + "\n" + TextTable(rows: [["EXCHANGE", "BOUND TO", "KEY", "ARGUMENTS"]] + bindings).text
+    }
+
+    private static func age(_ queue: JSONValue) -> String {
+        queue["oldestMilliseconds"]?.int.map { Figures.fixed(Double($0) / 1000, 1) + " s" } ?? "-"
+    }
+
+    /// Clients choose the names, so control characters are replaced: they could steer the terminal.
+    static func cell(_ value: JSONValue?) -> String {
+        guard let value, value != .null else { return "-" }
+        let scalars = (value.text ?? value.encoded).unicodeScalars.map { scalar in
+            scalar.value < 0x20 || (0x7F...0x9F).contains(scalar.value) ? "?" : scalar
+        }
+        return scalars.isEmpty ? "\"\"" : String(String.UnicodeScalarView(scalars))
+    }
+}
