@@ -9,6 +9,7 @@
 # format1 creates the cluster key in its volume. The other two copy it from there.
 # A node refuses to start on an empty volume, so a lost volume is noticed. `format` refuses a volume with data.
 # Clients on this machine connect to 127.0.0.1:9092, :9093 and :9094, the addresses that the nodes advertise.
+# RabbitMQ clients connect to 127.0.0.1:5672, :5673 or :5674.
 
 name: holdfast
 
@@ -51,6 +52,8 @@ x-peers: &peers "--peers=1=node1:7001,2=node2:7001,3=node3:7001"
 
 x-environment: &environment
   HOLDFAST_PEERS: "1=node1:7001,2=node2:7001,3=node3:7001"
+  # Clients of this machine reach a container from the address of Docker's bridge, not from loopback.
+  HOLDFAST_AMQP_REMOTE_GUESTS: "true"
   # For commands in a container: docker compose exec node1 /holdfast cluster transfer --to 2
   HOLDFAST_KEY_FILE: /data/cluster.key
 
@@ -77,7 +80,7 @@ services:
       HOLDFAST_NODE_ID: "1"
       HOLDFAST_KAFKA_ADVERTISE: "127.0.0.1:9092"
     volumes: ["data1:/data"]
-    ports: ["127.0.0.1:9092:9092", "127.0.0.1:8081:8081"]
+    ports: ["127.0.0.1:9092:9092", "127.0.0.1:5672:5672", "127.0.0.1:8081:8081"]
 
   node2:
     <<: *node
@@ -86,7 +89,7 @@ services:
       HOLDFAST_NODE_ID: "2"
       HOLDFAST_KAFKA_ADVERTISE: "127.0.0.1:9093"
     volumes: ["data2:/data"]
-    ports: ["127.0.0.1:9093:9092", "127.0.0.1:8082:8081"]
+    ports: ["127.0.0.1:9093:9092", "127.0.0.1:5673:5672", "127.0.0.1:8082:8081"]
 
   node3:
     <<: *node
@@ -95,7 +98,7 @@ services:
       HOLDFAST_NODE_ID: "3"
       HOLDFAST_KAFKA_ADVERTISE: "127.0.0.1:9094"
     volumes: ["data3:/data"]
-    ports: ["127.0.0.1:9094:9092", "127.0.0.1:8083:8081"]
+    ports: ["127.0.0.1:9094:9092", "127.0.0.1:5674:5672", "127.0.0.1:8083:8081"]
 
 volumes:
   data1:

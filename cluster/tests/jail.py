@@ -20,7 +20,7 @@ from pathlib import Path
 
 PLAN = json.load(sys.stdin)
 PATIENCE = 30
-SETTINGS = ("KAFKA_LISTEN", "PEER_LISTEN", "ADMIN_LISTEN")
+SETTINGS = ("KAFKA_LISTEN", "AMQP_LISTEN", "PEER_LISTEN", "ADMIN_LISTEN")
 
 
 def address(name):
