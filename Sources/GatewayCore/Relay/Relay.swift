@@ -154,7 +154,7 @@ final class Relay: RelayReceiver {
     /// Passes the events of relayed connections on to their links.
     func serve() {
         while isDue { bytesInTurn += due.removeFirst().serve() }
-        if due.isEmpty { due = [] }
+        if due.isEmpty { due = [] } else { hub.requestTurn?() }
     }
 
     func abandon() {
