@@ -29,6 +29,7 @@ let package = Package(
         .target(name: "AMQPWire", dependencies: ["Bytes", "Records"]),
         .target(name: "GatewayCore", dependencies: ["Bytes", "Ports", "Digests", "Broker", "Node"]),
         .target(name: "KafkaGateway", dependencies: ["KafkaWire", "GatewayCore", "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Compression", "Broker", "Node"]),
+        .target(name: "AMQPGateway", dependencies: ["AMQPWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node"]),
         .systemLibrary(name: "COpenSSL", providers: [.apt(["libssl-dev"])]),
         .target(name: "Digests", dependencies: ["COpenSSL", "Bytes"]),
         .target(name: "SystemIO", dependencies: ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"]),
