@@ -261,6 +261,9 @@ class RoundVerdict:
     unseen: stored, but not read by a consumer
     anomalies, refused: errors that a consumer or a producer reported
     ended, leaks: nodes that ended without a cause, and those that hold too much memory or too many descriptors
+    confirmed, redelivered: totals of the queue clients; `QueueChecker` also counts lost and phantom messages
+    returned: delivered after its ack; forgotten: gone without an ack; unflagged: delivered again without the flag
+    torn: missing from an AMQP transaction of which a part was delivered
     log: per partition, the records that the round has stored, each as writer << 40 | number
     """
     acknowledged: int = 0
@@ -275,11 +278,17 @@ class RoundVerdict:
     refused: int = 0
     ended: int = 0
     leaks: int = 0
+    confirmed: int = 0
+    redelivered: int = 0
+    returned: int = 0
+    forgotten: int = 0
+    unflagged: int = 0
+    torn: int = 0
     examples: list = field(default_factory=list)
     log: dict = field(default_factory=dict, repr=False)
 
     KINDS = ("lost", "phantom", "duplicates", "reordered", "inconsistent", "unseen", "anomalies", "refused",
-             "ended", "leaks")
+             "ended", "leaks", "returned", "forgotten", "unflagged", "torn")
 
     @property
     def good(self):

@@ -6,9 +6,7 @@ Each line on standard input is a JSON object with a request in "do", and gets on
 monotonic clock, which all processes of a machine share.
 """
 
-import json
 import marshal
-import os
 import sys
 import threading
 import time
@@ -18,6 +16,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition  # noqa: E402
 
+from faults.answering import answer_requests  # noqa: E402
 from history import NO_PLACE, NOT_YET, record  # noqa: E402
 
 # Settings for a quick return after an outage; all others are librdkafka's defaults. With those, a producer notices only
@@ -228,25 +227,5 @@ class Site:
         return {"acknowledged": sum(place != NOT_YET for place in writing.places[answer["first"]:until])}
 
 
-def answer(line, site):
-    """Carries out one request. Returns the site and the reply."""
-    request = json.loads(line)
-    if request["do"] == "begin":
-        return Site(request), {}
-    return site, getattr(site, request["do"])(request)
-
-
-def main():
-    site = None
-    # Standard output has only the replies. librdkafka logs to standard error.
-    for line in sys.stdin:
-        try:
-            site, reply = answer(line, site)
-        except (KafkaException, ValueError, KeyError, OSError) as error:
-            reply = {"error": f"{type(error).__name__}: {error}"}
-        print(json.dumps(reply), flush=True)
-    os._exit(0)
-
-
 if __name__ == "__main__":
-    main()
+    answer_requests(Site, KafkaException)

@@ -72,6 +72,10 @@ class KernelNetwork:
     def kafka_address(self, node, port):
         return f"{self.host(f'n{node}')}:{port}"
 
+    def amqp_address(self, site, node, port):
+        """Address at which the clients of `site` reach the AMQP port of `node`."""
+        return self.kafka_address(node, port)
+
     # Faults.
 
     def seed(self, _):

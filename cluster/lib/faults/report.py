@@ -10,7 +10,9 @@ def seconds(value):
 def progress_line(number, total, outcome):
     words = "ok" if outcome.good else "FAILED"
     return (f"{number:>4}/{total} {outcome.fault:<22} seed {outcome.seed:<6} {outcome.verdict.acknowledged:>8,} acks  "
-            f"failover {seconds(outcome.failover):>7}  after heal {seconds(outcome.recovery):>7}  {words}  "
+            f"failover {seconds(outcome.failover):>7}  after heal {seconds(outcome.recovery):>7}  "
+            f"{outcome.verdict.confirmed:>6,} confirms  failover {seconds(outcome.queue_failover):>7}  "
+            f"after heal {seconds(outcome.queue_recovery):>7}  {words}  "
             f"[{'; '.join(outcome.told)}]")
 
 
@@ -64,13 +66,24 @@ def table(outcomes):
                                for column, (cell, width) in enumerate(zip(line, widths))) for line in rows)
 
 
+def queue_totals(outcomes):
+    """One line with the counts of the queue clients. Their lost and phantom messages are in the table."""
+    kinds = ("confirmed", "redelivered", "returned", "forgotten", "unflagged", "torn")
+    return "messages in queues: " + ", ".join(
+        f"{sum(getattr(outcome.verdict, kind) for outcome in outcomes):,} {kind}" for kind in kinds)
+
+
 def goals(outcomes):
     """Lines that compare measured times with their targets. The times depend on the machine, too."""
-    killed = [o.failover for o in outcomes if o.fault == "kill-leader" and o.failover is not None]
-    healed = [o.recovery for o in outcomes if o.recovery is not None]
+    def p99(name, fault=None):
+        times = [getattr(outcome, name) for outcome in outcomes if fault in (None, outcome.fault)]
+        return percentile([time for time in times if time is not None], 99)
+
     handed = [o.unavailable for o in outcomes if o.fault in ("transfer", "hand-over")]
-    lines = [("served again after kill -9 of the leader, p99", percentile(killed, 99), 2.0),
-             ("served again after healing, all classes, p99", percentile(healed, 99), 3.0),
+    lines = [("served again after kill -9 of the leader, p99", p99("failover", "kill-leader"), 2.0),
+             ("served again after healing, all classes, p99", p99("recovery"), 3.0),
+             ("AMQP clients served again after kill -9 of the leader, p99", p99("queue_failover", "kill-leader"), 2.0),
+             ("AMQP clients served again after healing, all classes, p99", p99("queue_recovery"), 3.0),
              ("longest wait for an acknowledgement around a planned transfer", max(handed, default=None), 0.2)]
     return [f"{words}: {seconds(value)}, {'within' if value <= aim else 'NOT within'} the target of {aim:g} s"
             for words, value, aim in lines if value is not None]

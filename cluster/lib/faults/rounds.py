@@ -22,6 +22,7 @@ class Outcome:
 
     told: what was done; problem: error that stopped the round; fired: how often the fault took effect
     failover, recovery: from the fault, and from healing, until clients were served again
+    queue_failover, queue_recovery: the same for the AMQP clients
     unavailable: longest time without an acknowledgement
     """
     fault: str
@@ -31,6 +32,8 @@ class Outcome:
     problem: str | None = None
     failover: float | None = None
     recovery: float | None = None
+    queue_failover: float | None = None
+    queue_recovery: float | None = None
     unavailable: float = 0.0
     fired: int = 0
 
@@ -74,6 +77,8 @@ class Round:
         self.random = random.Random(self.own_seed)
         self.outcome = Outcome(fault.name, seed, RoundVerdict())
         self.injected_at = self.healed_at = None
+        # Names of the sites whose queue clients must be served before the fault is healed
+        self.awaited = []
 
     def say(self, words):
         self.outcome.say(words)
@@ -102,6 +107,10 @@ class Round:
         time.sleep(self.random.uniform(low, high) * self.pace)
 
     def heal(self):
+        # The queue clients are awaited only here, so that they reconnect while the fault lasts anyway.
+        if self.awaited:
+            names, self.awaited = self.awaited, []
+            self.outcome.queue_failover = self.stage.queues.wait_served(self.injected_at, LIVENESS_SECONDS, names)
         self.stage.restore()
         self.healed_at = time.monotonic()
 
@@ -109,6 +118,7 @@ class Round:
         """Waits during the fault until `sites`, by default all, are served again."""
         times = self.stage.wait_written(self.injected_at, LIVENESS_SECONDS, sites)
         self.outcome.failover = max(times.values()) - self.injected_at
+        self.awaited = list(times)
 
     # Steps of a round
 
@@ -121,6 +131,7 @@ class Round:
             self.stage.wait_written(began, LIVENESS_SECONDS)
             self.stage.replace_topic()
             time.sleep(WARM_UP)
+            self.stage.queues.wait_served(began, LIVENESS_SECONDS)
             self.fault.inject(self)
             if self.healed_at is None:
                 self.heal()
@@ -156,6 +167,7 @@ class Round:
         self.outcome.recovery = max(times.values()) - self.healed_at
         self.cluster.wait_ready(LIVENESS_SECONDS)
         time.sleep(WARM_UP)
+        self.outcome.queue_recovery = self.stage.queues.wait_served(self.healed_at, LIVENESS_SECONDS)
 
     def _judge(self, began):
         found = None
@@ -168,8 +180,10 @@ class Round:
         try:
             # Histories are taken after every failure, too: they help to find its cause.
             histories = self.stage.take_histories()
+            queue_events = self.stage.queues.take_histories()
             if found is not None:
                 self._compare(histories, found)
+                self.stage.queues.judge(self.outcome.verdict, *queue_events)
                 self.stage.compare_topics(LIVENESS_SECONDS)
         except (ClusterError, OSError) as error:
             self.outcome.fail(error)
@@ -180,6 +194,7 @@ class Round:
         stage.pause_writing(LIVENESS_SECONDS)
         gaps = ask_all(stage.sites, "gap", **{"from": began + WARM_UP, "to": time.monotonic() - WARM_UP})
         self.outcome.unavailable = max(reply["gap"] for reply in gaps)
+        stage.queues.drain(LIVENESS_SECONDS)
         found = stage.read_round(READ_SECONDS)
         stage.wait_seen(stage.ends(found), LIVENESS_SECONDS)
         stage.compare_nodes(LIVENESS_SECONDS)

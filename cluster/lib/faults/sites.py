@@ -5,6 +5,7 @@ import marshal
 import select
 import subprocess
 import sys
+import time
 from array import array
 from contextlib import suppress
 from pathlib import Path
@@ -17,13 +18,13 @@ CLIENT = Path(__file__).with_name("client.py")
 
 
 class ClientSite:
-    """Process of `client.py` at one place of the network."""
+    """Process of `client.py`, or of another `program`, at one place of the network."""
 
-    def __init__(self, name, prefix, log):
+    def __init__(self, name, prefix, log, program=CLIENT):
         self.name = name
         with open(log, "ab") as handle:
             self.process = subprocess.Popen(
-                [*prefix, sys.executable, str(CLIENT)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=handle,
+                [*prefix, sys.executable, str(program)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=handle,
                 preexec_fn=die_with_parent, start_new_session=True)
         self.log = log
 
@@ -70,6 +71,23 @@ def ask_all(sites, do, seconds=30, **arguments):
     if problems:
         raise ClusterError("; ".join(problems))
     return answers
+
+
+def wait_served(sites, after, seconds, what):
+    """Waits until each site has made progress since the time `after`. Returns the time of that progress, by site."""
+    times = {}
+    deadline = time.monotonic() + seconds
+    while waiting := [site for site in sites if site.name not in times]:
+        if time.monotonic() > deadline:
+            raise ClusterError(f"no {what} for {', '.join(site.name for site in waiting)} within {seconds:g} s")
+        for site, reply in zip(waiting, ask_all(waiting, "progress", after=after)):
+            if reply["fatal"]:
+                raise ClusterError(f"a client of {site.name} gave up: {reply['fatal']}")
+            if reply["at"] is not None:
+                times[site.name] = reply["at"]
+        if len(times) < len(sites):
+            time.sleep(0.01)
+    return times
 
 
 def read_history(path):

@@ -3,15 +3,15 @@
 import os
 import shutil
 import signal
-import time
 from array import array
 
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from faults.placed import PlacedNode
+from faults.queues import QUEUES, QueueTraffic
 from faults.resources import Resources
-from faults.sites import ClientSite, ask_all, read_history
+from faults.sites import ClientSite, ask_all, read_history, wait_served
 from history import QUIET, judge_again, read_all, read_each
 from nodes import Cluster, ClusterError, default_root, free_ports, wait_until
 
@@ -22,7 +22,7 @@ NODES = 3
 # Small files, so that nodes begin new segments and take snapshots during the faults.
 LOG_SETTINGS = ("--segment-bytes", str(4 << 20))
 SERVE_SETTINGS = (*LOG_SETTINGS, "--snapshot-bytes", str(8 << 20), "--max-request-bytes", str(4 << 20),
-                  "--cache-bytes", str(4 << 20))
+                  "--cache-bytes", str(4 << 20), "--amqp-remote-guests", "true")
 # Writer number, whether it is idempotent, and its share of the rate.
 WRITERS = ((1, True, 1.0), (2, True, 1.0), (3, False, 0.25))
 
@@ -34,6 +34,7 @@ class Stage:
         # A killed run may have left files. Its processes have ended with it.
         shutil.rmtree(self.directory, ignore_errors=True)
         self.sites = []
+        self.queues = QueueTraffic(self)
         self.round = 0
         self.began_at = [0] * PARTITIONS
         self.archive = [array("q") for _ in range(PARTITIONS)]
@@ -55,6 +56,7 @@ class Stage:
             self.sites.append(site)
             site.ask("begin", site=site.name, writer=writer, idempotent=idempotent, rate=self.rate * share, size=SIZE,
                      bootstrap=self.cluster.bootstrap, topic=TOPIC, partitions=PARTITIONS, bases=[0] * PARTITIONS)
+        self.queues.open()
         self.resources = Resources(self.cluster)
 
     def _change_topics(self, create, delete=()):
@@ -79,9 +81,10 @@ class Stage:
 
     def begin_round(self, seed):
         """Clears the logs and histories of the clients: after a failed round, only its own are kept."""
-        for site in self.sites:
+        for site in self.sites + self.queues.sites:
             os.truncate(site.log, 0)
-            self._history(site).unlink(missing_ok=True)
+        for path in self.directory.glob("*.history"):
+            path.unlink()
         self.network.seed(seed)
 
     def replace_topic(self):
@@ -104,27 +107,14 @@ class Stage:
 
     def resume_writing(self):
         ask_all(self.sites, "resume")
+        self.queues.resume()
 
     def wait_written(self, after, seconds, sites=None):
         """Waits until every partition has acknowledged a record that each site sent later than `after`.
 
         Returns the time at which that was so, by site.
         """
-        sites = self.sites if sites is None else sites
-        times = {}
-        deadline = time.monotonic() + seconds
-        while len(times) < len(sites):
-            waiting = [site for site in sites if site.name not in times]
-            for site, reply in zip(waiting, ask_all(waiting, "progress", after=after)):
-                if reply["fatal"]:
-                    raise ClusterError(f"the producer of {site.name} gave up: {reply['fatal']}")
-                if reply["at"] is not None:
-                    times[site.name] = reply["at"]
-            if time.monotonic() > deadline and len(times) < len(sites):
-                late = ", ".join(site.name for site in sites if site.name not in times)
-                raise ClusterError(f"no acknowledgement for {late} within {seconds:g} s")
-            time.sleep(0.01)
-        return times
+        return wait_served(self.sites if sites is None else sites, after, seconds, "acknowledgement")
 
     def pause_writing(self, seconds):
         """Stops writing and waits for the answers. Raises ClusterError if a record gets none."""
@@ -168,8 +158,8 @@ class Stage:
             found = set(admin.list_topics(timeout=seconds).topics)
         except KafkaException as error:
             raise ClusterError(f"the topics cannot be listed: {error}") from error
-        if found != self.topics:
-            raise ClusterError(f"the topics are {sorted(found)}, not {sorted(self.topics)}")
+        if found != (expected := self.topics | set(QUEUES)):
+            raise ClusterError(f"the topics are {sorted(found)}, not {sorted(expected)}")
 
     def compare_nodes(self, seconds):
         """Waits until all nodes have the same log and the same state. They must agree after healing."""
@@ -196,7 +186,7 @@ class Stage:
 
     def close(self, keep=None):
         """Ends all processes and deletes the data. First copies logs and histories to the folder `keep`, if given."""
-        for site in self.sites:
+        for site in self.sites + self.queues.sites:
             site.close()
         for node in self.cluster.nodes:
             node.signal(signal.SIGCONT)
