@@ -12,12 +12,15 @@ from pathlib import Path
 import pytest
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
+from amqp_client import Client  # noqa: E402
 from nodes import Cluster, default_root, ephemeral_cluster, require_binary  # noqa: E402
 from wire import create_topic  # noqa: E402
 
 OFFSET = int(os.environ.get("CLUSTER_TEST_OFFSET") or 1000)
 # Members of the consumer protocol get these times from the broker. Classic members have the same in these tests.
 QUICK_MEMBERS = ("--group-consumer-session-ms", "6000", "--group-consumer-heartbeat-ms", "500")
+# Port of a RabbitMQ on this machine. The AMQP tests then run against it, which checks what they expect.
+RABBITMQ = int(os.environ.get("CLUSTER_TEST_RABBITMQ") or 0)
 _numbers = itertools.count(1)
 
 
@@ -25,6 +28,11 @@ def pytest_configure():
     # SIGTERM and SIGHUP interrupt the run as Ctrl-C does, so that the fixtures stop their nodes.
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
+
+
+def pytest_runtest_setup(item):
+    if RABBITMQ and "cluster" in item.fixturenames:
+        pytest.skip("tests what only Holdfast does")
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -148,3 +156,23 @@ def topic(cluster):
 
 def kafka_ports(cluster):
     return [node.kafka_port for node in cluster.running()]
+
+
+def follower(cluster):
+    leader = cluster.wait_ready(60, cluster.running())
+    return next(node for node in cluster.running() if node is not leader)
+
+
+@pytest.fixture
+def amqp_port(request):
+    """AMQP port of a follower of the shared cluster, so that the relay to the leader is tested as well."""
+    return RABBITMQ or follower(request.getfixturevalue("cluster")).amqp_port
+
+
+@pytest.fixture
+def amqp(amqp_port):
+    """An AMQP client. Its queues and exchanges are deleted after the test."""
+    with Client(amqp_port) as made:
+        yield made
+    with Client(amqp_port) as cleaner:
+        cleaner.remove_all(made.names)
