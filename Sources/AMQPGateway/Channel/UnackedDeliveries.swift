@@ -3,7 +3,7 @@ import Node
 
 struct UnackedDelivery {
     /// Memory that a delivery is taken to use, in bytes.
-    static var cost: Int { 64 }
+    static var cost: Int { MemoryLayout<Self>.stride + 8 }
 
     let tag: UInt64
     let receipt: Receipt
