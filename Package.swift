@@ -51,6 +51,8 @@ let package = Package(
         .testTarget(name: "KafkaWireTests", dependencies: ["KafkaWire", "Records", "Bytes", "TestSupport"]),
         .testTarget(name: "GatewayCoreTests", dependencies: ["GatewayCore", "KafkaGateway", "KafkaWire", "Node", "Simulator", "Broker", "Records", "Bytes", "Ports"]),
         .testTarget(name: "KafkaGatewayTests", dependencies: ["KafkaGateway", "GatewayCore", "KafkaWire", "Node", "Simulator", "Broker", "Records", "Digests", "Bytes", "Ports", "TestSupport"]),
+        .testTarget(name: "AMQPWireTests", dependencies: ["AMQPWire", "Records", "Bytes", "TestSupport"]),
+        .testTarget(name: "AMQPGatewayTests", dependencies: ["AMQPGateway", "AMQPWire", "GatewayCore", "Node", "Simulator", "Broker", "Records", "Digests", "Bytes", "TestSupport"]),
         .testTarget(name: "SystemIOTests", dependencies: ["SystemIO", "Bytes", "Ports", "TestSupport"]),
         .testTarget(name: "HoldfastClientTests", dependencies: ["HoldfastClient", "holdfast", "KafkaWire", "Records", "Compression", "Digests", "SystemIO", "Server", "Bytes", "TestSupport"]),
         .testTarget(

@@ -1,0 +1,134 @@
+import AMQPWire
+import Broker
+import Bytes
+import Records
+import TestSupport
+import Testing
+
+@testable import AMQPGateway
+@testable import Node
+
+struct ConsumeTests {
+    private static func qos(_ count: UInt16, isGlobal: Bool = false) -> ByteSlice {
+        .methods(.qos(size: 0, count: count, isGlobal: isGlobal))
+    }
+
+    @Test func thePrefetchOfAConsumerMayGrowWhileItRuns() throws {
+        let client = try AMQPCluster().connect(declaring: "q")
+        #expect(try client.call(.publish("a", "b", "c", "d", "e"), Self.qos(1), .consume()).delivered == ["a"])
+        #expect(try client.call(.ack(1)).delivered == ["b"])
+        #expect(try client.call(Self.qos(2)).delivered == ["c"])
+        #expect(try client.call(.ack(0, multiple: true)).delivered == ["d", "e"])
+    }
+
+    @Test(arguments: [false, true]) func aGlobalPrefetchCountsOverTheChannel(isTransaction: Bool) throws {
+        let client = try AMQPCluster().connect(declaring: "q", "r")
+        try client.call(.publish("a"), .publish("b", "c", to: "r"), Self.qos(1, isGlobal: true))
+        #expect(try client.call(.consume()).delivered == ["a"] && client.call(.consume("r")).delivered.isEmpty)
+        if isTransaction { try client.expect([.txSelectOk], for: .methods(.txSelect), .ack(1)) }
+        #expect(try client.call(isTransaction ? .methods(.txCommit) : .ack(1)).delivered == ["b"])
+        #expect(try client.call(Self.qos(0, isGlobal: true)).delivered == ["c"])
+    }
+
+    @Test func aConsumerWithAFullSocketGetsMoreWhenItDrains() throws {
+        let client = try AMQPCluster().connect(declaring: "q")
+        client.socket.queuedBytes = 1 << 20
+        #expect(try client.call(.publish("a"), .consume("q", .noAck)).delivered.isEmpty)
+        client.socket.queuedBytes = 0
+        client.socket.link?.drained()
+        client.cluster.nodes.settle()
+        #expect(try client.replies().delivered == ["a"])
+    }
+
+    @Test func onlyRejectsAndLostChannelsCountAsFailures() throws {
+        let client = try AMQPCluster().connect(declaring: "q")
+        try client.call(.publish("a") { $0.headers = ["k": .void] }, .get)
+        let returns: [(ByteSlice, count: Int64?)] = [
+            (.methods(.nack(tag: 1, multiple: false, requeue: true)), nil), (.methods(.recover(requeue: true)), nil),
+            (.methods(.reject(tag: 3, requeue: true)), 1), (.methods(.channelClose(CloseReply()), .channelOpen), 2),
+        ]
+        for (input, count) in returns {
+            let reply = try #require(try client.call(input, .get).last)
+            guard case .getOk(_, true, "", "q", 0) = reply.method else { throw TestFailure("\(reply.method)") }
+            #expect(reply.properties.headers?["x-delivery-count"]?.integer == count)
+            #expect(reply.properties.headers?["k"] == .void)
+        }
+        #expect(try client.ending(after: .ack(1), .ack(1)) == "channel 406")
+    }
+
+    @Test func deliveriesOfACancelledConsumerCanStillBeAcked() throws {
+        let client = try AMQPCluster().connect(declaring: "q")
+        try client.call(.publish("a"), .consume())
+        try client.expect([.cancelOk(consumer: "q")], for: .methods(.cancel(consumer: "q")), .publish("b"), .ack(1))
+        client.disconnect()
+        #expect(try client.cluster.connect().drain() == ["b"])
+    }
+
+    @Test func aConsumerHearsThatItsQueueIsDeleted() throws {
+        let client = try AMQPCluster().connect(declaring: "q")
+        try client.call(.publish("a"), .consume())
+        try client.cluster.connect().call(.methods(.queueDelete(name: "q", ifUnused: false, ifEmpty: false)))
+        try client.expect([.cancel(consumer: "q", noWait: true)], for: .ack(1))
+        try client.declare("q")
+        try client.expect([.consumeOk(consumer: "q")], for: .consume())
+    }
+
+    @Test func aConnectionThatEndsWhileItWaitsLeavesNothingBehind() throws {
+        let cluster = try AMQPCluster(count: 3)
+        let other = try cluster.connect(declaring: "q")
+        try other.call(.publish("a"))
+        for input in [.get, .consume(), .methods(.queueDeclare(name: "own", options: .exclusive))] as [ByteSlice] {
+            let client = try cluster.connect()
+            client.send(input)
+            cluster.turn()
+            client.disconnect()
+            cluster.settle()
+        }
+        try other.expect(
+            [.queueDeclareOk(name: "q", messages: 1, consumers: 0)], for: .methods(.queueDeclare(name: "q")))
+        #expect(try other.ending(after: .methods(.queueDeclare(name: "own", options: .passive))) == "channel 404")
+    }
+
+    @Test func anEmptyNameIsTheQueueThatTheServerHasNamed() throws {
+        let client = try AMQPCluster().connect()
+        let declare = ByteSlice.methods(.queueDeclare(name: "", options: .exclusive))
+        let names = try client.call(declare, declare).compactMap {
+            if case .queueDeclareOk(let name, _, _) = $0.method { name } else { nil }
+        }
+        try #require(names.count == 2 && names[0] != names[1] && names[1].hasPrefix("amq.gen-"))
+        #expect(try client.call(.publish("a", to: names[1])).isEmpty && client.drain("") == ["a"])
+    }
+
+    @Test func aDirectReplyReachesOnlyTheChannelThatAsked() throws {
+        let cluster = try AMQPCluster()
+        let (client, server, stranger) = (try cluster.connect(declaring: "q"), try cluster.connect(), cluster.dial())
+        try stranger.open(host: "other")
+        try client.call(.consume(Channel.replyQueue, .noAck), .publish("ask") { $0.replyTo = Channel.replyQueue })
+        let key = try #require(try server.call(.get).last?.properties.replyTo)
+        let answer = ByteSlice.publish("answer", to: key, isMandatory: true)
+        let returned = AMQPMethod.returned(code: 312, text: "NO_ROUTE", exchange: "", key: key)
+        try stranger.expect([returned], for: answer)
+        try server.expect([], for: answer)
+        #expect(try client.replies().delivered == ["answer"])
+        client.disconnect()
+        try server.expect([returned], for: answer)
+    }
+
+    @Test func unackedDeliveriesBehaveLikeAPlainList() {
+        let receipt = Receipt(queue: 1, message: .init(offset: 0, size: 0, priority: 0), failures: 0)
+        var random = SplitMix64(seed: 1)
+        var (unacked, plain, last) = (UnackedDeliveries(), [UInt64](), UInt64(0))
+        for _ in 0..<3000 {
+            last += 1 + random.next() % 2
+            unacked.append(UnackedDelivery(tag: last, receipt: receipt, consumer: nil))
+            plain.append(last)
+            let (tag, multiple) = (last - min(last, random.next() % 12), random.next() % 8 == 0)
+            let isAll = tag == 0 && multiple
+            let expected = isAll ? plain : plain.contains(tag) ? plain.filter { multiple ? $0 <= tag : $0 == tag } : []
+            var removed: [UnackedDelivery] = []
+            let isKnown = unacked.remove(tag, multiple: multiple) { removed.append($0) }
+            #expect(isKnown == !expected.isEmpty && removed.map(\.tag) == expected)
+            if random.next() % 4 == 0 { unacked.restore(removed) } else { plain.removeAll(where: expected.contains) }
+        }
+    }
+}

@@ -1,0 +1,116 @@
+import AMQPGateway
+import AMQPWire
+import Broker
+import Bytes
+import Digests
+import GatewayCore
+import Records
+import TestSupport
+import Testing
+
+struct HandshakeTests {
+    private func clusterWithUser() throws -> AMQPCluster {
+        let cluster = try AMQPCluster()
+        let salt = ByteSlice(utf8: "salt")
+        let salted = Digest.sha256.pbkdf2(ByteSlice(utf8: "secret"), salt: salt, iterations: 4096)
+        let credential = ScramCredential(.sha256, salt: salt, iterations: 4096, saltedPassword: salted)
+        cluster.apply(.access(.setCredential(user: "ann", .sha256, credential)))
+        return cluster
+    }
+
+    private func amqplain(_ password: ByteString) -> ByteSlice {
+        let table: FieldTable = ["LOGIN": .text("ann"), "PASSWORD": .text(password)]
+        return .login("AMQPLAIN", ByteString(table.encoded.dropFirst(4)))
+    }
+
+    @Test func onlyTheRightPasswordOrACertificateLogsIn() throws {
+        let cluster = try clusterWithUser()
+        let cases: [(login: ByteSlice, certificate: String?, ending: String)] = [
+            (.login("PLAIN", "\0ann\0secret"), nil, "open"), (amqplain("secret"), nil, "open"),
+            (.login("EXTERNAL", ""), "ann", "open"), (.login("PLAIN", "\0ann\0secret"), "bob", "open"),
+            (.login("EXTERNAL", ""), "bob", "channel 406"), (.login("EXTERNAL", "ann"), nil, "connection 403"),
+            (.login("PLAIN", "\0ann\0wrong"), "ann", "connection 403"), (amqplain("wrong"), nil, "connection 403"),
+            (.login(), nil, "connection 403"), (.login("PLAIN", "ann"), nil, "connection 403"),
+            (.login("AMQPLAIN", "\u{9}a"), nil, "connection 502"), (.login("ODD", ""), nil, "connection 503"),
+            (AMQPFrame.protocolHeader, "ann", "connection 504"),
+        ]
+        for (number, (login, certificate, ending)) in cases.enumerated() {
+            let client = cluster.dial(from: "10.0.0.9", needsLogin: true, user: certificate)
+            let message = ByteSlice.publish("x") { $0.userID = "ann" }
+            #expect(try client.ending(after: login, .opening(), message) == ending, "\(number)")
+        }
+    }
+
+    @Test func deletingAUserEndsItsLoginsByPasswordOnly() throws {
+        let cluster = try clusterWithUser()
+        let (first, second) = (cluster.dial(needsLogin: true), cluster.dial(needsLogin: true, user: "ann"))
+        try first.call(amqplain("secret"), .opening())
+        try second.call(.login("EXTERNAL", ""), .opening())
+        cluster.apply(.access(.setCredential(user: "ann", .sha256, nil)))
+        #expect(first.socket.closeReason == "user ann was deleted" && second.socket.closeReason == nil)
+    }
+
+    @Test(arguments: [false, true]) func guestsComeFromThisHostUnlessASettingSaysOtherwise(allows: Bool) throws {
+        let cluster = try AMQPCluster(amqp: { $0.allowsRemoteGuests = allows })
+        for host in ["127.0.0.2", "::1", "10.0.0.9"] {
+            let message = ByteSlice.publish("x") { $0.userID = "guest" }
+            let ending = try cluster.dial(from: host).ending(after: .login(), .opening(), message)
+            #expect(ending == (host == "10.0.0.9" && !allows ? "connection 403" : "open"))
+        }
+    }
+
+    @Test func eightKibibytesMayComeBeforeTheLogin() throws {
+        let cluster = try AMQPCluster()
+        let large = ByteSlice.login("PLAIN", ByteString("\0guest\0" + String(repeating: "p", count: 8000)))
+        #expect(try cluster.dial().ending(after: large, .opening()) == "open")
+        let announced = ByteSlice([1, 0, 0, 0, 0, 32, 1])
+        let heartbeats = ByteSlice.frames { for _ in 0...1025 { $0.heartbeat() } }
+        for input in [announced, heartbeats] {
+            #expect(try cluster.dial().ending(after: AMQPFrame.protocolHeader, input) == "connection 501")
+        }
+    }
+
+    @Test func aClientThatDoesNotFinishTheHandshakeIsClosed() throws {
+        let cluster = try AMQPCluster(clients: { $0.access.loginMilliseconds = 1000 })
+        let (slow, quick) = (cluster.dial(), try cluster.connect())
+        try slow.call(.login())
+        cluster.nodes.run(milliseconds: 1500)
+        #expect(slow.socket.closeReason?.contains("handshake") == true && quick.socket.closeReason == nil)
+    }
+
+    @Test func aClientOfAnotherProtocolGetsOurHeader() throws {
+        let client = try AMQPCluster().dial()
+        client.send(ByteSlice(utf8: "GET / HTTP/1.1\r\n"))
+        #expect(client.socket.received.protocolHeader() == AMQPFrame.protocolHeader && client.socket.closeReason != nil)
+    }
+
+    @Test func limitsOutsideTheOfferAreRefused() throws {
+        let cluster = try AMQPCluster()
+        for (channels, frame) in [(0, 4096), (2048, 4096), (1, 0), (1, 4095), (1, 131_073)] as [(UInt16, UInt32)] {
+            let tune = AMQPMethod.connectionTuneOk(channelMax: channels, frameMax: frame, heartbeat: 0)
+            #expect(try cluster.dial().ending(after: .login(), .methods(tune, on: 0)) == "connection 530")
+        }
+    }
+
+    @Test func aClusterOfTheLevelBeforeSaysHowToUpgrade() throws {
+        let cluster = try AMQPCluster(node: { $0.levels = .first ... .quotas })
+        guard case .connectionClose(let reply) = try cluster.dial().call(.login(), .opening()).last?.method else {
+            throw TestFailure("the connection is not closed")
+        }
+        #expect(reply.code == 540 && reply.text.description.contains("holdfast cluster upgrade"))
+    }
+
+    @Test func twoMissedHeartbeatsEndAConnectionAndReturnItsMessages() throws {
+        let cluster = try AMQPCluster(clients: { $0.idleMilliseconds = 1500 })
+        let (without, client) = (try cluster.connect(declaring: "q"), try cluster.connect(heartbeat: 1))
+        try client.call(.publish("a"), .get)
+        for _ in 0..<2 {
+            cluster.nodes.run(milliseconds: 1900)
+            try client.call(.frames { $0.heartbeat() })
+        }
+        #expect(client.socket.closeReason == nil && (4...8).contains(client.heartbeats))
+        cluster.nodes.run(milliseconds: 2500)
+        #expect(client.socket.closeReason?.hasPrefix("missed heartbeats") == true)
+        #expect(try without.drain() == ["a"] && without.heartbeats == 0, "a client without heartbeats may be silent")
+    }
+}

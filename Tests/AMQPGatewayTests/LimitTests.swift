@@ -1,0 +1,116 @@
+import AMQPGateway
+import AMQPWire
+import Broker
+import Bytes
+import GatewayCore
+import Records
+import TestSupport
+import Testing
+
+/// Rights, quotas, and the bounds on memory, log and disk.
+struct LimitTests {
+    private static func text(_ count: Int) -> String { String(repeating: "x", count: count) }
+
+    @Test func eachMethodNeedsItsRights() throws {
+        let cluster = try AMQPCluster(clients: { ($0.access.isEnforced, $0.access.superUsers) = (true, ["User:a"]) })
+        let admin = try cluster.connect(declaring: "q", "r", user: "a")
+        try admin.call(.methods(.exchangeDeclare(name: "e", type: "direct")))
+        let dead: FieldTable = ["x-dead-letter-exchange": .text(""), "x-dead-letter-routing-key": .text("q")]
+        let cases: [(ByteSlice, [(AclOperation, String)])] = [
+            (.publish("a"), [(.write, "q")]), (.publish("a", by: "e"), [(.write, "e")]), (.get, [(.read, "q")]),
+            (.publish("a") { $0.headers = ["BCC": .array([.text("r")])] }, [(.write, "q"), (.write, "r")]),
+            (.consume(), [(.read, "q")]), (.methods(.queuePurge(name: "q")), [(.read, "q")]),
+            (.methods(.queueDeclare(name: "q", options: .passive)), [(.describe, "q")]),
+            (.methods(.queueBind(queue: "q", exchange: "e", key: "")), [(.write, "q"), (.read, "e")]),
+            (
+                .methods(.exchangeBind(destination: "e", source: "amq.topic", key: "")),
+                [(.write, "e"), (.read, "amq.topic")]
+            ),
+            (.methods(.queueDeclare(name: "d", arguments: dead)), [(.create, "d"), (.read, "d"), (.write, "q")]),
+            (
+                .methods(.exchangeDeclare(name: "f", type: "topic", arguments: ["alternate-exchange": .text("e")])),
+                [(.create, "f"), (.read, "f"), (.write, "e")]
+            ),
+            (.methods(.queueDelete(name: "d", ifUnused: false, ifEmpty: false)), [(.create, "d")]),
+            (.methods(.exchangeDelete(name: "f", ifUnused: false)), [(.create, "f")]),
+        ]
+        for (number, (input, rights)) in cases.enumerated() {
+            // Each right is left out once. The last user has them all.
+            for missing in 0...rights.count {
+                let user = "user-\(number)-\(missing)"
+                let bindings = rights.enumerated().filter { $0.offset != missing }.map { _, right in
+                    AclBinding(
+                        resource: AclResource(type: .topic, name: right.1),
+                        rule: AclRule(principal: "User:" + user, host: "*", operation: right.0, isDenial: false))
+                }
+                if !bindings.isEmpty { cluster.apply(.access(.add(bindings))) }
+                let ending = try cluster.connect(user: user).ending(after: input)
+                #expect(ending == (missing == rights.count ? "open" : "channel 403"), "\(user)")
+            }
+        }
+    }
+
+    @Test func byteQuotasPauseAPublisherAndAConsumer() throws {
+        let cluster = try AMQPCluster()
+        let changes = [QuotaKind.producerByteRate, .consumerByteRate].map {
+            QuotaChange(kind: $0, bits: 1000.0.bitPattern)
+        }
+        cluster.apply(.quotas(.set(QuotaEntity(user: .standard, client: nil), changes: changes)))
+        let (publisher, consumer) = (try cluster.connect(declaring: "q", user: "a"), try cluster.connect(user: "b"))
+        #expect(try consumer.call(.consume("q", .noAck)).count == 1)
+        try publisher.call(.publish(Self.text(11_000)))
+        #expect(try !publisher.socket.isReading && consumer.replies().delivered.count == 1)
+        try cluster.connect(user: "c").call(.publish("next"))
+        #expect(try consumer.replies().isEmpty)
+        cluster.nodes.run(milliseconds: 2000)
+        #expect(try publisher.socket.isReading && consumer.replies().delivered == ["next"])
+    }
+
+    @Test func unfinishedMessagesOfOneConnectionAreBounded() throws {
+        let client = try AMQPCluster().connect()
+        let begin = { ByteSlice.joined([.methods(.channelOpen, on: $0), .beginning(size: 15 << 20, on: $0)]) }
+        #expect(try client.ending(after: begin(2), begin(3), begin(4), begin(5)) == "open")
+        #expect(try client.ending(after: begin(6)) == "connection 506" && client.cluster.gateway.metrics.heldBytes == 0)
+    }
+
+    @Test func largeMessagesWaitUntilTheClientThatHoldsMostIsClosed() throws {
+        let cluster = try AMQPCluster(amqp: { $0.maximumHeldBytes = 1 << 20 })
+        let (hoarder, large, small) = try (cluster.connect(declaring: "q"), cluster.connect(), cluster.connect())
+        try hoarder.call(.beginning(size: 2 << 20))
+        try large.call(.publish(Self.text(300_000)))
+        #expect(try small.call(.publish("a")).isEmpty && small.drain() == ["a"] && !large.socket.isReading)
+        cluster.nodes.run(milliseconds: 5500)
+        #expect(try hoarder.ending() == "connection 506" && large.drain().map(\.utf8.count) == [300_000])
+    }
+
+    @Test func publishersWaitForACongestedLogAndOthersAreStillRead() throws {
+        let cluster = try AMQPCluster(count: 3, node: { $0.maximumUncommittedBytes = 10_000 })
+        let (publisher, other) = (try cluster.connect(declaring: "q"), try cluster.connect())
+        publisher.send(.methods(.confirmSelect(noWait: true)), .joined((0..<50).map { _ in .publish(Self.text(6000)) }))
+        cluster.turn()
+        #expect(cluster.gateway.metrics.published == 2 && !publisher.socket.isReading)
+        other.send(.methods(.channelFlow(isActive: true)))
+        cluster.turn()
+        #expect(try other.replies().count == 1 && other.socket.isReading)
+        #expect(try publisher.call().last?.method == .ack(tag: 50, multiple: true))
+    }
+
+    @Test func lowDisksBlockPublishesButNotAcks() throws {
+        let cluster = try AMQPCluster(node: { $0.minimumFreeBytes = 64 << 10 })
+        let (client, flood) = (try cluster.connect(declaring: "q", "r"), try cluster.connect(heartbeat: 1))
+        func leave(free: UInt64) {
+            cluster.leader.disk.capacity = cluster.leader.disk.usedBytes + free
+            cluster.nodes.run(milliseconds: 1000)
+        }
+        try client.call(.publish("a", "b"), .methods(.qos(size: 0, count: 1, isGlobal: false)), .consume())
+        leave(free: 60 << 10)
+        try client.expect([.connectionBlocked(reason: "low on disk")], for: .publish("c", to: "r"), .methods(.txSelect))
+        #expect(try client.call(.ack(1)).delivered == ["b"])
+        try flood.call(.publish(Self.text(1_400_000), to: "nowhere"))
+        cluster.nodes.run(milliseconds: 3000)
+        #expect(!flood.socket.isReading && flood.socket.closeReason == nil, "a paused client is not taken for dead")
+        leave(free: 1 << 30)
+        try client.expect([.connectionUnblocked, .txSelectOk])
+        #expect(try client.drain("r") == ["c"] && flood.socket.isReading)
+    }
+}

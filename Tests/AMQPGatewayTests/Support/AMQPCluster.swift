@@ -1,0 +1,69 @@
+import AMQPGateway
+import Broker
+import GatewayCore
+import Node
+import Simulator
+import TestSupport
+
+/// Nodes with AMQP gateways, over simulated disks, links and clocks. They run only while a test calls a method.
+final class AMQPCluster {
+    let nodes: SimulatedCluster
+    let leader: Machine
+    let gateway: AMQPGateway
+
+    /// Starts the nodes, and waits for a leader. Clients connect to that node.
+    init(
+        count: Int = 1, node: (inout NodeSettings) -> Void = { _ in }, amqp: (inout AMQPSettings) -> Void = { _ in },
+        clients: (inout GatewaySettings) -> Void = { _ in }
+    ) throws {
+        var (nodeSettings, amqpSettings, clientSettings) = (NodeSettings(), AMQPSettings(), GatewaySettings())
+        nodeSettings.log.segmentBytes = 16 << 10
+        node(&nodeSettings)
+        amqp(&amqpSettings)
+        clients(&clientSettings)
+        let nodes = try SimulatedCluster(count: count, seed: 7, settings: nodeSettings)
+        guard nodes.run(until: { nodes.leader != nil }), let leader = nodes.leader else {
+            throw TestFailure("no leader was elected")
+        }
+        (self.nodes, self.leader) = (nodes, leader)
+        gateway = AMQPGateway(leader.serve(clientSettings).gateways, settings: amqpSettings)
+        nodes.run(milliseconds: 50)
+    }
+
+    deinit { for member in nodes.members where member.node != nil { nodes.crash(member, losesPower: false) } }
+
+    /// A client that has not sent anything yet. `user` is the subject of its certificate.
+    func dial(from host: String = "127.0.0.1", needsLogin: Bool = false, user: String? = nil) -> AMQPClient {
+        let client = AMQPClient(self, host: host)
+        let listener = AMQPListener.plain.listener(needsLogin: needsLogin)
+        client.socket.link = gateway.hub.open(client.socket, by: listener, of: gateway, user: user)
+        return client
+    }
+
+    /// A client whose channel 1 is open. It has declared `queues`.
+    func connect(declaring queues: String..., user: String? = nil, heartbeat: UInt16 = 0) throws -> AMQPClient {
+        let client = dial(user: user)
+        try client.open(heartbeat: heartbeat)
+        for queue in queues { try client.declare(queue) }
+        return client
+    }
+
+    /// Runs until all work is done, also that which the desk puts off for a moment.
+    func settle() {
+        nodes.settle()
+        nodes.run(milliseconds: 2 * nodes.settings.tickMilliseconds)
+    }
+
+    /// Ends a turn of the leader's event loop. Time, disks and links stand still, so nothing is committed.
+    func turn() { leader.endTurn() }
+
+    func apply(_ command: Command) {
+        gateway.hub.propose([command]) { _ in }
+        settle()
+    }
+
+    /// Cuts the leader off from all other nodes.
+    func isolateLeader() {
+        for other in nodes.members where other !== leader { nodes.network.setLink(leader.id, other.id, up: false) }
+    }
+}

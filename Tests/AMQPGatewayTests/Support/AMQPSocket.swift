@@ -1,0 +1,35 @@
+import AMQPWire
+import Bytes
+import GatewayCore
+import Node
+
+/// Client connection in memory, as the gateway sees it.
+final class AMQPSocket: ClientConnection {
+    let clientHost: String
+    weak var link: ClientLink?
+    /// Bytes from the gateway that the test has not taken yet.
+    var received = FrameSplitter(maximumFrame: 128 << 10)
+    var queuedBytes = 0
+    private(set) var isReading = true
+    private(set) var closeReason: String?
+    /// Chunks that wait because the gateway does not read.
+    private var unread: [ByteSlice] = []
+
+    init(host: String) { clientHost = host }
+
+    func send(_ pieces: [StoredBytes]) { for case .memory(let slice) in pieces { received.append(slice) } }
+
+    func close(reason: String) { closeReason = reason }
+
+    func setReading(_ enabled: Bool) {
+        isReading = enabled
+        while isReading, !unread.isEmpty { link?.receive(unread.removeFirst()) }
+    }
+
+    /// Delivers `bytes` to the gateway in chunks, as a socket does.
+    func deliver(_ bytes: ByteSlice) {
+        let size = 64 << 10
+        unread += stride(from: 0, to: bytes.count, by: size).map { bytes.slice($0, min(size, bytes.count - $0)) }
+        setReading(isReading)
+    }
+}
