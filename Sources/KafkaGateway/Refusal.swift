@@ -33,3 +33,10 @@ struct Refusal: Error {
     static let unknownPartition = Refusal(.unknownPartition)
     static let unknownTopic = Refusal(.unknownTopicOrPartition, "this node knows no topic of that name")
 }
+
+extension Refusal {
+    /// Refusal for a topic that does not exist. Only then is its name checked: a queue's may break Kafka's rules.
+    static func missingTopic(_ name: String) -> Refusal {
+        TopicName.fault(of: name).map { Refusal(.invalidTopicName(name, $0)) } ?? .unknownTopic
+    }
+}

@@ -29,7 +29,9 @@ extension KafkaSession {
         guard let topics = request.topics else { return true }
         return topics.contains { topic in
             guard let name = topic.name else { return gateway.broker.topic(id: TopicID(topic.topicId)) == nil }
-            return isUnknownHere(name)
+            // Clients give up on an invalid name. So only the leader may say that it is not the topic of a queue.
+            let isEscaped = name.utf8.contains { $0 == UInt8(ascii: "%") || $0 == UInt8(ascii: "/") }
+            return isEscaped ? gateway.broker.topicNumber(named: name) == nil : isUnknownHere(name)
         }
     }
 

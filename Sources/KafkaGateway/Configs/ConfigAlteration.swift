@@ -47,8 +47,7 @@ struct ConfigAlteration {
     }
 
     private func planTopic(_ broker: Broker) throws(Refusal) -> Command {
-        if let fault = TopicName.fault(of: resource.name) { throw Refusal(.invalidTopicName(resource.name, fault)) }
-        guard let topic = broker.topic(named: resource.name) else { throw .unknownTopic }
+        guard let topic = broker.topic(named: resource.name) else { throw .missingTopic(resource.name) }
         let changes = try settled(ConfigCatalog.all, broker.configs.topicDefaults + topic.overrides)
         return .topics(.configure(topic: topic.number, changes: changes, replacesAll: replacesAll))
     }

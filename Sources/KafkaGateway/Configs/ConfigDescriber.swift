@@ -33,10 +33,7 @@ struct ConfigDescriber {
 
     private func describeTopic(_ resource: DescribeConfigsRequest.Resource) -> DescribeConfigsResponse.Resource {
         let name = resource.resourceName
-        if let fault = TopicName.fault(of: name) {
-            return Self.refused(resource, Refusal(.invalidTopicName(name, fault)))
-        }
-        guard let topic = gateway.broker.topic(named: name) else { return Self.refused(resource, .unknownTopic) }
+        guard let topic = gateway.broker.topic(named: name) else { return Self.refused(resource, .missingTopic(name)) }
         let configs = TopicConfig.all(overrides: topic.overrides, brokers: gateway.broker.configs.brokers)
         return described(resource, configs.map { config in
             describe(config.definition, config.value, config.source, synonyms: config.candidates.map {
