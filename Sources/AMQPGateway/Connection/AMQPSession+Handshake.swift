@@ -122,7 +122,8 @@ extension AMQPSession {
         guard link.client.isAnonymous else { return offerTune(to: link.client.user) }
         let host = link.client.host
         guard host.hasPrefix("127.") || host == "::1" || gateway.settings.allowsRemoteGuests else {
-            throw AMQPError(.accessRefused, "without logins, only clients on this host may connect; \(host) is not")
+            throw AMQPError(
+                .accessRefused, "guests may connect only on loopback, not from \(host); see the setting amqp-login")
         }
         offerTune(to: name ?? link.client.user)
     }
@@ -161,10 +162,12 @@ extension AMQPSession {
 
     private func open(_ host: ByteString, _ frame: AMQPFrame) throws(AMQPError) {
         guard let desk = gateway.currentDesk() else {
+            guard gateway.replica.level >= .queues else {
+                throw AMQPError(.notImplemented, "the cluster's level has no queues; run `holdfast cluster upgrade`")
+            }
             guard gateway.replica.isLeader else { throw .notLeading }
             // A new leader has no desk until the first entry of its term is applied.
-            if gateway.replica.admission == nil || gateway.replica.level >= .queues { return postpone(frame) }
-            throw AMQPError(.notImplemented, "this cluster's level has no queues yet; run `holdfast cluster upgrade`")
+            return postpone(frame)
         }
         seat = Seat(desk: desk, client: desk.newClient(), host: host)
         phase = .open
