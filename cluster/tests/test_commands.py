@@ -24,7 +24,7 @@ def run(*arguments, stdin=None, seconds=60, **variables):
 
 
 COMMANDS = ["serve", "format", "health", "status", "topic", "group", "quota", "user", "acl", "produce", "consume",
-            "outcome", "bench", "verify", "context", "completion", "token"]
+            "outcome", "bench", "verify", "context", "completion", "token", "queue", "exchange"]
 
 
 @pytest.mark.parametrize("command", COMMANDS)
@@ -263,6 +263,7 @@ def test_up_down_kill_and_start_can_be_repeated(scratch):
             done = script("up")
             assert done.returncode == 0, done.stderr
             assert f"127.0.0.1:{ports.of('kafka', 3)}" in done.stdout and "kcat" in done.stdout
+            assert f"127.0.0.1:{ports.of('amqp', 3)}" in done.stdout
         assert script("status").returncode == 0
         assert "not between" not in script("kill", "leader").stdout
         assert script("status").returncode == 1
