@@ -10,6 +10,7 @@ import subprocess
 import confluent_kafka
 import pytest
 
+from amqp_client import Client, bodies
 from clients import Kcat
 from keys import keyed_environment
 from nodes import wait_until
@@ -110,6 +111,11 @@ def test_a_restored_cluster_has_everything_and_goes_on(single, new_cluster, scra
     begin(producer, b"open")
     holdfast(single, "user", "set", "alice", "--bootstrap", single.bootstrap, given="secret\n")
     holdfast(single, "group", "reset-offsets", "readers", "--topic", "t", "--to", 17, "--bootstrap", single.bootstrap)
+    with Client(single.leader().amqp_port) as client:
+        queue = client.bound_queue("amq.topic", "job.#")
+        client.publish(queue, b"held", b"acked", b"ready")
+        client.take(queue)
+        client.channel.basic_ack(client.take(queue).tag)
 
     def listings(cluster):
         commands = (["user", "list"], ["group", "describe", "readers"])
@@ -127,6 +133,9 @@ def test_a_restored_cluster_has_everything_and_goes_on(single, new_cluster, scra
     assert new.leader().status()["cluster"] != single.shape.cluster_id
     assert producer_id(new) > late_producer
     assert listings(new) == before
+    with Client(new.nodes[0].amqp_port) as client:
+        client.publish("job.new", b"new", exchange="amq.topic")
+        assert bodies(client.drain(queue)) == [b"held", b"ready", b"new"]
     producer = transactional(new)
     begin(producer, b"new")
     producer.commit_transaction(30)

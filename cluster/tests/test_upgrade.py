@@ -1,16 +1,18 @@
-"""A running cluster changes its build node by node. `--max-cluster-level 1` stands for the older build."""
+"""A running cluster changes its build node by node. `--max-cluster-level 2` stands for the older build."""
 
 import subprocess
 
 import pytest
+from pika.exceptions import AMQPConnectionError
 
+from amqp_client import Client, bodies
 from conftest import kafka_ports
 from nodes import ClusterError, wait_until
 from test_membership import PARTITIONS, finish_and_judge, start_writer, wait_more
 from wire import create_topic
 
 NEW = ("--snapshot-bytes", str(1 << 20))
-OLD = (*NEW, "--max-cluster-level", "1")
+OLD = (*NEW, "--max-cluster-level", "2")
 
 
 def restart(node, build):
@@ -22,11 +24,6 @@ def restart(node, build):
 def holdfast(cluster, *words):
     done = subprocess.run([cluster.binary, *words], capture_output=True, text=True, timeout=60)
     return done.returncode, done.stdout + done.stderr
-
-
-def set_quota(cluster):
-    return holdfast(cluster, "quota", "set", "--user", "ann", "producer_byte_rate=1000",
-                    "--bootstrap", cluster.bootstrap)
 
 
 def test_a_cluster_is_upgraded_under_load_and_can_go_back_before(new_cluster):
@@ -41,26 +38,34 @@ def test_a_cluster_is_upgraded_under_load_and_can_go_back_before(new_cluster):
             wait_more(writer, 500)
 
     roll(cluster.nodes, NEW)
-    code, words = set_quota(cluster)
-    assert code == 1 and "needs cluster level 2" in words, words
+    code, words = holdfast(cluster, "queue", "list", "--admin", cluster.admin)
+    assert code == 1 and "need cluster level 3" in words, words
+    for node in cluster.nodes:
+        with pytest.raises(AMQPConnectionError, match="holdfast cluster upgrade"):
+            Client(node.amqp_port)
     # The old build must read snapshots that the new build has written.
     last = cluster.leader().status()["last"]
     wait_until(lambda: all(node.status()["snapshot"] > last for node in cluster.nodes), 60, "new snapshots")
     roll(cluster.nodes, OLD)
 
     roll(cluster.nodes[:2], NEW)
-    assert "cluster level 1; nodes with an older build: 3" in holdfast(cluster, "status", "--admin", cluster.admin)[1]
-    with pytest.raises(ClusterError, match="node 3 supports only level 1"):
+    assert "cluster level 2; nodes with an older build: 3" in holdfast(cluster, "status", "--admin", cluster.admin)[1]
+    with pytest.raises(ClusterError, match="node 3 supports only levels 1 to 2"):
         cluster.change("upgrade")
     roll(cluster.nodes[2:], NEW)
     cluster.change("upgrade")
-    wait_until(lambda: all(node.status()["level"] == 2 for node in cluster.nodes), 20, "level 2")
-    assert set_quota(cluster)[0] == 0
+    wait_until(lambda: all(node.status()["level"] == 3 for node in cluster.nodes), 20, "level 3")
+    for node in cluster.nodes:
+        with Client(node.amqp_port) as client:
+            client.channel.queue_declare("jobs")
+            client.publish("jobs", b"%d" % node.number)
 
     late = cluster.nodes[0]
     restart(late, OLD)
     late.wait_gone(30)
-    assert "the cluster is at level 2, but this node supports only level 1" in late.log_tail(3)
+    assert "the cluster is at level 3, but this node supports only levels 1 to 2" in late.log_tail(3)
     roll([late], NEW)
     finish_and_judge(cluster, writer)
+    with Client(late.amqp_port) as client:
+        assert bodies(client.drain("jobs")) == [b"1", b"2", b"3"]
     wait_until(lambda: len({str(node.digest()) for node in cluster.nodes}) == 1, 30, "equal states")
