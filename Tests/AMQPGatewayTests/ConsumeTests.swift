@@ -40,6 +40,14 @@ struct ConsumeTests {
         #expect(try client.replies().delivered == ["a"])
     }
 
+    @Test func aConnectionThatIsBeingClosedGetsNoMoreMessages() throws {
+        let cluster = try AMQPCluster()
+        let (client, other) = (try cluster.connect(declaring: "q"), try cluster.connect())
+        try client.call(.consume("q", .noAck))
+        client.socket.link?.close(reason: "its user was deleted")
+        #expect(try other.call(.publish("a")).isEmpty && other.drain() == ["a"])
+    }
+
     @Test func onlyRejectsAndLostChannelsCountAsFailures() throws {
         let client = try AMQPCluster().connect(declaring: "q")
         try client.call(.publish("a") { $0.headers = ["k": .void] }, .get)

@@ -95,6 +95,31 @@ struct LimitTests {
         #expect(try publisher.call().last?.method == .ack(tag: 50, multiple: true))
     }
 
+    @Test func aConnectionWhoseFramesTakeLongGoesOnInALaterTurn() throws {
+        let cluster = try AMQPCluster()
+        let client = try cluster.connect(declaring: "q")
+        var time: UInt64 = 0
+        cluster.gateway.hub.stopwatch = {
+            time += 15_000_000
+            return time
+        }
+        client.send(.joined(Array(repeating: .publish("a"), count: 200)))
+        #expect(cluster.gateway.metrics.published < 50)
+        cluster.settle()
+        #expect(cluster.gateway.metrics.published == 200)
+    }
+
+    @Test func aClientThatDoesNotReadGetsNoFurtherAnswers() throws {
+        let client = try AMQPCluster(clients: { $0.maximumQueuedBytes = 1000 }).connect(declaring: "q")
+        client.socket.queuedBytes = 1000
+        try client.call(.publish("a", "b"))
+        client.send(.get, .get)
+        client.socket.queuedBytes = 1001
+        #expect(try client.call().map(\.body) == ["a"])
+        client.socket.queuedBytes = 0
+        #expect(try client.call().map(\.body) == ["b"])
+    }
+
     @Test func lowDisksBlockPublishesButNotAcks() throws {
         let cluster = try AMQPCluster(node: { $0.minimumFreeBytes = 64 << 10 })
         let (client, flood) = (try cluster.connect(declaring: "q", "r"), try cluster.connect(heartbeat: 1))

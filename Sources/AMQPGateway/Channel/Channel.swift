@@ -78,6 +78,8 @@ final class Channel {
     }
 
     private func handleRare(_ method: AMQPMethod) throws(AMQPError) {
+        // Some of these methods walk over all consumers or deliveries of the channel.
+        session.intake.framesUntilCheck = 0
         switch method {
         case .channelOpen: throw AMQPError(.channelError, "second 'channel.open' seen")
         case .channelClose: close(with: .channelCloseOk)

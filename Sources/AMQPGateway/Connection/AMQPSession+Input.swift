@@ -17,6 +17,8 @@ struct Intake {
     /// Whether a publish waits for disk space. Only acks pass it.
     var isBlocked = false
     var isRunning = false
+    /// Number of frames that may be handled before the session checks again whether it must pause.
+    var framesUntilCheck = 0
     /// Channel whose unfinished message still refers to a receive buffer.
     var borrower: Channel?
     /// Frames that come before those in `AMQPSession.input`.
@@ -80,12 +82,15 @@ extension AMQPSession {
     }
 
     private func handleFrames() {
-        var count = 0
+        intake.framesUntilCheck = 0
         var start: UInt64?
         if intake.isBlocked, !gateway.replica.isIntakeStopped { setBlocked(false) }
         while phase != .closed, link.isOpen, !intake.isWaiting, !intake.isStalled {
-            if count % 64 == 0, mustPause(since: &start) { return stall() }
-            count += 1
+            if intake.framesUntilCheck == 0 {
+                if mustPause(since: &start) { return stall() }
+                intake.framesUntilCheck = 64
+            }
+            intake.framesUntilCheck -= 1
             guard let frame = nextFrame() else { return }
             do { try handle(frame) } catch { fail(error) }
         }

@@ -101,7 +101,7 @@ final class AMQPSession: ClientSession {
     /// would otherwise close slow consumers.
     var hasRoomForDeliveries: Bool {
         let isTight = link.hub.roomForAnswers < link.hub.settings.maximumUnreadBytes / 2
-        return unsentBytes < (isTight ? 16 << 10 : 1 << 20) && !link.isMuted
+        return unsentBytes < (isTight ? 16 << 10 : 1 << 20) && !link.isMuted && link.isOpen
             && heldBytes < gateway.settings.maximumHeldBytesPerConnection / 4 * 3
     }
 
