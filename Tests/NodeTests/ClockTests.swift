@@ -28,6 +28,8 @@ import Testing
 
     @Test func theLatestTimeIsTheOneThatAllButAMinorityHaveNotPassed() throws {
         let (cluster, replica) = try leader(count: 5, seed: 1)
+        // The readings that the followers have sent after the election become stale.
+        cluster.clock.advance(milliseconds: 11_000)
         let own = cluster.clock.wallMilliseconds
         let others = replica.otherMembers
         replica.onFrame(.clock(milliseconds: own - 7_000), from: others[0])

@@ -20,6 +20,13 @@ final class LiveQueue {
         }
     }
 
+    /// A message with a time to live. Both times are in milliseconds.
+    struct Expiry {
+        let offset: Int64
+        let timestamp: Int64
+        var lifetime: Int64
+    }
+
     /// First id of the queues that are not in the log.
     static let firstExclusiveID: QueueID = 1 << 32
 
@@ -44,8 +51,10 @@ final class LiveQueue {
     /// Exchanges that an exclusive queue was bound to.
     var sources: Set<QueueName> = []
 
-    /// The oldest ready message, and when it expires, in milliseconds since 1970. This saves reading it again.
-    var headExpiry: (offset: Int64, time: Int64)?
+    /// The oldest ready message, and when it expires; nil for never. This saves reading it again.
+    var head: (offset: Int64, expiry: Expiry?)?
+    /// All messages below `end` were in the queue at the time `at`, in monotonic nanoseconds.
+    var witnessed: (end: Int64, at: UInt64) = (0, 0)
     /// The oldest unsettled message and its timestamp, as last reported.
     var oldest: (offset: Int64, time: Int64)?
     /// Time of the last use (`x-expires`), and time until which the queue is not deleted; in monotonic nanoseconds.
@@ -90,10 +99,11 @@ final class LiveQueue {
             || dispatch.noted.bytes + bytes > settings.maximumBytes ?? .max
     }
 
-    /// Time when a message expires, in milliseconds since 1970; nil if it never does.
-    func expiry(of stored: StoredMessage) -> Int64? {
+    /// Nil if the message never expires.
+    func expiry(of stored: StoredMessage) -> Expiry? {
         guard let lifetime = settings.messageLifetime ?? stored.lifetime else { return nil }
-        return stored.timestamp + min(lifetime, stored.lifetime ?? lifetime)
+        return Expiry(
+            offset: stored.offset, timestamp: stored.timestamp, lifetime: min(lifetime, stored.lifetime ?? lifetime))
     }
 
     func summary(of stored: StoredMessage) -> Dispatch.Summary {

@@ -144,8 +144,12 @@ extension QueueDesk {
         markDue(queue)
     }
 
-    /// Timestamp for new messages. A slow clock on the leader alone must not make them expire early.
-    private var arrivalTime: Int64 { replica.latestMilliseconds ?? replica.clock.wallMilliseconds }
+    /// Timestamp for new messages: the latest time that no majority of the clocks contradicts. So slow clocks on a
+    /// minority cannot make messages expire early. Without new readings, the last result is carried forward.
+    var arrivalTime: Int64 {
+        if let time = replica.plausibleMilliseconds?.upperBound { knownTime = (time, now) }
+        return knownTime.milliseconds + Int64((now - knownTime.at) / 1_000_000)
+    }
 }
 
 extension StoredMessage {

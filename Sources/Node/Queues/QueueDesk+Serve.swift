@@ -77,10 +77,9 @@ extension QueueDesk {
         case .pending: return false
         case .gap(let offsets): skip(offsets, of: queue)
         case .message(let stored):
-            let grace = member != nil && queue.expiry(of: stored) == stored.timestamp ? Self.immediateMilliseconds : 0
-            guard let expiry = queue.expiry(of: stored), hasPassed(expiry + grace, &visit) else {
-                return give(stored, to: member, visit)
-            }
+            var expiry = queue.expiry(of: stored)
+            if member != nil, expiry?.lifetime == 0 { expiry?.lifetime = Self.immediateMilliseconds }
+            guard hasPassed(expiry, &visit) else { return give(stored, to: member, visit) }
             return takeDead(stored, of: queue, .expired)
         }
         return true
@@ -131,26 +130,30 @@ extension QueueDesk {
         let queue = visit.queue
         let isOver = queue.settings.overflow == .dropHead && queue.exceedsLimit()
         guard let offset = queue.dispatch.ready.first, isOver || queue.mayExpire else { return false }
-        if !isOver, let known = queue.headExpiry, known.offset == offset, !hasPassed(known.time, &visit) { return false }
+        if !isOver, let head = queue.head, head.offset == offset, !hasPassed(head.expiry, &visit) { return false }
         switch lookUp(offset, in: queue) {
         case .pending: return false
         case .gap(let offsets): skip(offsets, of: queue)
         case .message(let stored):
-            let expiry = queue.expiry(of: stored) ?? .max
-            queue.headExpiry = (offset, expiry)
+            let expiry = queue.expiry(of: stored)
+            queue.head = (offset, expiry)
             if hasPassed(expiry, &visit) { return takeDead(stored, of: queue, .expired) }
             return isOver && takeDead(stored, of: queue, .maximumLength)
         }
         return true
     }
 
-    /// Whether the clocks of a majority have reached `expiry`. If not, the queue is looked at again by then.
-    private func hasPassed(_ expiry: Int64, _ visit: inout Visit) -> Bool {
-        if expiry == .max { return false }
-        let time = visit.time ?? replica.agreedMilliseconds
+    /// Whether a message has expired. If not, the queue is looked at again by then. The clocks of a majority decide.
+    /// But a fast clock may have made the timestamp, or too few clocks may be right. So a message also expires when
+    /// this leader has seen it wait for its whole lifetime.
+    private func hasPassed(_ expiry: LiveQueue.Expiry?, _ visit: inout Visit) -> Bool {
+        guard let expiry else { return false }
+        let (queue, time) = (visit.queue, visit.time ?? replica.agreedMilliseconds)
         visit.time = .some(time)
-        if let time, time >= expiry { return true }
-        schedule(visit.queue, afterMilliseconds: time.map { expiry - $0 } ?? Int64(Self.retryMilliseconds))
+        if expiry.offset >= queue.witnessed.end { queue.witnessed = (queue.dispatch.end, now) }
+        let age = max(Int64((now - queue.witnessed.at) / 1_000_000), time.map { $0 - expiry.timestamp } ?? 0)
+        if age >= expiry.lifetime { return true }
+        schedule(queue, afterMilliseconds: time == nil ? Int64(Self.retryMilliseconds) : expiry.lifetime - age)
         return false
     }
 

@@ -19,6 +19,8 @@ package final class QueueDesk {
     /// Topics with a smaller number were created before this term. `startedAt` is in monotonic nanoseconds.
     private let inheritedBelow: UInt32
     private let startedAt: UInt64
+    /// Last `arrivalTime` that the clocks of a majority have confirmed, and when, in monotonic nanoseconds.
+    var knownTime: (milliseconds: Int64, at: UInt64)
 
     private(set) var queues: [QueueID: LiveQueue] = [:]
     private var queueOfName: [QueueName: LiveQueue] = [:]
@@ -53,11 +55,12 @@ package final class QueueDesk {
     /// Counters of the queues that were deleted in this term.
     var deletedCounters = QueueCounters()
 
-    init(_ replica: Replica, entropy: any Entropy) {
+    init(_ replica: Replica, entropy: any Entropy, time: Int64) {
         self.replica = replica
         self.entropy = entropy
         inheritedBelow = replica.broker.directoryStamp.numbers
         startedAt = replica.clock.monotonicNanoseconds
+        knownTime = (time, startedAt)
         unexamined = replica.broker.queueCount > 0 ? replica.broker.topicNumbers[...] : []
     }
 

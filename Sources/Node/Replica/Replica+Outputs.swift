@@ -34,6 +34,8 @@ extension Replica {
         backlog.pace = DiskPace()
         handOverProgressed()
         if change.role != .leader { endWaiters() }
+        // A new leader opens its queue desk only when it knows the clocks of a majority.
+        if level >= .queues { reportClock() }
         onRoleChange?(change)
     }
 

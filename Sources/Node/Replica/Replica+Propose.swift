@@ -63,7 +63,11 @@ extension Replica {
             return .rejected(.messageTooLarge(size: batches.count, limit: settings.maximumProposalBytes))
         }
         if admission!.openBytes > 0, admission!.openBytes + batches.count > settings.maximumEntryBytes { sealTurn() }
-        let now = max(lastTimestamp, clock.wallMilliseconds)
+        var now = max(lastTimestamp, clock.wallMilliseconds)
+        if broker.queueCount > 0, broker.queue(ofTopic: key.topic) != nil {
+            guard let desk else { return nil }
+            now = max(now, desk.arrivalTime)
+        }
         let outcome = admission?.admit(batches, to: key, broker: broker, now: now, earlier: earlier)
         guard case .rejected(.timestampOutOfRange) = outcome else { return outcome }
         // The leader's clock alone must not refuse a record for its timestamp. If too few other clocks are known, the

@@ -174,7 +174,8 @@ package final class Replica {
             endAdmission()
         }
         guard admission != nil, desk == nil, fault == nil, broker.level >= .queues else { return }
-        desk = QueueDesk(self, entropy: entropy)
+        // Messages expire by their timestamps, so the desk needs a time that does not rest on this node's clock alone.
+        desk = plausibleMilliseconds.map { QueueDesk(self, entropy: entropy, time: $0.upperBound) }
     }
 
     func endAdmission() {

@@ -5,7 +5,11 @@ import Raft
 extension Replica {
     /// Sends this follower's time to the leader, at regular intervals.
     func tickClock() {
-        guard isDue(every: settings.clockMilliseconds), let leader, leader != node else { return }
+        if isDue(every: settings.clockMilliseconds) { reportClock() }
+    }
+
+    func reportClock() {
+        guard let leader, leader != node else { return }
         send(.clock(milliseconds: clock.wallMilliseconds), to: leader)
     }
 
