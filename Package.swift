@@ -35,7 +35,7 @@ let package = Package(
         .target(name: "SystemIO", dependencies: ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"]),
         .target(name: "Server", dependencies: ["SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "KafkaWire", "Node", "LogStore", "Broker", "Records", "Raft", "Ports", "Bytes"]),
         .target(name: "HoldfastClient", dependencies: ["KafkaWire", "Records", "Compression", "SystemIO", "Digests", "Bytes"]),
-        .target(name: "Simulator", dependencies: ["Bytes", "Ports", "Raft", "Records", "Compression", "Broker", "LogStore", "Node", "KafkaWire", "GatewayCore", "KafkaGateway"]),
+        .target(name: "Simulator", dependencies: ["Bytes", "Ports", "Raft", "Records", "Compression", "Broker", "LogStore", "Node", "KafkaWire", "GatewayCore", "KafkaGateway", "AMQPWire", "AMQPGateway"]),
         .executableTarget(name: "holdfast", dependencies: ["Server", "HoldfastClient", "Simulator", "Node", "Raft", "Broker", "LogStore", "SystemIO", "Bytes", "Ports", "KafkaWire", "Records"]),
         .target(name: "TestSupport", dependencies: ["Bytes", "Records"], path: "Tests/TestSupport"),
         .testTarget(name: "BytesTests", dependencies: ["Bytes", "CSystem", "TestSupport"]),

@@ -1,3 +1,4 @@
+import AMQPGateway
 import Bytes
 import GatewayCore
 import KafkaGateway
@@ -8,11 +9,12 @@ final class ClientSocket: ClientConnection {
     let number: Int
     let machine: Int
     let incarnation: Int
-    unowned let client: KafkaClient
+    /// Name of the client.
+    let client: String
     private unowned let simulation: Simulation
 
     // State of the broker's end.
-    private var link: ClientLink?
+    private var link: (any ClientInput)?
     private var backlog: [ByteSlice] = []
     private var isReading = true
     private(set) var isRefused = false
@@ -27,13 +29,21 @@ final class ClientSocket: ClientConnection {
     var lastRequestArrival: UInt64 = 0
     var lastResponseArrival: UInt64 = 0
 
+    /// Client's end of an AMQP connection, which splits the bytes into frames itself; nil for Kafka.
+    var receiver: Receiver?
+
+    struct Receiver {
+        let receive: (ByteSlice) throws -> Void
+        let closed: () -> Void
+    }
+
     struct PendingCall {
         let correlation: Int32
         /// Receives the response frame without its length, or nil if there will be none.
         let answer: (ByteSlice?) -> Void
     }
 
-    init(number: Int, machine: Machine, client: KafkaClient, simulation: Simulation) {
+    init(number: Int, machine: Machine, client: String, simulation: Simulation) {
         self.number = number
         self.machine = machine.number
         incarnation = machine.incarnation
@@ -42,7 +52,7 @@ final class ClientSocket: ClientConnection {
     }
 
     var queuedBytes: Int { 0 }
-    var clientHost: String { "client" }
+    var clientHost: String { receiver == nil ? "client" : "127.0.0.1" }
 
     // MARK: The broker's end
 
@@ -64,6 +74,12 @@ final class ClientSocket: ClientConnection {
 
     func setReading(_ enabled: Bool) {
         isReading = enabled
+        // As with a real socket, the relay is never called from inside one of its own calls.
+        guard receiver != nil else { return readBacklog() }
+        if enabled, !backlog.isEmpty { simulation.atBroker(of: self, after: 0) { self.readBacklog() } }
+    }
+
+    private func readBacklog() {
         while isReading, let link, !backlog.isEmpty { link.receive(backlog.removeFirst()) }
     }
 
@@ -72,15 +88,24 @@ final class ClientSocket: ClientConnection {
         simulation.brokerClosed(self)
     }
 
-    func arrived(_ request: ByteSlice, at gateway: KafkaGateway) {
-        let link = self.link ?? gateway.hub.open(self, by: KafkaListener.plain.listener, of: gateway)
+    func arrived(_ request: ByteSlice, at machine: Machine) {
+        guard let link = self.link ?? open(at: machine) else { return }
         self.link = link
         if isReading, backlog.isEmpty { link.receive(request) } else { backlog.append(request) }
     }
 
-    func endSession(_ gateways: GatewayHub?) {
+    private func open(at machine: Machine) -> (any ClientInput)? {
+        guard receiver != nil else {
+            return machine.kafka.map { $0.hub.open(self, by: KafkaListener.plain.listener, of: $0) }
+        }
+        let listener = AMQPListener.plain.listener(needsLogin: false)
+        return machine.amqp.flatMap { machine.gateways?.openOnLeader(self, by: listener, of: $0) }
+    }
+
+    /// `isNoticed`: false if the broker's process has ended.
+    func endSession(isNoticed: Bool = true) {
         isRefused = true
-        if let link { gateways?.close(link) }
+        if isNoticed { link?.connectionEnded() }
         link = nil
         backlog = []
     }
@@ -94,6 +119,7 @@ final class ClientSocket: ClientConnection {
     func isWaiting(for correlation: Int32) -> Bool { calls.contains { $0.correlation == correlation } }
 
     func receive(_ bytes: ByteSlice) throws {
+        if let receiver { return try receiver.receive(bytes) }
         assembler.append(bytes)
         while !isClosed, let frame = try assembler.next() {
             guard !calls.isEmpty, frame.count >= 4 else { throw ClientFault("a response nobody asked for") }
@@ -111,6 +137,7 @@ final class ClientSocket: ClientConnection {
     func closeClientEnd() {
         guard !isClosed else { return }
         isClosed = true
+        receiver?.closed()
         let unanswered = calls
         calls = []
         for call in unanswered { call.answer(nil) }

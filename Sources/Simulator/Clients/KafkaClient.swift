@@ -63,7 +63,7 @@ class KafkaClient {
 
     private func openSocket(to machine: Int) -> ClientSocket {
         if let socket = sockets[machine], !socket.isClosed { return socket }
-        let socket = simulation.open(self, to: machine)
+        let socket = simulation.open(name, to: machine)
         sockets[machine] = socket
         return socket
     }

@@ -23,6 +23,7 @@ final class Workload {
     private var transactionReader: TransactionReader?
     private var groups: [SimulatedGroup] = []
     private var compaction: SimulatedCompaction?
+    private(set) var queues: SimulatedQueues?
     private unowned var simulation: Simulation?
     let plan: SimulationPlan
     private var random: SimulationRandom
@@ -62,6 +63,8 @@ final class Workload {
         for consumer in consumers { consumer.begin() }
         for group in groups { group.begin() }
         compaction?.begin()
+        queues = plan.queues.map { SimulatedQueues(simulation: simulation, plan: $0) }
+        queues?.begin()
     }
 
     private func addGroups(_ plan: GroupPlan, to simulation: Simulation) {
@@ -116,6 +119,7 @@ final class Workload {
         isClosing = true
         for group in groups { group.close() }
         compaction?.close()
+        queues?.close()
     }
 
     /// Whether every value was acknowledged or given up.
@@ -127,6 +131,7 @@ final class Workload {
     /// Whether every producer that waits for acknowledgements has received one since `time`.
     func acknowledgements(since time: UInt64) -> Bool {
         producers.allSatisfy { !$0.isAcknowledged || $0.lastAcknowledgement >= time }
+            && queues?.answers(since: time) ?? true
     }
 
     /// Starts the final checks: clients read all topics to the end, and compare the contents with what was sent.

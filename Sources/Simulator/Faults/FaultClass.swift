@@ -104,6 +104,17 @@ package enum FaultClass: String, CaseIterable, Sendable {
     // A node's data is replaced by an older copy of its files, or by an older image of its whole disk.
     case oldCopy = "old-copy"
     case oldImage = "old-image"
+    // Queues: what their clients see.
+    case redelivered
+    case publishRefused = "publish-refused"
+    case publishReturned = "publish-returned"
+    case queueTransaction = "queue-transaction"
+    case queueReadByKafka = "queue-read-by-kafka"
+    case queueWrittenByKafka = "queue-written-by-kafka"
+    case deadRejected = "dead-rejected"
+    case deadExpired = "dead-expired"
+    case deadMaxlen = "dead-maxlen"
+    case deadDeliveryLimit = "dead-delivery-limit"
 }
 
 /// Number of times that each fault has taken effect.

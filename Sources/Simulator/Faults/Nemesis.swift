@@ -114,7 +114,8 @@ final class Nemesis {
             .groupTransactionAborted, .slowRevocation, .unstableOffsets, .formerCoordinatorAsked:
             break
         case .partitionCleaned, .segmentsRewritten, .replacementRefused, .committedUnflushed, .rejoined,
-            .acknowledgedByLeader, .leaderAckLost:
+            .acknowledgedByLeader, .leaderAckLost, .redelivered, .publishRefused, .publishReturned, .queueTransaction,
+            .queueReadByKafka, .queueWrittenByKafka, .deadRejected, .deadExpired, .deadMaxlen, .deadDeliveryLimit:
             break
         }
     }

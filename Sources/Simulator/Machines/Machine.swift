@@ -1,3 +1,4 @@
+import AMQPGateway
 import GatewayCore
 import KafkaGateway
 import LogStore
@@ -19,6 +20,7 @@ package final class Machine {
     /// Nil if clients are not served.
     package private(set) var gateways: GatewayHub?
     package private(set) var kafka: KafkaGateway?
+    private(set) var amqp: AMQPGateway?
     /// Fault that has stopped the node; nil for none.
     package private(set) var fault: NodeFault?
     /// Whether the node has learned that it was removed from the cluster.
@@ -117,6 +119,9 @@ package final class Machine {
         return (gateways, kafka)
     }
 
+    /// Lets AMQP clients connect, too. Call it after `serve`.
+    func serveQueues() { amqp = gateways.map { AMQPGateway($0, settings: AMQPSettings()) } }
+
     /// Completes an event: the node proposes the records that it has collected, and the gateways send their responses.
     package func endTurn() {
         node?.endTurn()
@@ -131,6 +136,7 @@ package final class Machine {
         node = nil
         gateways = nil
         kafka = nil
+        amqp = nil
         transport = nil
         _ = resume()
         if losesPower { return disk.losePower() }

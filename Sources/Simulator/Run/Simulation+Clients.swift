@@ -3,7 +3,7 @@ import KafkaGateway
 
 /// Connections between clients and machines. Bytes may be late, or stop for good, but none is lost in between.
 extension Simulation {
-    func open(_ client: KafkaClient, to machine: Int) -> ClientSocket {
+    func open(_ client: String, to machine: Int) -> ClientSocket {
         let socket = ClientSocket(number: sockets.count, machine: machines[machine], client: client, simulation: self)
         sockets.append(socket)
         if !machines[machine].isUp { schedule(.closed(connection: socket.number), after: 500) }
@@ -25,11 +25,9 @@ extension Simulation {
 
     func requestArrived(_ number: Int, _ bytes: ByteSlice, _ event: SimulationEvent) {
         let socket = sockets[number]
-        guard !socket.isRefused, let machine = process(socket.machine, socket.incarnation, event),
-            let gateway = machine.kafka
-        else { return }
+        guard !socket.isRefused, let machine = process(socket.machine, socket.incarnation, event) else { return }
         trace.event(now, 10, number, bytes)
-        socket.arrived(bytes, at: gateway)
+        socket.arrived(bytes, at: machine)
         finishTurn(machine)
     }
 
@@ -47,14 +45,27 @@ extension Simulation {
         do {
             try socket.receive(bytes)
         } catch {
-            fail("client \(socket.client.name): \(error)")
+            fail("client \(socket.client): \(error)")
         }
     }
 
     func brokerClosed(_ socket: ClientSocket) {
         let arrival = max(now + 500, socket.lastResponseArrival)
         queue.add(.closed(connection: socket.number), at: arrival)
-        socket.endSession(machines[socket.machine].gateways)
+        guard socket.receiver != nil else { return socket.endSession() }
+        atBroker(of: socket, after: 0) { socket.endSession() }
+    }
+
+    /// Calls `body` in a turn of the socket's node after `delay` microseconds, unless the session has ended by then.
+    func atBroker(of socket: ClientSocket, after delay: UInt64, _ body: @escaping () -> Void) {
+        let machine = machines[socket.machine]
+        after(delay) { [unowned self] in
+            guard machine.isUp, machine.incarnation == socket.incarnation, !socket.isRefused else { return }
+            // The end of a session makes a leader send messages, which a paused process cannot do.
+            if machine.isPaused, socket.receiver != nil { return self.atBroker(of: socket, after: 100_000, body) }
+            body()
+            self.finishTurn(machine)
+        }
     }
 
     func clientCloses(_ socket: ClientSocket) {
@@ -62,11 +73,7 @@ extension Simulation {
         let machine = machines[socket.machine]
         // The machine notices later that the client has closed, so it still serves requests that are on their way.
         guard machine.isUp, machine.incarnation == socket.incarnation else { return }
-        after(networkRandom.between(plan.latency) + 1000) { [unowned self] in
-            guard machine.isUp, machine.incarnation == socket.incarnation, !socket.isRefused else { return }
-            socket.endSession(machine.gateways)
-            self.finishTurn(machine)
-        }
+        atBroker(of: socket, after: networkRandom.between(plan.latency) + 1000) { socket.endSession() }
     }
 
     func socketClosed(_ number: Int) {
@@ -78,7 +85,7 @@ extension Simulation {
 
     func socketsOfProcessBroke(_ machine: Machine, isSilent: Bool) {
         for socket in sockets where socket.machine == machine.number && socket.incarnation == machine.incarnation {
-            socket.endSession(nil)
+            socket.endSession(isNoticed: false)
             if !isSilent, !socket.isClosed { schedule(.closed(connection: socket.number), after: 500) }
         }
     }

@@ -1,5 +1,6 @@
 package struct SimulationResult: Sendable {
     package let seed: UInt64
+    package let hasQueues: Bool
     /// First violation; nil if the run has passed.
     package let violation: String?
     package let coverage: Coverage
@@ -39,9 +40,10 @@ extension Simulation {
         coverage[.leaderAckLost] += history.lostLeaderAcks
         for machine in machines { machine.gateways?.abandon() }
         return SimulationResult(
-            seed: plan.seed, violation: violation, coverage: coverage, eventHash: eventHash, events: eventCount,
-            simulated: now, acknowledged: history.acknowledgedCount, elections: observer.elections,
-            recovery: recovery, lostNodes: machines.count(where: \.isKeptDown))
+            seed: plan.seed, hasQueues: plan.queues != nil, violation: violation, coverage: coverage,
+            eventHash: eventHash, events: eventCount, simulated: now,
+            acknowledged: history.acknowledgedCount + (workload.queues?.history.confirmedCount ?? 0),
+            elections: observer.elections, recovery: recovery, lostNodes: machines.count(where: \.isKeptDown))
     }
 
     /// Checks I17: after the faults, a healthy majority must serve without the other nodes.
@@ -100,6 +102,8 @@ extension Simulation {
         guard run(until: now + Self.livenessBound, { self.workload.isDrained }) else {
             return fail("I17: values are still unacknowledged long after all faults ended")
         }
+        workload.queues?.audit()
+        guard violation == nil else { return }
         workload.beginFinalAudit()
         guard run(until: now + Self.livenessBound, { self.workload.isAudited }) else {
             return fail("I17: \(workload.unrest ?? "the topics cannot be read to their end")")

@@ -221,6 +221,7 @@ package final class Simulation {
 
     private func install(_ node: Node, on machine: Machine) {
         machine.serve(kafka: plan.kafka)
+        if plan.queues != nil { machine.serveQueues() }
         node.replica.onRoleChange = { [unowned self, unowned machine] change in
             machine.gateways?.onRoleChange()
             self.trace.mix(change.term)

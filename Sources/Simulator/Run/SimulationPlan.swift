@@ -1,3 +1,4 @@
+import Broker
 import KafkaGateway
 import Node
 
@@ -24,6 +25,7 @@ package struct SimulationPlan: Sendable {
     package var transactors = 0
     package var groups: GroupPlan?
     package var compaction: CompactionPlan?
+    var queues: QueuePlan?
     package var partitions: Int
     package var produceInterval: UInt64
     package var maximumValueBytes: Int
@@ -34,7 +36,28 @@ package struct SimulationPlan: Sendable {
     /// Topics whose number is a multiple of this have `holdfast.acks.leader=allow`; 0: none.
     package var leaderAcksEvery = 0
 
-    package init(seed: UInt64) {
+    /// Lower seeds run at the cluster level before queues. Of the others, the odd ones have queues.
+    package static let firstSeedWithQueues: UInt64 = 1_000_000
+
+    /// `withQueues`: whether the run has queues even if its seed does not ask for them.
+    package init(seed: UInt64, withQueues: Bool = false) {
+        self.init(drawing: seed)
+        if withQueues || seed >= Self.firstSeedWithQueues && seed % 2 == 1 {
+            addQueues()
+        } else if seed < Self.firstSeedWithQueues {
+            settings.levels = .first ... .quotas
+        }
+    }
+
+    /// Queues take the place of most other clients, so that the run does not get longer.
+    private mutating func addQueues() {
+        queues = QueuePlan(seed: seed)
+        (groups, compaction, transactors) = (nil, nil, 0)
+        (producers, consumers, maximumValueBytes) = (1, 0, 16)
+        produceInterval = max(produceInterval, 100_000)
+    }
+
+    private init(drawing seed: UInt64) {
         self.seed = seed
         var random = SimulationRandom(seed: seed)
         machines = random.chance(perMille: 800) ? 3 : 5
@@ -155,7 +178,7 @@ extension FaultClass {
 
     private static let consequences: [FaultClass] = [
         .lostWrite, .tornWrite, .reorderedWrites, .lostName, .memberReturned, .stateFetched,
-    ] + ofGroups + ofRewriting + ofRelaxed + ofLeaderAcks
+    ] + ofGroups + ofRewriting + ofRelaxed + ofLeaderAcks + ofQueues
 
     /// Events that the simulated consumer groups cause themselves.
     static let ofGroups: [FaultClass] = [
@@ -169,6 +192,11 @@ extension FaultClass {
     static let ofRelaxed: [FaultClass] = [.committedUnflushed, .rejoined]
 
     static let ofLeaderAcks: [FaultClass] = [.acknowledgedByLeader, .leaderAckLost]
+
+    package static let ofQueues: [FaultClass] = [
+        .redelivered, .publishRefused, .publishReturned, .queueTransaction, .queueReadByKafka, .queueWrittenByKafka,
+        .deadRejected, .deadExpired, .deadMaxlen, .deadDeliveryLimit,
+    ]
 
     /// Changes of the members. A run with one of these has extra machines.
     static let ofMembers: [FaultClass] = [

@@ -6,6 +6,7 @@ extension Command {
         flags: [
             Flag("seed", "N", "run this seed and print every event"),
             Flag("seeds", "A..B", "run all seeds from A to B"),
+            Flag(switch: "queues", "give every seed queues and AMQP clients"),
             Flag("jobs", "N", "number of threads for --seeds", default: "2"),
             Flag("stop-after", "N", "stop after N failed seeds", default: "10"),
             Flag("link-graph", "N", "run test N of --link-graphs and print every event"),
@@ -18,6 +19,8 @@ extension Command {
               2. A healthy majority of the nodes must serve the clients.
               3. All remaining nodes must agree on the same data.
 
+            The odd seeds from \(SimulationPlan.firstSeedWithQueues) on have queues and AMQP clients.
+
             The exit code is 1 if a seed fails. The output then has the command that repeats it. The exit code is also 1
             if a kind of fault never took effect in \(Campaign.seedsForCoverage) seeds or more.
             """
@@ -27,10 +30,11 @@ extension Command {
             return try replay(graph: try arguments.integer("link-graph", in: 0...LinkGraphRun.count - 1))
         }
         switch (arguments.optional("seed"), arguments.optional("seeds")) {
-        case (let seed?, nil): return try replay(try number(seed))
+        case (let seed?, nil): return try replay(try number(seed), withQueues: arguments.has("queues"))
         case (nil, let seeds?):
             let campaign = Campaign(
-                seeds: try range(seeds), jobs: try arguments.integer("jobs", in: 1...64),
+                seeds: try range(seeds), withQueues: arguments.has("queues"),
+                jobs: try arguments.integer("jobs", in: 1...64),
                 maximumFailures: try arguments.integer("stop-after", in: 1...1_000_000))
             return try campaign.run()
         default: throw .usage("give one of --seed, --seeds, --link-graph and --link-graphs")
@@ -71,9 +75,10 @@ extension Command {
         return violation == nil ? 0 : 1
     }
 
-    private static func replay(_ seed: UInt64) throws(CommandFailure) -> Int32 {
+    private static func replay(_ seed: UInt64, withQueues: Bool) throws(CommandFailure) -> Int32 {
         let transcript = Transcript()
-        let simulation = Simulation(plan: SimulationPlan(seed: seed)) { transcript.add($0, $1, $2, $3) }
+        let plan = SimulationPlan(seed: seed, withQueues: withQueues)
+        let simulation = Simulation(plan: plan) { transcript.add($0, $1, $2, $3) }
         let result = simulation.run()
         if let failure = transcript.failure { throw failure }
         try Output.printAll(CampaignReport.describe(result))

@@ -5,12 +5,13 @@ import SystemIO
 /// Runs the simulation once for each of many seeds, on several threads. A seed determines all random choices.
 struct Campaign: Sendable {
     let seeds: ClosedRange<UInt64>
+    let withQueues: Bool
     let jobs: Int
     /// Number of failed seeds after which the campaign stops.
     let maximumFailures: Int
 
     /// A campaign with at least this many seeds fails if some kind of simulated fault had no effect in any of them.
-    static let seedsForCoverage: UInt64 = 2000
+    static let seedsForCoverage = 2000
 
     private final class Shared: Sendable {
         let state: Mutex<(next: UInt64?, report: CampaignReport)>
@@ -61,7 +62,7 @@ struct Campaign: Sendable {
             }
             guard let seed else { return }
             ProcessTraps.note("seed \(seed) of the simulation")
-            let result = Simulation(plan: SimulationPlan(seed: seed)).run()
+            let result = Simulation(plan: SimulationPlan(seed: seed, withQueues: withQueues)).run()
             shared.state.withLock { state in
                 state.report.add(result)
                 if state.report.failures.count >= maximumFailures { state.next = nil }
@@ -74,14 +75,14 @@ struct Campaign: Sendable {
         try output.write(report.summary(seconds: seconds, jobs: jobs))
         for failure in report.failures.sorted(by: { $0.seed < $1.seed }) {
             try output.write("\n" + CampaignReport.describe(failure))
-            try output.write("replay: holdfast simulate --seed \(failure.seed)\n")
+            try output.write("replay: holdfast simulate --seed \(failure.seed)\(withQueues ? " --queues" : "")\n")
         }
-        let isComplete = total < Self.seedsForCoverage || report.missing.isEmpty
-        if !isComplete {
-            let names = report.missing.map(\.rawValue).joined(separator: ", ")
+        let missing = report.missing(afterRuns: Self.seedsForCoverage)
+        if !missing.isEmpty {
+            let names = missing.map(\.rawValue).joined(separator: ", ")
             try output.write("\nfaults that never took effect: \(names)\n")
         }
         try output.flush()
-        return report.failures.isEmpty && isComplete ? 0 : 1
+        return report.failures.isEmpty && missing.isEmpty ? 0 : 1
     }
 }

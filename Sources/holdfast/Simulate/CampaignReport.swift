@@ -2,6 +2,7 @@ import Simulator
 
 struct CampaignReport {
     private(set) var runs = 0
+    private var queueRuns = 0
     private(set) var failures: [SimulationResult] = []
     private var coverage = Coverage()
     private var simulated: UInt64 = 0
@@ -15,6 +16,7 @@ struct CampaignReport {
 
     mutating func add(_ result: SimulationResult) {
         runs += 1
+        if result.hasQueues { queueRuns += 1 }
         coverage.add(result.coverage)
         simulated += result.simulated
         acknowledged += result.acknowledged
@@ -25,7 +27,13 @@ struct CampaignReport {
         if result.violation == nil { recoveries.append(result.recovery) } else { failures.append(result) }
     }
 
-    var missing: [FaultClass] { coverage.missing }
+    /// Faults that should have taken effect, but have not. Runs with queues have no groups and no compacted topic, so
+    /// the two kinds of runs count apart: `minimum` others are needed, or a tenth as many with queues.
+    func missing(afterRuns minimum: Int) -> [FaultClass] {
+        coverage.missing.filter {
+            FaultClass.ofQueues.contains($0) ? queueRuns >= minimum / 10 : runs - queueRuns >= minimum
+        }
+    }
 
     func progress(of total: UInt64, seconds: Double) -> String {
         let failed = failures.isEmpty ? "" : ":" + failures.map { " \($0.seed)" }.joined()
@@ -41,6 +49,7 @@ struct CampaignReport {
         let rate = Double(simulated) / 1e6 / max(seconds, 0.001)
         return TextTable(rows: rows).text + "\n" + TextTable(rows: [
             ["seeds", Figures.grouped(runs)],
+            ["seeds with queues", Figures.grouped(queueRuns)],
             ["events", Figures.grouped(events)],
             ["event hash", String(eventHash, radix: 16)],
             ["simulated seconds", Figures.grouped(Int(simulated / 1_000_000))],

@@ -17,7 +17,7 @@ final class KeyWriter: KafkaClient {
     /// Name of the record header with the record's number. The value cannot hold it: a delete marker has no value.
     static let numberHeader = "n"
 
-    private static let codesOfTheFenced: [KafkaErrorCode] = [
+    static let codesOfTheFenced: [KafkaErrorCode] = [
         .producerFenced, .invalidProducerEpoch, .invalidProducerIdMapping, .invalidTxnState,
     ]
 

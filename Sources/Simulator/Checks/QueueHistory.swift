@@ -1,0 +1,304 @@
+/// Records what clients publish to queues, receive and settle, and checks it. `Simulator.md` explains the rules Q1 to
+/// Q9. Messages are numbered in the order of their publication. A `String?` result is the violation, or nil.
+final class QueueHistory {
+    /// A message in one of the queues that it was routed to, or the dead letter that came from there.
+    struct Copy: Hashable {
+        let message: Int
+        let queue: Int
+        var isDead = false
+    }
+
+    /// A `basic.consume` or `basic.get`.
+    struct Subscription {
+        let channel: Int
+        /// Value of `moment` when the client sent the request.
+        let since: Int
+        /// Whether this is the queue's only consumer, with a prefetch of 1. It then sees the exact order of the queue.
+        let isAlone: Bool
+    }
+
+    enum Verdict {
+        case ack, reject
+        /// The message goes back into its queue. `fail` counts towards the delivery limit.
+        case requeue, fail
+    }
+
+    private struct Message {
+        let unit: Int
+        let channel: Int
+        let queues: [Int]
+        /// Time of the publication, in microseconds.
+        let time: UInt64
+        let expirationMilliseconds: Int?
+    }
+
+    /// Publishes and acks that take effect together or not at all: a transaction, or a single publish.
+    private struct Unit {
+        enum Stage { case open, asked, stored, refused }
+
+        let isTransaction: Bool
+        var stage: Stage
+        var isSeen = false
+        var acks: [Copy] = []
+    }
+
+    private struct Fate {
+        /// Value of `moment` at the first delivery, and when the copy was known to have left its queue for good.
+        var seenAt: Int?
+        var goneAt: Int?
+        var wasUnflagged = false
+        var isAcked = false
+        var isAckCommitted = false
+        var isRejected = false
+        /// Offset at which a Kafka client has read the copy.
+        var offset: Int64?
+        /// Channels that have received the copy, once for each time. `keepers` have not returned it.
+        var receivers: [Int] = []
+        var keepers: [Int] = []
+        /// Channels that have returned the copy as a failure, once for each time.
+        var failures: [Int] = []
+    }
+
+    /// The way from a publishing channel through a queue to a consuming channel.
+    private struct Path: Hashable {
+        let publisher: Int
+        let queue: Int
+        let consumer: Int
+    }
+
+    /// Time by which drifting clocks may differ from simulated time, in milliseconds.
+    private static let clockSkew = 5_000
+
+    private let queues: [QueueRules]
+    private var messages: [Message] = []
+    private var units: [Unit] = []
+    private var fates: [Copy: Fate] = [:]
+    /// Last message that has gone each way in order.
+    private var latest: [Path: Int] = [:]
+    /// Last copy that each channel has returned, until its next delivery.
+    private var returned: [Int: Copy] = [:]
+    private var channels = 0
+    /// Logical clock. It tells which of two events came first.
+    private var moment = 0
+    private(set) var confirmedCount = 0
+
+    init(queues: [QueueRules]) { self.queues = queues }
+
+    private subscript(copy: Copy) -> Fate {
+        get { fates[copy] ?? Fate() }
+        set { fates[copy] = newValue }
+    }
+
+    private func name(_ copy: Copy) -> String {
+        "\(copy.isDead ? "dead letter" : "message") \(copy.message) of queue \(queues[copy.queue].name)"
+    }
+
+    private func nextMoment() -> Int {
+        moment += 1
+        return moment
+    }
+
+    func addChannel() -> Int {
+        channels += 1
+        return channels
+    }
+
+    // MARK: Publishing
+
+    /// Returns the number of a new transaction.
+    func begin() -> Int {
+        units.append(Unit(isTransaction: true, stage: .open))
+        return units.count - 1
+    }
+
+    /// Returns the number of a new message. `queues`: all that it may be routed to. `time` is in microseconds.
+    func publish(
+        on channel: Int, to queues: [Int], in transaction: Int? = nil, expirationMilliseconds: Int? = nil,
+        at time: UInt64 = 0
+    ) -> Int {
+        if transaction == nil { units.append(Unit(isTransaction: false, stage: .asked)) }
+        messages.append(
+            Message(
+                unit: transaction ?? units.count - 1, channel: channel, queues: queues, time: time,
+                expirationMilliseconds: expirationMilliseconds))
+        return messages.count - 1
+    }
+
+    /// Notes the answer to a mandatory publish. `isReturned`: whether `basic.return` has come before it.
+    func answered(_ message: Int, isConfirmed: Bool, isReturned: Bool = false) -> String? {
+        let routes = messages[message].queues
+        if isConfirmed, isReturned != routes.isEmpty {
+            return "Q1: message \(message) has \(routes.count) queues, but was \(isReturned ? "" : "not ")returned"
+        }
+        if !isConfirmed, !routes.contains(where: { queues[$0].refusesPublishes }) {
+            return "Q1: message \(message) was refused, but none of its queues can be full"
+        }
+        if isConfirmed { confirmedCount += 1 }
+        return ended(messages[message].unit, commits: isConfirmed)
+    }
+
+    /// Notes that a client is about to commit the transaction.
+    func asked(_ transaction: Int) { units[transaction].stage = .asked }
+
+    func ended(_ unit: Int, commits: Bool) -> String? {
+        units[unit].stage = commits ? .stored : .refused
+        if commits { return committed(units[unit].acks) }
+        return units[unit].isSeen ? "Q1: a message was refused after it had been delivered" : nil
+    }
+
+    // MARK: Consuming
+
+    func subscribe(on channel: Int, isAlone: Bool = false) -> Subscription {
+        Subscription(channel: channel, since: nextMoment(), isAlone: isAlone)
+    }
+
+    func delivered(_ copy: Copy, to subscription: Subscription, isFlagged: Bool) -> String? {
+        if let wrong = exists(copy) { return wrong }
+        if let wrong = checkRepetition(copy, subscription, isFlagged: isFlagged) { return wrong }
+        if let wrong = checkOrder(copy, subscription, isFlagged: isFlagged) { return wrong }
+        var fate = self[copy]
+        fate.seenAt = fate.seenAt ?? nextMoment()
+        fate.wasUnflagged = fate.wasUnflagged || !isFlagged
+        fate.receivers.append(subscription.channel)
+        fate.keepers.append(subscription.channel)
+        self[copy] = fate
+        return nil
+    }
+
+    /// Notes that a Kafka client has read the copy from its queue's topic.
+    func read(_ copy: Copy, at offset: Int64) -> String? {
+        if let wrong = exists(copy) { return wrong }
+        if let known = self[copy].offset, known != offset {
+            return "Q1: \(name(copy)) is stored at \(known) and at \(offset)"
+        }
+        self[copy].offset = offset
+        return nil
+    }
+
+    /// Notes that the dead letter of `copy` has arrived. `reason` is that of `x-death`, `time` is in microseconds.
+    func died(_ copy: Copy, reason: String, at time: UInt64) -> String? {
+        if let wrong = exists(copy) { return wrong }
+        let (rules, message) = (queues[copy.queue], messages[copy.message])
+        let age = Int((time - message.time) / 1000)
+        let lifetime = min(rules.lifetimeMilliseconds ?? .max, message.expirationMilliseconds ?? .max)
+        let isJustified =
+            switch reason {
+            case "rejected": self[copy].isRejected
+            case "expired": age + Self.clockSkew >= lifetime
+            case "maxlen": rules.maximumLength != nil && !rules.refusesPublishes
+            case "delivery_limit": rules.deliveryLimit != nil
+            default: false
+            }
+        if !isJustified { return "Q1: \(name(copy)) is dead after \(age) ms with the false reason '\(reason)'" }
+        if self[copy].isAckCommitted { return "Q8: \(name(copy)) was acked, and is a dead letter, too" }
+        if self[copy].goneAt == nil { self[copy].goneAt = nextMoment() }
+        return nil
+    }
+
+    /// Notes that a client sends a verdict, outside a transaction.
+    func settled(_ copy: Copy, _ verdict: Verdict, on channel: Int) {
+        switch verdict {
+        case .ack: self[copy].isAcked = true
+        case .reject: self[copy].isRejected = true
+        case .requeue, .fail:
+            self[copy].keepers.removeAll { $0 == channel }
+            returned[channel] = copy
+            if verdict == .fail { self[copy].failures.append(channel) }
+        }
+    }
+
+    func ack(_ copy: Copy, in transaction: Int) { units[transaction].acks.append(copy) }
+
+    /// Notes that the acks of these copies are known to be committed.
+    func committed(_ acks: [Copy]) -> String? {
+        for copy in acks {
+            if !copy.isDead, self[Copy(message: copy.message, queue: copy.queue, isDead: true)].seenAt != nil {
+                return "Q8: \(name(copy)) is a dead letter, and was acked, too"
+            }
+            self[copy].isAcked = true
+            self[copy].isAckCommitted = true
+            if self[copy].goneAt == nil { self[copy].goneAt = nextMoment() }
+        }
+        return nil
+    }
+
+    /// Checks that a copy which a client has seen may exist. Its whole transaction must then have taken effect.
+    private func exists(_ copy: Copy) -> String? {
+        guard messages.indices.contains(copy.message), messages[copy.message].queues.contains(copy.queue) else {
+            return "Q1: \(name(copy)) was never sent there"
+        }
+        let number = messages[copy.message].unit
+        let unit = units[number]
+        if unit.stage == .open || unit.stage == .refused {
+            return unit.isTransaction
+                ? "Q7: \(name(copy)) is visible, but its transaction was not committed"
+                : "Q1: \(name(copy)) is visible, but was refused"
+        }
+        if queues[copy.queue].isExclusive { return nil }
+        units[number].isSeen = true
+        return unit.isSeen ? nil : committed(unit.acks)
+    }
+
+    /// A deposed leader's delivery may arrive late. So earlier events count only if they precede the subscription.
+    private func checkRepetition(_ copy: Copy, _ subscription: Subscription, isFlagged: Bool) -> String? {
+        let fate = self[copy]
+        if fate.keepers.contains(subscription.channel) {
+            return "\(copy.isDead ? "Q8" : "Q2"): \(name(copy)) came again to a channel that has not returned it"
+        }
+        if fate.goneAt ?? .max < subscription.since {
+            return fate.isAckCommitted
+                ? "Q2: \(name(copy)) came again after its ack was committed"
+                : "Q8: \(name(copy)) is still in its queue, and is a dead letter, too"
+        }
+        let isKnown = fate.seenAt ?? .max < subscription.since || fate.receivers.contains(subscription.channel)
+        if !isFlagged, isKnown || fate.wasUnflagged {
+            return "Q3: \(name(copy)) was delivered before, but is not flagged"
+        }
+        let failures = fate.failures.count { $0 == subscription.channel }
+        if !copy.isDead, failures > queues[copy.queue].deliveryLimit ?? .max {
+            return "Q5: \(name(copy)) came again after \(failures) failures"
+        }
+        return nil
+    }
+
+    private func checkOrder(_ copy: Copy, _ subscription: Subscription, isFlagged: Bool) -> String? {
+        if let first = returned.removeValue(forKey: subscription.channel), subscription.isAlone, first != copy {
+            return "Q6: \(name(first)) was returned, but message \(copy.message) has taken its place"
+        }
+        guard !copy.isDead, !isFlagged || subscription.isAlone else { return nil }
+        let path = Path(publisher: messages[copy.message].channel, queue: copy.queue, consumer: subscription.channel)
+        guard let before = latest.updateValue(copy.message, forKey: path), before > copy.message else { return nil }
+        return "Q6: \(name(copy)) came after message \(before), which was published later"
+    }
+
+    // MARK: Final audit
+
+    /// Checks that every stored message has left all its queues by a rule. Called when consumers have taken everything.
+    func audit() -> String? {
+        for (number, message) in messages.enumerated() {
+            let unit = units[message.unit]
+            guard unit.stage == .stored || unit.isSeen else { continue }
+            for queue in message.queues where queues[queue].keepsAll {
+                if let wrong = audit(Copy(message: number, queue: queue), of: unit) { return wrong }
+            }
+        }
+        return nil
+    }
+
+    private func audit(_ copy: Copy, of unit: Unit) -> String? {
+        let letter = Copy(message: copy.message, queue: copy.queue, isDead: true)
+        if self[letter].seenAt != nil { return self[letter].isAcked ? nil : "Q4: \(name(letter)) does not come again" }
+        let fate = self[copy]
+        if fate.isAcked || fate.isRejected && queues[copy.queue].deadLetters == .dropped { return nil }
+        if fate.isRejected { return "Q8: \(name(copy)) was rejected, but its dead letter is missing" }
+        if fate.seenAt != nil { return "Q4: \(name(copy)) was not acked, and does not come again" }
+        if unit.stage == .stored { return "Q1: \(name(copy)) was confirmed, but never arrives" }
+        return "Q7: \(name(copy)) never arrives, although other parts of its publish or transaction are stored"
+    }
+
+    /// Checks Q9: the log segments that a node's state needs are not much larger than what is `left` in them, in bytes.
+    static func checkSpace(needed: Int, left: Int, livePercent: Int, segmentBytes: Int) -> String? {
+        guard needed > left * 100 / livePercent + 2 * segmentBytes else { return nil }
+        return "Q9: \(needed) bytes of the log are kept for \(left) bytes of messages"
+    }
+}

@@ -1,0 +1,227 @@
+import AMQPWire
+import Bytes
+import Records
+
+/// Base class of the simulated AMQP clients. A client connects to a random node, and has one channel at a time. It
+/// closes the channel after a while and opens it again, or it dies and comes back with a new connection.
+class AMQPClient {
+    let name: String
+    unowned let queues: SimulatedQueues
+    var random: SimulationRandom
+    /// Number of the current or last channel in `QueueHistory`. On the wire, every channel has number 1.
+    private(set) var channel = 0
+    /// Whether the client may send methods on its channel.
+    private(set) var isOpen = false
+    private var isStopped = false
+    private var socket: ClientSocket?
+    private var splitter = FrameSplitter(maximumFrame: AMQPFrame.minimumLimit)
+    private var writer = FrameWriter(maximumFrame: AMQPFrame.minimumLimit)
+    /// Handlers of the replies that are due, in order.
+    private var calls: [(AMQPMethod) -> Void] = []
+    private var replies = 0
+    /// Message whose frames are arriving.
+    private var content: (method: AMQPMethod, header: ContentHeader?, body: [UInt8])?
+    /// Time after which the client gives up a connection that does not answer, in microseconds.
+    private let timeout: UInt64
+
+    init(name: String, queues: SimulatedQueues, random: SimulationRandom) {
+        self.name = name
+        self.queues = queues
+        self.random = random
+        timeout = self.random.between(500_000...2_500_000)
+    }
+
+    var simulation: Simulation { queues.simulation }
+    var history: QueueHistory { queues.history }
+
+    func check(_ wrong: String?) {
+        if let wrong { simulation.fail("\(wrong) (\(name))") }
+    }
+
+    // MARK: For subclasses
+
+    func channelOpened() {}
+    /// Called when the node has confirmed that the channel is closed.
+    func channelClosed() {}
+    /// Called for `basic.ack`, `basic.nack` and `basic.cancel`.
+    func notified(_ method: AMQPMethod) { check("unexpected \(method)") }
+    /// Called for `basic.deliver`, `basic.get-ok` and `basic.return`.
+    func received(_ method: AMQPMethod, _ properties: MessageProperties, _ body: ByteSlice) {
+        check("unexpected \(method)")
+    }
+    /// Whether the node may close the channel with this code, although the client has done nothing wrong.
+    func tolerates(_ code: UInt16) -> Bool { false }
+    var keepsChannel: Bool { false }
+
+    // MARK: Connections and channels
+
+    func connect() {
+        guard !isStopped else { return }
+        let socket = simulation.open(name, to: random.below(simulation.machines.count))
+        socket.receiver = ClientSocket.Receiver(
+            receive: { [unowned self] in try self.receive($0) }, closed: { [unowned self] in self.disconnected() })
+        self.socket = socket
+        writer.protocolHeader()
+        expect { [unowned self] _ in
+            let login = AMQPMethod.connectionStartOk(
+                properties: ["capabilities": .table(["consumer_cancel_notify": .bool(true)])], mechanism: "PLAIN",
+                response: "\0guest\0guest", locale: "en_US")
+            self.call(login, on: 0) { [unowned self] _ in
+                let limit = UInt32(AMQPFrame.minimumLimit)
+                self.send(.connectionTuneOk(channelMax: 1, frameMax: limit, heartbeat: 0), on: 0)
+                self.call(.connectionOpen(host: "/"), on: 0)
+                self.openChannel()
+            }
+        }
+        flush()
+    }
+
+    /// Closes the channel and the connection for good.
+    func stop() {
+        isStopped = true
+        if isOpen { closeChannel() } else { die() }
+        flush()
+    }
+
+    /// Closes the connection without a word.
+    func die() {
+        if let socket { simulation.clientCloses(socket) }
+    }
+
+    private func disconnected() {
+        simulation.note(name, "disconnected", "connection \(socket?.number ?? 0)")
+        (socket, isOpen, calls, content) = (nil, false, [], nil)
+        splitter = FrameSplitter(maximumFrame: AMQPFrame.minimumLimit)
+        writer = FrameWriter(maximumFrame: AMQPFrame.minimumLimit)
+        simulation.after(random.between(5_000...150_000)) { [unowned self] in self.connect() }
+    }
+
+    private func openChannel() {
+        call(.channelOpen) { [unowned self] _ in
+            self.channel = self.history.addChannel()
+            self.isOpen = true
+            self.simulation.note(self.name, "opens", "channel \(self.channel), node \((self.socket?.machine ?? 0) + 1)")
+            self.later(self.random.between(1_000...2 * self.queues.plan.channelLifetime)) { [unowned self] in
+                guard !self.keepsChannel else { return }
+                if self.random.chance(perMille: 200) { self.die() } else { self.closeChannel() }
+            }
+            self.channelOpened()
+        }
+    }
+
+    func closeChannel() {
+        isOpen = false
+        call(.channelClose(CloseReply())) { [unowned self] _ in
+            self.simulation.note(self.name, "has closed", "channel \(self.channel)")
+            self.channelClosed()
+            if self.isStopped { self.die() } else { self.openChannel() }
+        }
+    }
+
+    /// Calls `body` after `delay` microseconds if the current channel is still open, and sends what it writes.
+    func later(_ delay: UInt64, _ body: @escaping () -> Void) {
+        simulation.after(delay) { [unowned self, channel] in
+            guard self.isOpen, self.channel == channel else { return }
+            body()
+            self.flush()
+        }
+    }
+
+    /// Gives up the current connection if `isWaiting` is still true after the client's timeout.
+    func giveUp(if isWaiting: @escaping () -> Bool) {
+        simulation.after(timeout) { [unowned self, socket] in
+            if self.socket === socket, isWaiting() { self.die() }
+        }
+    }
+
+    // MARK: Sending
+
+    func send(_ method: AMQPMethod, on number: UInt16 = 1) { writer.method(method, channel: number) }
+
+    func call(_ method: AMQPMethod, on number: UInt16 = 1, then: @escaping (AMQPMethod) -> Void = { _ in }) {
+        send(method, on: number)
+        expect(then)
+    }
+
+    private func expect(_ then: @escaping (AMQPMethod) -> Void) {
+        calls.append(then)
+        giveUp { [unowned self, due = replies + calls.count] in self.replies < due }
+    }
+
+    /// Publishes a new message with the flag `mandatory`, and returns its number. `targets`: the queues that get it.
+    @discardableResult func publish(
+        exchange: ByteString = "", key: ByteString, to targets: [QueuePlan.Queue], in transaction: Int? = nil,
+        expirationMilliseconds: Int? = nil
+    ) -> Int {
+        let message = history.publish(
+            on: channel, to: targets.map(\.rawValue), in: transaction, expirationMilliseconds: expirationMilliseconds,
+            at: simulation.now)
+        simulation.note(name, "publishes", "message \(message) to \(targets.map { "\($0)" })")
+        var properties = MessageProperties()
+        properties.expiration = expirationMilliseconds.map { ByteString("\($0)") }
+        send(.publish(exchange: exchange, key: key, isMandatory: true))
+        writer.content(properties: properties.encode(), body: queues.body(of: message), channel: 1)
+        return message
+    }
+
+    /// Commits or rolls back a transaction, and calls `then` when the node has answered.
+    func end(_ transaction: Int, then: @escaping (_ isCommitted: Bool) -> Void) {
+        let commits = random.chance(perMille: 800)
+        if commits { history.asked(transaction) }
+        call(commits ? .txCommit : .txRollback) { [unowned self] _ in
+            self.simulation.note(self.name, commits ? "has committed" : "has rolled back")
+            self.check(self.history.ended(transaction, commits: commits))
+            if commits { self.simulation.coverage[.queueTransaction] += 1 }
+            then(commits)
+        }
+    }
+
+    /// Sends what was written. Some chunks end in the middle of a frame.
+    private func flush() {
+        guard let socket else { return }
+        let bytes = writer.finishJoined()
+        guard !bytes.isEmpty else { return }
+        let cut = random.chance(perMille: 100) ? random.below(bytes.count) : 0
+        if cut > 0 { simulation.carryRequest(bytes.slice(0, cut), over: socket) }
+        simulation.carryRequest(bytes.dropFirst(cut), over: socket)
+    }
+
+    // MARK: Receiving
+
+    private func receive(_ bytes: ByteSlice) throws {
+        splitter.append(bytes)
+        while let frame = try splitter.next() {
+            switch frame.kind {
+            case .method where content == nil: try take(AMQPMethod(frame.payload))
+            case .header where content != nil: content?.header = try ContentHeader(frame.payload)
+            case .body where content?.header != nil: content?.body += frame.payload.array
+            default: throw ClientFault("unexpected \(frame.kind) frame")
+            }
+            guard let (method, header, body) = content, let header, header.bodySize <= body.count else { continue }
+            content = nil
+            received(method, try MessageProperties(header.properties), ByteSlice(body))
+            if case .getOk = method { try answered(method) }
+        }
+        flush()
+    }
+
+    private func take(_ method: AMQPMethod) throws {
+        switch method {
+        case .deliver, .getOk, .returned: content = (method, nil, [])
+        case .ack, .nack, .cancel: notified(method)
+        case .connectionBlocked, .connectionUnblocked: break
+        case .connectionClose(let reply), .channelClose(let reply):
+            simulation.note(name, "is told", "\(reply.code) \(reply.text)")
+            let isExpected = reply.code == ReplyCode.connectionForced.rawValue || tolerates(reply.code)
+            guard isExpected else { throw ClientFault("closed with \(reply.code) \(reply.text)") }
+            die()
+        default: try answered(method)
+        }
+    }
+
+    private func answered(_ method: AMQPMethod) throws {
+        guard !calls.isEmpty else { throw ClientFault("\(method), which nobody asked for") }
+        replies += 1
+        calls.removeFirst()(method)
+    }
+}

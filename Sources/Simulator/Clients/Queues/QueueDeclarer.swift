@@ -1,0 +1,29 @@
+import AMQPWire
+import Bytes
+
+/// Client that declares the queues, exchanges and bindings of a run. After a failure it begins again.
+final class QueueDeclarer: AMQPClient {
+    override var keepsChannel: Bool { true }
+
+    override func channelOpened() {
+        call(.exchangeDeclare(name: QueuePlan.deadExchange, type: "fanout", options: .durable))
+        for rules in queues.plan.queues where rules.keepsAll {
+            call(.queueDeclare(name: ByteString(rules.name), options: .durable, arguments: rules.arguments))
+        }
+        for rules in SimulatedQueues.fanOut.map({ queues.plan[$0] }) where rules.keepsAll {
+            call(.queueBind(queue: ByteString(rules.name), exchange: "amq.fanout", key: ""))
+        }
+        declareDeadQueue { [unowned self] _ in
+            self.stop()
+            self.queues.open()
+        }
+    }
+}
+
+extension AMQPClient {
+    func declareDeadQueue(then: @escaping (AMQPMethod) -> Void = { _ in }) {
+        let rules = QueueRules(name: QueuePlan.deadQueue)
+        call(.queueDeclare(name: ByteString(rules.name), options: .durable, arguments: rules.arguments))
+        call(.queueBind(queue: ByteString(rules.name), exchange: QueuePlan.deadExchange, key: ""), then: then)
+    }
+}

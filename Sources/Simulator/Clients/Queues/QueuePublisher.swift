@@ -1,0 +1,120 @@
+import AMQPWire
+import Bytes
+import Records
+
+/// Client that publishes bursts of messages. It never sends a message twice.
+final class QueuePublisher: AMQPClient {
+    enum Style {
+        case confirming, transactional
+        /// Binds a new key, publishes, unbinds and publishes again, all without waiting.
+        case binding
+    }
+
+    private let style: Style
+    /// Publishes without an answer, in order.
+    private var pending: [(tag: UInt64, message: Int, isReturned: Bool)] = []
+    private var lastTag: UInt64 = 0
+    private var keys = 0
+    /// Time of the last confirm or commit, in microseconds.
+    private(set) var lastAnswer: UInt64 = 0
+
+    init(name: String, queues: SimulatedQueues, random: SimulationRandom, style: Style) {
+        self.style = style
+        super.init(name: name, queues: queues, random: random)
+    }
+
+    override func channelOpened() {
+        (pending, lastTag) = ([], 0)
+        if style == .transactional { call(.txSelect) } else { send(.confirmSelect(noWait: true)) }
+        later(random.between(0...20_000)) { [unowned self] in self.step() }
+    }
+
+    private func pause() {
+        let interval = queues.plan.publishInterval * simulation.slowdown
+        // Some bursts follow at once, while the one before is not confirmed yet.
+        let delay = random.chance(perMille: 250) ? random.between(100...4_000) : random.between(0...2 * interval)
+        later(delay) { [unowned self] in self.step() }
+    }
+
+    private func step() {
+        switch style {
+        case .confirming: for _ in 0...random.skewed(below: 8) { awaitAnswer(to: publishSomewhere(in: nil)) }
+        case .binding: bindAndPublish()
+        case .transactional:
+            let transaction = history.begin()
+            for _ in 0...random.below(4) { _ = publishSomewhere(in: transaction) }
+            return end(transaction) { [unowned self] _ in
+                self.lastAnswer = self.simulation.now
+                self.pause()
+            }
+        }
+        giveUp { [unowned self, last = pending.last?.message] in self.pending.contains { $0.message == last } }
+        if random.chance(perMille: 30) { closeChannel() } else { pause() }
+    }
+
+    private func publishSomewhere(in transaction: Int?) -> Int {
+        if random.chance(perMille: 300) {
+            return publish(exchange: "amq.fanout", key: "", to: SimulatedQueues.fanOut, in: transaction)
+        }
+        // A transaction must not meet a full queue: its commit would fail.
+        let queue: QueuePlan.Queue = random.pick([.work, .work, .more, .wait] + (transaction == nil ? [.line] : []))
+        let rules = queues.plan[queue]
+        var expiration: Int?
+        if queue == .wait, rules.lifetimeMilliseconds == nil || random.chance(perMille: 300) {
+            expiration = random.pick([0, 200, 2_000])
+        } else if queue != .wait, rules.deadLetters != .dropped, random.chance(perMille: 200) {
+            expiration = random.pick([20, QueuePlan.longLifetimeMilliseconds])
+        }
+        return publish(key: ByteString(rules.name), to: [queue], in: transaction, expirationMilliseconds: expiration)
+    }
+
+    private func bindAndPublish() {
+        keys += 1
+        let (queue, key) = (ByteString(queues.plan[.work].name), ByteString("key.\(keys)"))
+        let exchange: ByteString = random.pick(["amq.direct", "amq.topic"])
+        let pattern = exchange == "amq.direct" ? key : ByteString("*.\(keys).#")
+        // The topic exchange remembers its result for this key, and must forget it when a binding changes.
+        if random.chance(perMille: 300) { awaitAnswer(to: publish(exchange: exchange, key: key, to: [])) }
+        send(.queueBind(queue: queue, exchange: exchange, key: pattern, noWait: true))
+        awaitAnswer(to: publish(exchange: exchange, key: key, to: [.work]))
+        call(.queueUnbind(queue: queue, exchange: exchange, key: pattern))
+        awaitAnswer(to: publish(exchange: exchange, key: key, to: []))
+    }
+
+    // MARK: Answers
+
+    private func awaitAnswer(to message: Int) {
+        lastTag += 1
+        pending.append((lastTag, message, false))
+    }
+
+    override func notified(_ method: AMQPMethod) {
+        switch method {
+        case .ack(let tag, let multiple): answered(tag, multiple: multiple, isConfirmed: true)
+        case .nack(let tag, let multiple, _): answered(tag, multiple: multiple, isConfirmed: false)
+        default: super.notified(method)
+        }
+    }
+
+    private func answered(_ tag: UInt64, multiple: Bool, isConfirmed: Bool) {
+        guard let last = pending.firstIndex(where: { $0.tag == tag }) else {
+            return check("Q1: publish \(tag) was answered, but is not open on channel \(channel)")
+        }
+        lastAnswer = simulation.now
+        for (_, message, isReturned) in pending[(multiple ? 0 : last)...last] {
+            simulation.note(name, isConfirmed ? "has a confirm" : "is refused", "message \(message)")
+            if !isConfirmed { simulation.coverage[.publishRefused] += 1 }
+            check(history.answered(message, isConfirmed: isConfirmed, isReturned: isReturned))
+        }
+        pending.removeSubrange((multiple ? 0 : last)...last)
+    }
+
+    override func received(_ method: AMQPMethod, _ properties: MessageProperties, _ body: ByteSlice) {
+        let message = queues.message(in: body)
+        guard case .returned = method, let position = pending.firstIndex(where: { $0.message == message }) else {
+            return check("Q1: \(method) for no open publish")
+        }
+        simulation.coverage[.publishReturned] += 1
+        pending[position].isReturned = true
+    }
+}

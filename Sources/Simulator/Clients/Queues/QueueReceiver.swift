@@ -1,0 +1,207 @@
+import AMQPWire
+import Bytes
+import Records
+
+/// Client that takes messages from one queue.
+final class QueueReceiver: AMQPClient {
+    enum Style {
+        /// Consumes, and then acks, returns, rejects or forgets each message.
+        case worker
+        /// Like `worker`, with `basic.get`.
+        case getter
+        /// Like `worker`, as an exclusive consumer with a prefetch of 1.
+        case alone
+        /// Acks each message and publishes a new one, in one transaction.
+        case mover
+        /// Takes one message, and never settles it.
+        case holder
+        /// Declares an exclusive or auto-delete queue, and consumes without acks.
+        case listener
+        /// Like `worker`, but first deletes the queue of dead letters if that is empty, and makes it again.
+        case renewer
+        /// Empties a queue at the end of the run.
+        case collector
+    }
+
+    private struct Held {
+        let tag: UInt64
+        let copy: QueueHistory.Copy
+    }
+
+    let style: Style
+    let queue: ByteString
+    /// Position of the queue in the plan; nil for a queue of dead letters.
+    private let position: Int?
+    private var subscription: QueueHistory.Subscription?
+    /// Deliveries of the current channel that wait for a verdict, in order, and those that were acked.
+    private var held: [Held] = []
+    private var acked: [QueueHistory.Copy] = []
+    private var isInTransaction = false
+    private var isDeleting = false
+
+    init(queues: SimulatedQueues, random: SimulationRandom, style: Style, queue: String) {
+        self.style = style
+        self.queue = ByteString(queue)
+        position = queues.plan.queues.firstIndex { $0.name == queue }
+        super.init(name: "\(style) of \(queue)", queues: queues, random: random)
+    }
+
+    private var rules: QueueRules? { position.map { queues.plan.queues[$0] } }
+
+    override var keepsChannel: Bool { style == .holder && queues.isClosing && !held.isEmpty }
+
+    /// An earlier connection of this client may still have the queue, or the queue may just have been deleted.
+    override func tolerates(_ code: UInt16) -> Bool {
+        switch ReplyCode(rawValue: code) {
+        case .accessRefused: style == .alone || style == .collector
+        case .notFound: rules?.keepsAll != true
+        case .resourceLocked: rules?.isExclusive == true
+        case .preconditionFailed: isDeleting
+        default: false
+        }
+    }
+
+    // MARK: Subscribing
+
+    override func channelOpened() {
+        (held, acked, isInTransaction, isDeleting) = ([], [], false, false)
+        switch style {
+        case .getter, .holder: get()
+        case .worker: consume(prefetch: random.pick([1, 3, 0]))
+        case .collector: consume(prefetch: 100)
+        case .renewer: renew()
+        case .alone: consume(prefetch: 1, .exclusive)
+        case .mover:
+            call(.txSelect)
+            consume(prefetch: 3)
+        case .listener:
+            send(.queueDeclare(name: queue, options: [rules?.isExclusive == true ? .exclusive : .autoDelete, .noWait]))
+            send(.queueBind(queue: queue, exchange: "amq.fanout", key: "", noWait: true))
+            consume(prefetch: 0, .noAck)
+        }
+    }
+
+    override func channelClosed() { check(history.committed(acked)) }
+
+    private func consume(prefetch: UInt16, _ options: ConsumeOptions = []) {
+        subscription = history.subscribe(on: channel, isAlone: style == .alone)
+        call(.qos(size: 0, count: prefetch, isGlobal: random.chance(perMille: 300)))
+        call(.consume(queue: queue, consumer: "", options: options))
+    }
+
+    /// No message is lost here: whoever holds one of this queue also has a consumer.
+    private func renew() {
+        isDeleting = random.chance(perMille: 700)
+        if isDeleting {
+            call(.queueDelete(name: queue, ifUnused: true, ifEmpty: true)) { [unowned self] _ in
+                self.isDeleting = false
+            }
+        }
+        declareDeadQueue()
+        consume(prefetch: 0)
+    }
+
+    private func get() {
+        subscription = history.subscribe(on: channel)
+        call(.get(queue: queue, noAck: false)) { [unowned self] _ in
+            guard self.style == .getter || self.held.isEmpty else { return }
+            self.later(self.random.between(0...self.queues.plan.publishInterval)) { [unowned self] in self.get() }
+        }
+    }
+
+    override func notified(_ method: AMQPMethod) {
+        guard case .cancel = method, tolerates(ReplyCode.notFound.rawValue) else { return super.notified(method) }
+        die()
+    }
+
+    // MARK: Deliveries
+
+    override func received(_ method: AMQPMethod, _ properties: MessageProperties, _ body: ByteSlice) {
+        switch method {
+        case .deliver(_, let tag, let isFlagged, _, _), .getOk(let tag, let isFlagged, _, _, _):
+            guard let subscription, let message = queues.message(in: body),
+                let copy = identify(message, properties.headers ?? [:])
+            else { return check("Q1: nobody has sent the message with tag \(tag)") }
+            simulation.note(name, "gets", "message \(message), tag \(tag)\(isFlagged ? ", redelivered" : "")")
+            if isFlagged { simulation.coverage[.redelivered] += 1 }
+            check(history.delivered(copy, to: subscription, isFlagged: isFlagged))
+            if isOpen, style != .listener { process(Held(tag: tag, copy: copy)) }
+        default: super.received(method, properties, body)
+        }
+    }
+
+    /// Finds out which copy of the message this is. A dead letter says in its headers where it comes from, and why.
+    private func identify(_ message: Int, _ headers: FieldTable) -> QueueHistory.Copy? {
+        if let position { return QueueHistory.Copy(message: message, queue: position) }
+        guard let deaths = headers["x-death"]?.array, deaths.count == 1, let death = deaths[0].table,
+            death["count"]?.integer == 1, let reason = death["reason"]?.text?.description,
+            let origin = queues.plan.queues.firstIndex(where: { ByteString($0.name) == death["queue"]?.text })
+        else { return nil }
+        if let event = FaultClass(rawValue: "dead-" + reason.map { $0 == "_" ? "-" : $0 }) {
+            simulation.coverage[event] += 1
+        }
+        check(history.died(QueueHistory.Copy(message: message, queue: origin), reason: reason, at: simulation.now))
+        return QueueHistory.Copy(message: message, queue: origin, isDead: true)
+    }
+
+    private func process(_ delivery: Held) {
+        held.append(delivery)
+        switch style {
+        case .holder, .listener: break
+        case .mover: move()
+        case .collector: settle(delivery, isPoison(delivery.copy) ? .fail : .ack)
+        case .worker, .getter, .alone, .renewer:
+            if random.chance(perMille: 10) { return }
+            later(random.between(0...queues.plan.processingTime)) { [unowned self] in self.judge(delivery) }
+        }
+    }
+
+    /// Every consumer fails on a poison message.
+    private func isPoison(_ copy: QueueHistory.Copy) -> Bool {
+        copy.message % 17 == 0 && rules?.deliveryLimit != nil
+    }
+
+    private func judge(_ delivery: Held) {
+        guard held.contains(where: { $0.tag == delivery.tag }) else { return }
+        if isPoison(delivery.copy) { return settle(delivery, .fail) }
+        if random.chance(perMille: queues.plan.refusalPerMille) {
+            return settle(delivery, random.pick(delivery.copy.isDead ? [.requeue] : [.requeue, .fail, .reject]))
+        }
+        settle(delivery, .ack, multiple: random.chance(perMille: 200))
+        // The node must then commit the ack in a hurry.
+        if random.chance(perMille: 30) { closeChannel() }
+    }
+
+    private func settle(_ delivery: Held, _ verdict: QueueHistory.Verdict, multiple: Bool = false) {
+        switch verdict {
+        case .ack: send(.ack(tag: delivery.tag, multiple: multiple))
+        case .requeue: send(.nack(tag: delivery.tag, multiple: multiple, requeue: true))
+        case .reject, .fail: send(.reject(tag: delivery.tag, requeue: verdict == .fail))
+        }
+        let isMeant = { (other: Held) in other.tag == delivery.tag || multiple && other.tag < delivery.tag }
+        for other in held where isMeant(other) {
+            simulation.note(name, "says \(verdict)", "message \(other.copy.message)")
+            history.settled(other.copy, verdict, on: channel)
+            if verdict == .ack { acked.append(other.copy) }
+        }
+        held.removeAll(where: isMeant)
+    }
+
+    /// After a rollback, the channel still holds its deliveries, and the next transaction acks them again.
+    private func move() {
+        guard isOpen, !isInTransaction, !held.isEmpty else { return }
+        isInTransaction = true
+        let (transaction, count) = (history.begin(), held.count)
+        for delivery in held {
+            simulation.note(name, "moves", "message \(delivery.copy.message)")
+            send(.ack(tag: delivery.tag, multiple: false))
+            history.ack(delivery.copy, in: transaction)
+            publish(key: ByteString(queues.plan[.more].name), to: [.more], in: transaction)
+        }
+        end(transaction) { [unowned self] isCommitted in
+            if isCommitted { self.held.removeFirst(count) }
+            self.isInTransaction = false
+            self.move()
+        }
+    }
+}

@@ -1,0 +1,95 @@
+import Bytes
+import KafkaWire
+import Records
+
+/// Transactional Kafka producer that writes to the topic of the queue `work`.
+final class QueueTopicWriter: KafkaClient {
+    private static let id = "queue-writer"
+
+    private unowned let queues: SimulatedQueues
+    private let channel: Int
+    private var identity: (id: Int64, epoch: Int16) = (-1, -1)
+    private var sequence: Int32 = 0
+    private(set) var isIdle = false
+
+    init(queues: SimulatedQueues, random: SimulationRandom) {
+        self.queues = queues
+        channel = queues.history.addChannel()
+        super.init(name: "Kafka writer to work", simulation: queues.simulation, random: random)
+    }
+
+    private var topic: String { queues.plan[.work].name }
+
+    func begin() {
+        let request = InitProducerIdRequest(transactionalId: Self.id, transactionTimeoutMs: 2_000)
+        ask(request, code: { (response: InitProducerIdResponse) in response.errorCode }, then: { [unowned self] in
+            (self.identity, self.sequence) = (($0.producerId, $0.producerEpoch), 0)
+            self.pause { [unowned self] in self.beginTransaction() }
+        })
+    }
+
+    /// Calls `then` if the request succeeds. Begins again if the broker has aborted the transaction after its timeout.
+    private func ask<Response: KafkaResponseBody>(
+        _ request: some KafkaRequestBody, code: @escaping (Response) -> KafkaErrorCode?,
+        then: @escaping (Response) -> Void
+    ) {
+        // A deposed leader may lack the batch before this one, and report a gap.
+        let retrying = { (response: Response) -> KafkaErrorCode in
+            let code = code(response) ?? .unknownServerError
+            return code == .outOfOrderSequenceNumber ? .notLeaderOrFollower : code
+        }
+        askLeader(request, as: Response.self, code: retrying) { [unowned self] response, code in
+            if code == .none || code == .duplicateSequenceNumber { return then(response) }
+            if KeyWriter.codesOfTheFenced.contains(code) { return self.begin() }
+            self.simulation.fail("\(self.name): \(Response.apiKey) was refused with \(code.name)")
+        }
+    }
+
+    private func pause(_ body: @escaping () -> Void) {
+        simulation.after(random.between(0...queues.plan.publishInterval * simulation.slowdown), body)
+    }
+
+    private func beginTransaction() {
+        isIdle = queues.isClosing
+        guard !isIdle else { return }
+        let request = AddPartitionsToTxnRequest(
+            transactionalId: Self.id, producerId: identity.id, producerEpoch: identity.epoch,
+            topics: [.init(name: topic, partitions: [0])])
+        let code = { (response: AddPartitionsToTxnResponse) in response.topics.first?.partitions.first?.errorCode }
+        ask(request, code: code) { [unowned self] _ in self.produce(in: self.queues.history.begin()) }
+    }
+
+    private func produce(in transaction: Int) {
+        let count = 1 + random.below(3)
+        var builder = RecordBatchBuilder(
+            producerId: identity.id, producerEpoch: identity.epoch, baseSequence: sequence,
+            attributes: RecordBatch.transactionalBit)
+        for _ in 0..<count {
+            let message = queues.history.publish(
+                on: channel, to: [QueuePlan.Queue.work.rawValue], in: transaction, at: simulation.now)
+            simulation.note(name, "publishes", "message \(message)")
+            builder.append(key: nil, value: queues.body(of: message), timestamp: 0)
+        }
+        var request = ProduceRequest(transactionalId: Self.id, acks: -1, timeoutMs: Int32(timeout / 1000))
+        request.append(topic: ByteSlice(utf8: topic), partitions: [.init(index: 0, records: builder.finish())])
+        let code = { (response: ProduceResponse) in response.partitions.first?.errorCode }
+        ask(request, code: code) { [unowned self] _ in
+            self.sequence += Int32(count)
+            self.pause { [unowned self] in
+                if self.random.chance(perMille: 400) { self.produce(in: transaction) } else { self.end(transaction) }
+            }
+        }
+    }
+
+    private func end(_ transaction: Int) {
+        let commits = random.chance(perMille: 600)
+        if commits { queues.history.asked(transaction) }
+        let request = EndTxnRequest(
+            transactionalId: Self.id, producerId: identity.id, producerEpoch: identity.epoch, committed: commits)
+        ask(request, code: { (response: EndTxnResponse) in response.errorCode }, then: { [unowned self] _ in
+            if let wrong = self.queues.history.ended(transaction, commits: commits) { self.simulation.fail(wrong) }
+            self.simulation.coverage[.queueWrittenByKafka] += 1
+            self.pause { [unowned self] in self.beginTransaction() }
+        })
+    }
+}

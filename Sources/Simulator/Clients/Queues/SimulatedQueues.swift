@@ -1,0 +1,135 @@
+import Broker
+import Bytes
+import Node
+
+/// The queues of a run, with their clients.
+final class SimulatedQueues {
+    /// Queues that are bound to `amq.fanout`. The last two exist only at times.
+    static let fanOut: [QueuePlan.Queue] = [.work, .more, .passing, .own]
+
+    unowned let simulation: Simulation
+    let plan: QueuePlan
+    let history: QueueHistory
+    private var random: SimulationRandom
+    private var declarer: QueueDeclarer?
+    private var publishers: [QueuePublisher] = []
+    private var receivers: [QueueReceiver] = []
+    private var reader: QueueTopicReader?
+    private var writer: QueueTopicWriter?
+    private(set) var isClosing = false
+
+    init(simulation: Simulation, plan: QueuePlan) {
+        self.simulation = simulation
+        self.plan = plan
+        history = QueueHistory(queues: plan.queues)
+        random = SimulationRandom(seed: plan.seed)
+    }
+
+    func begin() {
+        declarer = QueueDeclarer(name: "declarer", queues: self, random: random.fork())
+        declarer?.connect()
+    }
+
+    /// Starts the clients. Called when the queues exist.
+    func open() {
+        for (number, style) in plan.publishers.enumerated() {
+            publishers.append(
+                QueuePublisher(name: "\(style) publisher \(number)", queues: self, random: random.fork(), style: style))
+            publishers[number].connect()
+        }
+        for (style, queue) in plan.receivers { addReceiver(style, of: queue) }
+        if plan.hasKafkaReader { reader = QueueTopicReader(queues: self, random: random.fork()) }
+        if plan.hasKafkaWriter { writer = QueueTopicWriter(queues: self, random: random.fork()) }
+        reader?.step()
+        writer?.begin()
+    }
+
+    private func addReceiver(_ style: QueueReceiver.Style, of queue: String) {
+        let receiver = QueueReceiver(queues: self, random: random.fork(), style: style, queue: queue)
+        receivers.append(receiver)
+        receiver.connect()
+    }
+
+    /// Whether every publisher has got a confirm or committed a transaction since `time`.
+    func answers(since time: UInt64) -> Bool { !publishers.isEmpty && publishers.allSatisfy { $0.lastAnswer >= time } }
+
+    // MARK: Bodies
+
+    /// Returns the body of a message: its number, then bytes whose count and value follow from the number.
+    func body(of message: Int) -> ByteSlice {
+        var random = SimulationRandom(seed: UInt64(message))
+        var writer = ByteWriter()
+        writer.uint64(UInt64(message))
+        writer.bytes([UInt8](repeating: UInt8(message & 0xff), count: random.skewed(below: plan.maximumBodyBytes)))
+        return writer.finish()
+    }
+
+    /// Returns the number of the message with this body; nil if there is none.
+    func message(in bytes: ByteSlice) -> Int? {
+        guard bytes.count >= 8, let message = Int(exactly: bytes.uint64(at: 0)) else { return nil }
+        return bytes == body(of: message) ? message : nil
+    }
+
+    // MARK: The end
+
+    /// Stops all clients, except one that holds a message.
+    func close() {
+        isClosing = true
+        for publisher in publishers { publisher.stop() }
+        for receiver in receivers where receiver.style != .holder { receiver.stop() }
+    }
+
+    /// Empties the queues, checks the log's size while one message is still held, and then checks the whole history.
+    func audit() {
+        let holders = receivers.filter { $0.style == .holder }
+        guard wait(for: { self.backlog(unacked: holders.count) ?? self.waste(held: holders.count) }) else { return }
+        for holder in holders { holder.stop() }
+        guard wait(for: { self.backlog(unacked: 0) ?? self.history.audit() }) else { return }
+        for receiver in receivers where receiver.style == .collector { receiver.stop() }
+    }
+
+    /// Runs until `obstacle` returns nil. If that takes too long, the obstacle is the violation.
+    private func wait(for obstacle: () -> String?) -> Bool {
+        let limit = simulation.now + Simulation.livenessBound
+        while let wrong = obstacle() {
+            if simulation.now >= limit { simulation.fail(wrong) }
+            _ = simulation.run(until: simulation.now + 50_000) { false }
+            if simulation.violation != nil { return false }
+        }
+        return true
+    }
+
+    private var leader: Replica? { simulation.machines.first(where: \.isLeader)?.node?.replica }
+
+    /// Describes a queue that has ready messages, or more than `unacked` others. Starts the collectors that are needed.
+    private func backlog(unacked: Int) -> String? {
+        guard let desk = leader?.desk, writer?.isIdle ?? true else { return "I17: the queues are not served" }
+        var wrong: String?
+        for report in desk.reports(host: nil, from: "", limit: 100) {
+            let name = report.declaration.name.name
+            guard report.ready > 0 || report.unacked > (name == ByteString(plan[.work].name) ? unacked : 0) else {
+                continue
+            }
+            wrong = "Q4: \(report.ready) ready and \(report.unacked) unacked messages stay in queue \(name)"
+            let isServed = receivers.contains { $0.style == .collector && $0.queue == name }
+            if !isServed, name != ByteString(plan[.wait].name) { addReceiver(.collector, of: name.description) }
+        }
+        return wrong
+    }
+
+    /// Checks Q9 on the leader, while all queues are empty except for `held` messages.
+    private func waste(held: Int) -> String? {
+        guard let leader else { return "I17: no node leads" }
+        let (broker, settings) = (leader.broker, simulation.plan.settings)
+        var topicBytes: [Int64] = [0]
+        for topic in broker.topicNumbers where broker.queue(ofTopic: topic) == nil {
+            _ = broker.addLiveBytes(ofTopic: topic, 0..<simulation.plan.partitions, by: [.max], to: &topicBytes)
+        }
+        let first = broker.lowestLiveIndex ?? .max
+        let needed = leader.log.sealedSegments(through: leader.appliedIndex).filter { $0.last >= first }
+        return QueueHistory.checkSpace(
+            needed: needed.reduce(0) { $0 + Int($1.bytes) },
+            left: Int(topicBytes[0]) + held * (plan.maximumBodyBytes + 200), livePercent: settings.rewriteLivePercent,
+            segmentBytes: Int(settings.log.segmentBytes))
+    }
+}

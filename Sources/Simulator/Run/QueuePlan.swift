@@ -1,0 +1,114 @@
+import Bytes
+import Records
+
+/// Arguments of a simulated queue.
+struct QueueRules: Sendable {
+    enum DeadLetters {
+        /// The queue has no dead-letter exchange.
+        case dropped
+        /// The exchange leads to the queue `QueuePlan.deadQueue`.
+        case routed
+        /// The exchange has no bindings, so dead letters go to `dlq.<name>`.
+        case unrouted
+    }
+
+    let name: String
+    var deadLetters = DeadLetters.dropped
+    var deliveryLimit: Int?
+    var lifetimeMilliseconds: Int?
+    var maximumLength: Int?
+    /// Whether the full queue refuses new messages. Otherwise its oldest ones become dead letters.
+    var refusesPublishes = false
+    /// False if messages may vanish: the queue is deleted now and then, and its consumers do not ack.
+    var keepsAll = true
+    /// An exclusive queue is not in the log. It delivers messages before their other copies are committed.
+    var isExclusive = false
+
+    var arguments: FieldTable {
+        var table: FieldTable = ["x-delivery-limit": .int32(Int32(deliveryLimit ?? -1))]
+        if deadLetters != .dropped {
+            table["x-dead-letter-exchange"] = .text(deadLetters == .routed ? QueuePlan.deadExchange : "amq.match")
+        }
+        if let lifetimeMilliseconds { table["x-message-ttl"] = .int32(Int32(lifetimeMilliseconds)) }
+        if let maximumLength { table["x-max-length"] = .int32(Int32(maximumLength)) }
+        if refusesPublishes { table["x-overflow"] = .text("reject-publish") }
+        return table
+    }
+}
+
+/// Random parameters of a run's queues and their clients. Times without a unit in their name are in microseconds.
+struct QueuePlan: Sendable {
+    /// The queues, by their position in `queues`.
+    enum Queue: Int {
+        /// Queues with competing consumers. Transactions move messages from the first to the second.
+        case work, more
+        /// Queue with an exclusive consumer.
+        case line
+        /// Queue without consumers, in which messages wait until they expire.
+        case wait
+        /// An auto-delete queue and an exclusive queue.
+        case passing, own
+    }
+
+    static let deadQueue = "dead"
+    static let deadExchange: ByteString = "dead-letters"
+    /// Time to live that no message reaches in a run.
+    static let longLifetimeMilliseconds = 600_000
+
+    private static let moreReceivers: [(QueueReceiver.Style, String)] = [
+        (.worker, "work"), (.getter, "work"), (.mover, "work"), (.holder, "work"), (.worker, "more"), (.getter, "more"),
+        (.alone, "line"), (.listener, "passing"), (.listener, "own"), (.renewer, deadQueue),
+    ]
+
+    let seed: UInt64
+    var queues: [QueueRules] = []
+    var publishers: [QueuePublisher.Style] = [.confirming]
+    var receivers: [(style: QueueReceiver.Style, queue: String)] = [(.worker, "work")]
+    /// Mean times: between two bursts of a publisher, and for which a channel stays open.
+    var publishInterval: UInt64
+    var channelLifetime: UInt64
+    /// Longest time in which a consumer processes a message.
+    var processingTime: UInt64
+    var maximumBodyBytes: Int
+    /// Share of deliveries that consumers return or reject.
+    var refusalPerMille: Int
+    var hasKafkaReader: Bool
+    var hasKafkaWriter: Bool
+
+    init(seed: UInt64) {
+        var random = SimulationRandom(seed: seed ^ 0x7175_6575_6573)
+        self.seed = random.next()
+        for style in [QueuePublisher.Style.confirming, .transactional, .binding] where random.chance(perMille: 350) {
+            publishers.append(style)
+        }
+        for receiver in Self.moreReceivers where random.chance(perMille: 300) { receivers.append(receiver) }
+        publishInterval = random.between(60_000...300_000)
+        channelLifetime = random.pick([200_000, 1_000_000, 4_000_000])
+        processingTime = random.pick([1_000, 30_000, 300_000])
+        maximumBodyBytes = random.pick([16, 600, 6_000])
+        refusalPerMille = random.pick([0, 100, 400])
+        hasKafkaReader = random.chance(perMille: 200)
+        hasKafkaWriter = random.chance(perMille: 250)
+        let refuses = random.chance(perMille: 300)
+        queues = [
+            Self.competed("work", &random), Self.competed("more", &random),
+            QueueRules(name: "line", maximumLength: refuses ? 1 + random.below(5) : nil, refusesPublishes: refuses),
+            QueueRules(
+                name: "wait", deadLetters: random.pick([.routed, .routed, .unrouted]),
+                lifetimeMilliseconds: random.pick([nil, nil, 100, 1_500])),
+            QueueRules(name: "passing", keepsAll: false), QueueRules(name: "own", keepsAll: false, isExclusive: true),
+        ]
+    }
+
+    private static func competed(_ name: String, _ random: inout SimulationRandom) -> QueueRules {
+        var rules = QueueRules(name: name, deadLetters: random.pick([.dropped, .routed, .routed, .unrouted]))
+        if random.chance(perMille: 500) { rules.deliveryLimit = 1 + random.below(3) }
+        // Messages that are dropped for their age or the queue's length could not be told from lost ones.
+        guard rules.deadLetters != .dropped else { return rules }
+        rules.lifetimeMilliseconds = random.pick([nil, nil, 50, 500, longLifetimeMilliseconds])
+        if random.chance(perMille: 250) { rules.maximumLength = 1 + random.below(10) }
+        return rules
+    }
+
+    subscript(queue: Queue) -> QueueRules { queues[queue.rawValue] }
+}

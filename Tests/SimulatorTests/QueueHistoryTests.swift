@@ -1,0 +1,167 @@
+import Testing
+
+@testable import Simulator
+
+/// Hand-made histories. Each test breaks one rule, next to the nearest history that is allowed.
+struct QueueHistoryTests {
+    private typealias Copy = QueueHistory.Copy
+
+    private let history = QueueHistory(queues: [
+        QueueRules(name: "work", deadLetters: .routed, deliveryLimit: 1, lifetimeMilliseconds: 60_000),
+        QueueRules(name: "short", maximumLength: 1, refusesPublishes: true),
+        QueueRules(name: "own", keepsAll: false, isExclusive: true),
+    ])
+
+    private func publish(in transaction: Int? = nil) -> Copy {
+        Copy(message: history.publish(on: 0, to: [0], in: transaction), queue: 0)
+    }
+
+    private func consumer(isAlone: Bool = false) -> QueueHistory.Subscription {
+        history.subscribe(on: history.addChannel(), isAlone: isAlone)
+    }
+
+    private func letter(_ copy: Copy) -> Copy { Copy(message: copy.message, queue: copy.queue, isDead: true) }
+
+    /// Delivers a copy for the first time, to a new consumer that gives the verdict.
+    @discardableResult private func take(_ copy: Copy, _ verdict: QueueHistory.Verdict?) -> QueueHistory.Subscription {
+        let taker = consumer()
+        #expect(history.delivered(copy, to: taker, isFlagged: false) == nil)
+        if let verdict { history.settled(copy, verdict, on: taker.channel) }
+        return taker
+    }
+
+    @Test func aConfirmedMessageMustArrive() {
+        let copy = publish()
+        #expect(history.audit() == nil)
+        #expect(history.answered(copy.message, isConfirmed: true) == nil)
+        expect(history.audit(), "Q1")
+        take(copy, .ack)
+        #expect(history.audit() == nil)
+    }
+
+    @Test func onlyMessagesThatWereAcceptedArrive() {
+        expect(history.delivered(Copy(message: 0, queue: 0), to: consumer(), isFlagged: false), "Q1")
+        let message = history.publish(on: 0, to: [1])
+        expect(history.delivered(Copy(message: message, queue: 0), to: consumer(), isFlagged: false), "Q1")
+        #expect(history.answered(message, isConfirmed: false) == nil)
+        expect(history.delivered(Copy(message: message, queue: 1), to: consumer(), isFlagged: false), "Q1")
+    }
+
+    @Test func aMessageIsReturnedOrRefusedOnlyForAReason() {
+        expect(history.answered(publish().message, isConfirmed: true, isReturned: true), "Q1")
+        expect(history.answered(publish().message, isConfirmed: false), "Q1")
+        expect(history.answered(history.publish(on: 0, to: []), isConfirmed: true), "Q1")
+        #expect(history.answered(history.publish(on: 0, to: []), isConfirmed: true, isReturned: true) == nil)
+    }
+
+    @Test func aMessageHasOneOffset() {
+        let copy = publish()
+        #expect(history.read(copy, at: 4) == nil && history.read(copy, at: 4) == nil)
+        expect(history.read(copy, at: 5), "Q1")
+    }
+
+    @Test func aMessageDiesOnlyForAReason() {
+        let copy = publish()
+        for reason in ["rejected", "expired", "maxlen"] { expect(history.died(copy, reason: reason, at: 0), "Q1") }
+        #expect(history.died(copy, reason: "expired", at: 60_000_000) == nil)
+    }
+
+    @Test func aCommittedAckIsFinal() {
+        let (copy, early) = (publish(), consumer())
+        let acker = take(copy, .ack)
+        expect(history.delivered(copy, to: acker, isFlagged: true), "Q2")
+        #expect(history.delivered(copy, to: consumer(), isFlagged: true) == nil)
+        #expect(history.committed([copy]) == nil)
+        #expect(history.delivered(copy, to: early, isFlagged: true) == nil)
+        expect(history.delivered(copy, to: consumer(), isFlagged: true), "Q2")
+    }
+
+    @Test func aSecondDeliveryIsFlagged() {
+        let (copy, early, alsoEarly) = (publish(), consumer(), consumer())
+        #expect(history.delivered(copy, to: consumer(), isFlagged: true) == nil)
+        expect(history.delivered(copy, to: consumer(), isFlagged: false), "Q3")
+        #expect(history.delivered(copy, to: early, isFlagged: false) == nil)
+        expect(history.delivered(copy, to: alsoEarly, isFlagged: false), "Q3")
+    }
+
+    @Test(arguments: [nil, .requeue] as [QueueHistory.Verdict?])
+    func anUnsettledMessageComesAgain(verdict: QueueHistory.Verdict?) {
+        take(publish(), verdict)
+        expect(history.audit(), "Q4")
+    }
+
+    @Test func poisonEnds() {
+        let copy = publish()
+        let taker = take(copy, .fail)
+        #expect(history.delivered(copy, to: taker, isFlagged: true) == nil)
+        history.settled(copy, .fail, on: taker.channel)
+        expect(history.delivered(copy, to: taker, isFlagged: true), "Q5")
+    }
+
+    @Test func theMessagesOfAChannelStayInOrder() {
+        let (first, second) = (publish(), publish())
+        let taker = take(second, nil)
+        expect(history.delivered(first, to: taker, isFlagged: false), "Q6")
+        #expect(history.delivered(first, to: taker, isFlagged: true) == nil)
+    }
+
+    @Test func aReturnedMessageKeepsItsPlace() {
+        let (first, second, taker) = (publish(), publish(), consumer(isAlone: true))
+        #expect(history.delivered(first, to: taker, isFlagged: false) == nil)
+        history.settled(first, .requeue, on: taker.channel)
+        expect(history.delivered(second, to: taker, isFlagged: false), "Q6")
+    }
+
+    @Test func aTransactionShowsWholeOrNotAtAll() {
+        let transaction = history.begin()
+        let (first, second) = (publish(in: transaction), publish(in: transaction))
+        expect(history.delivered(first, to: consumer(), isFlagged: false), "Q7")
+        history.asked(transaction)
+        take(first, .ack)
+        expect(history.audit(), "Q7")
+        take(second, .ack)
+        #expect(history.audit() == nil)
+    }
+
+    @Test func anExclusiveQueueProvesNothingAboutOtherCopies() {
+        let message = history.publish(on: 0, to: [0, 2])
+        take(Copy(message: message, queue: 2), nil)
+        #expect(history.audit() == nil)
+    }
+
+    @Test func theAcksOfATransactionCountWithItsPublishes() {
+        let (input, transaction) = (publish(), history.begin())
+        take(input, nil)
+        history.ack(input, in: transaction)
+        let output = publish(in: transaction)
+        history.asked(transaction)
+        expect(history.audit(), "Q4")
+        take(output, .ack)
+        #expect(history.audit() == nil)
+        expect(history.delivered(input, to: consumer(), isFlagged: true), "Q2")
+    }
+
+    @Test func aDeadLetterIsThereOnce() {
+        let copy = publish()
+        take(copy, .reject)
+        expect(history.audit(), "Q8")
+        #expect(history.died(copy, reason: "rejected", at: 0) == nil)
+        let taker = take(letter(copy), .ack)
+        #expect(history.audit() == nil)
+        expect(history.delivered(letter(copy), to: taker, isFlagged: false), "Q8")
+        expect(history.delivered(copy, to: consumer(), isFlagged: true), "Q8")
+        expect(history.committed([copy]), "Q8")
+    }
+
+    @Test func anAckedMessageIsNoDeadLetter() {
+        let copy = publish()
+        take(copy, .ack)
+        #expect(history.committed([copy]) == nil)
+        expect(history.died(copy, reason: "delivery_limit", at: 0), "Q8")
+    }
+
+    @Test func oneMessageDoesNotKeepTheWholeLog() {
+        #expect(QueueHistory.checkSpace(needed: 2_400, left: 100, livePercent: 25, segmentBytes: 1_000) == nil)
+        expect(QueueHistory.checkSpace(needed: 2_401, left: 100, livePercent: 25, segmentBytes: 1_000), "Q9")
+    }
+}
