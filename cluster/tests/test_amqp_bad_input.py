@@ -167,6 +167,13 @@ def test_methods_without_answers_take_effect_in_order(raw, amqp):
     raw.ask(Basic.Get(), Basic.GetOk)
 
 
+def test_a_deletion_is_answered_before_its_consumers_are_cancelled(raw, amqp):
+    name = amqp.queue()
+    raw.open().ask(Basic.Consume(queue=name), Basic.ConsumeOk)
+    raw.ask(Queue.Delete(queue=name), Queue.DeleteOk)
+    raw.expect(Basic.Cancel)
+
+
 @pytest.mark.parametrize("prefix", (b"", b"a"))
 def test_an_error_may_quote_a_long_name(raw, cluster, prefix):
     """The reply text has 255 bytes at most. It must not end inside a character, for clients decode it as UTF-8."""

@@ -77,6 +77,11 @@ extension Channel {
         }
     }
 
+    /// Tells the client that the queue of a consumer is deleted.
+    func announceCancel(_ tag: ByteString) {
+        if lateCancels == nil { send(.cancel(consumer: tag, noWait: true)) } else { lateCancels?.append(tag) }
+    }
+
     // MARK: Deliveries
 
     /// Returns the tag of a new delivery, and keeps its receipt until the client acks it.

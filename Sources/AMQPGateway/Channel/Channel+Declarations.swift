@@ -34,8 +34,10 @@ extension Channel {
             }
         case .queueDelete(let name, let ifUnused, let ifEmpty, let noWait):
             let queue = try queue(name, for: .create)
+            lateCancels = []
             ask({ desk.delete(queue: queue, ifUnused: ifUnused, ifEmpty: ifEmpty, by: client, $0) }) { [self] count in
                 if !noWait { send(.queueDeleteOk(messages: UInt32(clamping: count))) }
+                for tag in lateCancels.take() ?? [] { announceCancel(tag) }
             }
         default: throw AMQPError(.commandInvalid, "unimplemented method")
         }

@@ -33,6 +33,9 @@ final class Channel {
     var transaction: Transaction?
 
     var consumers: [ByteString: Consumer] = [:]
+    /// Tags of the consumers that have lost their queue during this channel's `queue.delete`; nil at other times.
+    /// Their `basic.cancel` follows `delete-ok`, as in RabbitMQ: py-amqp would take it for a failure of the deletion.
+    var lateCancels: [ByteString]?
     /// Routing key by which direct replies reach this channel; nil if it does not consume them.
     var replyKey: ByteString?
     var lastTag: UInt64 = 0

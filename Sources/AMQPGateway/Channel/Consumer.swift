@@ -73,7 +73,7 @@ final class Consumer: QueueConsumer {
     func queueDeleted() {
         queue = nil
         cancel()
-        if channel.session.terms.takesCancel { channel.send(.cancel(consumer: tag, noWait: true)) }
+        if channel.session.terms.takesCancel { channel.announceCancel(tag) }
     }
 
     /// Ends the subscription. Its unacked deliveries stay with the channel.
