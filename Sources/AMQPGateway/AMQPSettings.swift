@@ -1,3 +1,4 @@
+import Bytes
 import GatewayCore
 
 package struct AMQPSettings: Sendable {
@@ -10,6 +11,8 @@ package struct AMQPSettings: Sendable {
     package var maximumChannels: UInt16 = 2047
     /// Whether clients of other hosts may use a listener without login.
     package var allowsRemoteGuests = false
+    /// Virtual hosts that clients may open; nil for all. With a list, a typing error cannot lead to empty queues.
+    package var virtualHosts: Set<ByteString>?
     /// Memory for unfinished messages, open transactions, channels, consumers and unacked deliveries, in bytes: of one
     /// connection, and of all together.
     package var maximumHeldBytesPerConnection = 64 << 20

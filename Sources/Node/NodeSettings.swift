@@ -54,6 +54,8 @@ package struct NodeSettings: Sendable {
     package var rewriteBytesPerSecond = 16 << 20
     /// Memory for the record keys of a partition that is compacted. If they need more, several passes are made.
     package var cleaningKeyBytes = 64 << 20
+    /// Largest body of a message that a queue client publishes. Half of `maximumQueueEntryBytes` is a limit, too.
+    package var maximumQueueMessageBytes = 16 << 20
     /// Maximum size of all copies of one published message, and of one transaction of a queue client.
     package var maximumQueueEntryBytes = 32 << 20
     /// Memory for the messages of all exclusive queues. Beyond it, they refuse messages.

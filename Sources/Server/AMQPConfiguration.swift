@@ -1,4 +1,5 @@
 import AMQPGateway
+import Bytes
 import GatewayCore
 
 /// Settings of the ports for RabbitMQ clients.
@@ -14,12 +15,16 @@ struct AMQPConfiguration: Sendable {
 
     private(set) var doors: [Door] = []
     let allowsRemoteGuests: Bool
+    /// Nil if every name is accepted.
+    let virtualHosts: Set<ByteString>?
 
     /// `guardsClients` is true if the Kafka ports check who their clients are. AMQP then needs logins by default, so
     /// that it is no way around those checks.
     init(_ values: SettingValues, guardsClients: Bool) throws(ConfigurationError) {
         let needsLogin = values.isGiven("amqp-login") ? try values.boolean("amqp-login") : guardsClients
         allowsRemoteGuests = try values.boolean("amqp-remote-guests")
+        let hosts = try values.text("amqp-vhosts")
+        virtualHosts = hosts == "*" ? nil : Set(hosts.split(separator: ";").map { ByteString(String($0)) })
         if needsLogin, allowsRemoteGuests {
             throw ConfigurationError(
                 "amqp-remote-guests is true, but AMQP clients must log in; remove it, or set amqp-login to false")

@@ -14,7 +14,9 @@ extension Configuration {
         settings.raft.heartbeatTicks = max(heartbeatMilliseconds / settings.tickMilliseconds, 1)
         settings.log = LogStoreSettings(segmentBytes: UInt64(segmentBytes))
         settings.minimumFreeBytes = UInt64(minimumFreeBytes)
-        settings.maximumQueueEntryBytes = min(settings.maximumQueueEntryBytes, maximumRequestBytes)
+        settings.maximumQueueMessageBytes = maximumQueueMessageBytes
+        let queueEntryBytes = max(settings.maximumQueueEntryBytes, 2 * maximumQueueMessageBytes)
+        settings.maximumQueueEntryBytes = min(queueEntryBytes, maximumRequestBytes)
         settings.cacheBytes = cacheBytes
         settings.snapshotIntervalBytes = snapshotBytes
         settings.levels = levels
@@ -60,6 +62,7 @@ extension Configuration {
     var amqpSettings: AMQPSettings {
         var settings = AMQPSettings()
         settings.allowsRemoteGuests = access.amqp.allowsRemoteGuests
+        settings.virtualHosts = access.amqp.virtualHosts
         return settings
     }
 

@@ -32,6 +32,7 @@ package struct Configuration: Sendable {
     package var retentionCheckMilliseconds: Int
     package var rewriteCheckMilliseconds: Int
     package var maximumRequestBytes: Int
+    package var maximumQueueMessageBytes: Int
     package var arrivingRequestBytes: Int
     package var maximumConnections: Int
     /// Most client connections from one address; nil for half of what one port takes.
@@ -74,6 +75,7 @@ package struct Configuration: Sendable {
         publishesOffsets = try values.boolean("offsets-topic")
         offsetRetentionMinutes = try values.integer("offset-retention-minutes", in: 1...52_560_000)
         maximumRequestBytes = try values.integer("max-request-bytes", in: 1024...(1 << 30))
+        maximumQueueMessageBytes = try values.integer("amqp-max-message-bytes", in: 1024...(32 << 20))
         arrivingRequestBytes = try values.integer("arriving-request-bytes", in: (1 << 20)...(1 << 40))
         maximumConnections = try values.integer("max-connections", in: 1...1_000_000)
         if try values.optionalText("max-connections-per-host") != nil {

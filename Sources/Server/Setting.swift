@@ -31,6 +31,8 @@ package struct Setting: Sendable {
             "amqp-login", "true|false",
             "check the passwords of RabbitMQ clients (default: true if Kafka clients are checked)"),
         Setting("amqp-remote-guests", "true|false", "without amqp-login, serve other machines, too", "false"),
+        Setting("amqp-vhosts", "NAME;...|*", "virtual hosts that RabbitMQ clients may open", "/"),
+        Setting("amqp-max-message-bytes", "BYTES", "largest body of a RabbitMQ client's message", "16777216"),
         Setting("tls-certificate", "FILE", "the node's certificate and the intermediate ones, PEM"),
         Setting("tls-key", "FILE", "key of the node's certificate, PEM"),
         Setting("tls-client-ca", "FILE", "clients need a certificate signed by one of these authorities, PEM"),

@@ -48,7 +48,8 @@ def pytest_runtest_makereport(item, call):
 
 @pytest.fixture(scope="session")
 def shared_cluster():
-    cluster = ephemeral_cluster("test", OFFSET, require_binary(), serve_options=QUICK_MEMBERS)
+    options = (*QUICK_MEMBERS, "--amqp-vhosts", "/;odd host")
+    cluster = ephemeral_cluster("test", OFFSET, require_binary(), serve_options=options)
     yield cluster
     codes = cluster.stop_all()
     assert all(code == 0 for code in codes.values()), f"a clean stop must exit 0; exit codes: {codes}"

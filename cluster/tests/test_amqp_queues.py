@@ -4,7 +4,7 @@ import datetime
 import decimal
 
 import pytest
-from pika.exceptions import NackError
+from pika.exceptions import NackError, ProbableAccessDeniedError
 
 from amqp_client import SECONDS, Client, Consumer, bodies, refused
 from conftest import follower
@@ -386,9 +386,14 @@ def test_a_dead_letter_without_a_route_is_kept(amqp, cluster):
     assert not amqp.has_queue(f"dlq.{plain}") and amqp.ready(plain) == 0
 
 
+def test_an_unknown_virtual_host_is_refused(amqp):
+    with pytest.raises(ProbableAccessDeniedError, match="530.*vhost typo not found"):
+        Client(amqp.port, virtual_host="typo")
+
+
 def test_virtual_hosts_have_their_own_names(amqp, cluster):
     queue = amqp.queue()
-    with Client(amqp.port, virtual_host="other") as other:
+    with Client(amqp.port, virtual_host="odd host") as other:
         assert not other.has_queue(queue)
         other.channel.queue_declare(queue)
         other.publish(queue, b"there")

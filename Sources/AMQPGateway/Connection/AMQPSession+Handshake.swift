@@ -161,6 +161,9 @@ extension AMQPSession {
     }
 
     private func open(_ host: ByteString, _ frame: AMQPFrame) throws(AMQPError) {
+        if gateway.settings.virtualHosts?.contains(host) == false {
+            throw AMQPError(.notAllowed, "vhost \(host) not found; add it to the setting amqp-vhosts of all nodes")
+        }
         guard let desk = gateway.currentDesk() else {
             guard gateway.replica.level >= .queues else {
                 throw AMQPError(.notImplemented, "the cluster's level has no queues; run `holdfast cluster upgrade`")

@@ -4,7 +4,9 @@ import Records
 
 extension QueueDesk {
     /// Largest body of a message, in bytes.
-    package var maximumMessageBytes: Int { min(16 << 20, replica.settings.maximumQueueEntryBytes / 2) }
+    package var maximumMessageBytes: Int {
+        min(replica.settings.maximumQueueMessageBytes, replica.settings.maximumQueueEntryBytes / 2)
+    }
 
     /// Finds the queues for a message that a client publishes. `properties` are those of the message, decoded.
     package func route(
