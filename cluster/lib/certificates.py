@@ -2,6 +2,8 @@
 
 import subprocess
 
+from nodes import Node
+
 
 def openssl(folder, *words):
     subprocess.run(["openssl", *words], cwd=folder, check=True, capture_output=True)
@@ -46,3 +48,15 @@ def secure_options(folder, *, needs_client=True):
 
 
 SSL, SASL, SASL_SSL = 2000, 3000, 4000
+
+
+class TLSNode(Node):
+    """A node with a second AMQP port, for TLS."""
+
+    @property
+    def tls_port(self):
+        # `free_ports` leaves 20 ports to each cluster.
+        return self.amqp_port + 10
+
+    def amqp_options(self):
+        return [*super().amqp_options(), "--amqp-tls-listen", f"{self.host}:{self.tls_port}"]

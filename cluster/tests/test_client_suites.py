@@ -1,6 +1,7 @@
-"""kafka-python's own integration suite, and how cluster/client-suites judges results.
+"""The own integration suites of kafka-python and py-amqp, and how cluster/client-suites judges results.
 
-aiokafka's suite is run only by `cluster/client-suites`: it comes from a repository that not every machine can reach.
+Only `cluster/client-suites` runs the others. aiokafka's comes from a repository that not every machine can reach, and
+the rest take minutes.
 """
 
 import subprocess
@@ -18,12 +19,13 @@ ELSEWHERE = [Known("client", "never", "test_a.py::test_listed*", "we do not have
 
 
 @pytest.mark.timeout(600)
-def test_kafka_pythons_own_suite_passes():
-    command = [sys.executable, str(REPOSITORY / "cluster" / "lib" / "suites" / "main.py"), "--client", "kafka-python",
+@pytest.mark.parametrize("client", ("kafka-python", "amqp"))
+def test_a_clients_own_suite_passes(client):
+    command = [sys.executable, str(REPOSITORY / "cluster" / "lib" / "suites" / "main.py"), "--client", client,
                "--port-offset", str(OFFSET + 400)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=580)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "kafka-python: " in done.stdout and " passed, " in done.stdout
+    assert f"{client}: " in done.stdout and " passed, " in done.stdout
 
 
 @pytest.mark.parametrize("test, outcome, problem", (
@@ -44,9 +46,8 @@ def test_results_that_known_txt_does_not_expect_are_problems(test, outcome, prob
 
 
 def test_every_known_test_has_a_reason():
-    for client in SUITES:
-        known = read_known(client)
-        assert known and all(entry.reason for entry in known)
+    known = [entry for client in SUITES for entry in read_known(client)]
+    assert known and all(entry.reason for entry in known)
 
 
 def test_changed_suites_are_refused(monkeypatch, scratch):

@@ -4,38 +4,45 @@ import argparse
 import os
 import shutil
 import sys
+from contextlib import contextmanager
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from arguments import whole  # noqa: E402
-from certificates import make_certificates, secure_options  # noqa: E402
-from nodes import default_root, ephemeral_cluster, lock, require_binary, running_as  # noqa: E402
+from certificates import TLSNode, make_certificates, secure_options  # noqa: E402
+from nodes import Node, default_root, ephemeral_cluster, lock, require_binary, running_as  # noqa: E402
+from suites.distance import at_distance  # noqa: E402
+from suites.go import AMQP091_GO, run_go_suite  # noqa: E402
 from suites.known import read_known  # noqa: E402
-from suites.runs import run_suite  # noqa: E402
-from suites.sources import SUITES, fetch  # noqa: E402
+from suites.runs import certificates_of, log_of, run_suite  # noqa: E402
+from suites.sources import KAFKA_SUITES, SUITES, fetch  # noqa: E402
+
+CLIENTS = {**SUITES, AMQP091_GO.client: AMQP091_GO}
 
 
 def parse(arguments):
     parser = argparse.ArgumentParser(
         prog="cluster/client-suites", allow_abbrev=False,
-        description="Runs the clients' own integration suites, at the versions in .venv, against a cluster of three "
+        description="Runs the own integration suites of Kafka and AMQP clients against a cluster of three "
                     "nodes; tests that need a single broker run against one node. Prints the result of every test with "
                     "its reason. Exit code 1 if a test fails that cluster/lib/suites/known.txt does not name, or if "
                     "one passes that should not.")
-    parser.add_argument("--client", choices=sorted(SUITES), help="run only this client's suite")
+    parser.add_argument("--client", choices=sorted(CLIENTS), help="run only this client's suite")
     parser.add_argument("--only", metavar="PATTERN", help="run only the tests that match (pytest -k)")
+    parser.add_argument("--through", choices=("follower", "leader"), default="follower",
+                        help="the node that AMQP clients connect to (default follower, which relays to the leader)")
     parser.add_argument("--port-offset", type=whole, default=6000, help="first port offset to try (default 6000)")
     parser.add_argument("--keep", action="store_true", help="keep the clusters' data and logs in .cluster/")
     return parser.parse_args(arguments)
 
 
-def with_cluster(suite, nodes, arguments, work):
-    """Returns `work(cluster)` for a new cluster with the settings that the suite needs."""
-    options = (*suite.serve_options, *secure_options(certificates(suite), needs_client=suite.has_certificate))
+@contextmanager
+def new_cluster(nodes, options, arguments, node_type=Node):
     cluster = ephemeral_cluster(f"suites-{nodes}", arguments.port_offset, require_binary(), nodes=nodes,
-                                serve_options=options)
+                                serve_options=options, node_type=node_type)
     try:
-        return work(cluster)
+        yield cluster
+        cluster.fail_if_ended(cluster.nodes)
     finally:
         if arguments.keep:
             cluster.kill_all()
@@ -43,34 +50,59 @@ def with_cluster(suite, nodes, arguments, work):
             cluster.delete()
 
 
-def certificates(suite):
-    """Makes the certificates that the suite expects and returns their folder. The key's password is the suite's."""
-    folder = default_root() / f"suites-{suite.client}-certificates"
+def certificates(suite, password=None):
+    """Makes the certificates that the suite expects and returns their folder."""
+    folder = certificates_of(suite.client)
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
-    make_certificates(folder, password="abcdefgh")
+    make_certificates(folder, password)
     return folder
 
 
-def play(suite, arguments):
-    """Runs one suite. Returns its results and what is wrong with them.
-
-    Tests that cannot pass run in a process of their own, because they leave things open that disturb later tests.
-    """
-    folder, known = fetch(suite), read_known(suite.client)
-    (default_root() / f"suites-{suite.client}.log").unlink(missing_ok=True)
+def play_kafka(suite, known, arguments):
+    """Tests that cannot pass run in a process of their own, because they leave things open that disturb later tests."""
+    folder = fetch(suite)
+    # The password of the client's key is the one in the suite.
+    secure = secure_options(certificates(suite, password="abcdefgh"), needs_client=suite.has_certificate)
 
     def kind(test):
         return next((entry.kind for entry in known if entry.covers(test)), "three")
 
     def run(cluster, wanted):
         version = suite.kafka_version_alone if wanted == "alone" else suite.kafka_version
-        return run_suite(suite, folder, cluster, arguments.only, version, lambda test: kind(test) == wanted)
+        with at_distance(cluster.nodes[0].bootstrap, suite.distance) as broker:
+            variables = {"SUITE_BROKER": broker, "SUITE_CLUSTER": str(cluster.directory),
+                         "KAFKA_URI": f"kafka://{broker}", "KAFKA_ROOT": str(folder), "KAFKA_VERSION": version}
+            return run_suite(suite, folder, variables, arguments.only, lambda test: kind(test) == wanted)
 
     print(f"{suite.client} {suite.version}, against three nodes", flush=True)
-    results = with_cluster(suite, 3, arguments, lambda cluster: run(cluster, "three") + run(cluster, "never"))
+    with new_cluster(3, (*suite.serve_options, *secure), arguments) as cluster:
+        results = run(cluster, "three") + run(cluster, "never")
     print(f"{suite.client} {suite.version}, the tests that need a single broker", flush=True)
-    results += with_cluster(suite, 1, arguments, lambda cluster: run(cluster, "alone"))
+    with new_cluster(1, (*suite.serve_options, *secure), arguments) as cluster:
+        return results + run(cluster, "alone")
+
+
+def play_amqp(suite, arguments):
+    print(f"{suite.client} {suite.version}, against three nodes, through the {arguments.through}", flush=True)
+    folder = certificates(suite)
+    options = (*suite.serve_options, "--tls-certificate", str(folder / "server.crt"), "--tls-key",
+               str(folder / "server.key"))
+    with new_cluster(3, options, arguments, TLSNode) as cluster:
+        leader = cluster.wait_ready()
+        node = leader if arguments.through == "leader" else next(n for n in cluster.nodes if n is not leader)
+        if suite is AMQP091_GO:
+            return run_go_suite(node.amqp_port, arguments.only)
+        variables = {"RABBITMQ_HOST": node.host, "RABBITMQ_5672_TCP": str(node.amqp_port),
+                     "RABBITMQ_5671_TCP": str(node.tls_port)}
+        return run_suite(suite, fetch(suite), variables, arguments.only)
+
+
+def play(suite, arguments):
+    """Runs one suite. Returns its results and what is wrong with them."""
+    known = read_known(suite.client)
+    log_of(suite.client).unlink(missing_ok=True)
+    results = play_kafka(suite, known, arguments) if suite in KAFKA_SUITES else play_amqp(suite, arguments)
     for result in results:
         result.judge(known)
     problems = [result.problem for result in results if result.problem]
@@ -95,9 +127,10 @@ def main():
         return 0
     problems, played = [], []
     with lock(default_root() / "client-suites"):
-        suites = [SUITES[arguments.client]] if arguments.client else list(SUITES.values())
+        suites = [CLIENTS[arguments.client]] if arguments.client else list(CLIENTS.values())
         for suite in suites:
-            fetch(suite)
+            if suite is not AMQP091_GO:
+                fetch(suite)
         for suite in suites:
             results, found = play(suite, arguments)
             played.append((suite, results))

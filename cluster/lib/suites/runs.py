@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from nodes import ClusterError, default_root
-from suites.distance import at_distance
 
 LIBRARY = Path(__file__).resolve().parents[1]
 REPORT_PLUGIN = "report_plugin.py"
@@ -41,18 +40,25 @@ class Result:
             self.reason = entry.reason
 
 
-def run_suite(suite, folder, cluster, only, version, wanted):
+def log_of(client):
+    return default_root() / f"suites-{client}.log"
+
+
+def certificates_of(client):
+    return default_root() / f"suites-{client}-certificates"
+
+
+def run_suite(suite, folder, variables, only, wanted=lambda name: True):
     """Runs the tests for whose name `wanted` is true. Returns their results in the order in which they ran.
 
-    version: the Kafka version for which the suite is configured.
+    variables: environment variables that tell the suite where the broker is.
     """
-    names = [name for name in collect(suite, folder, cluster, only, version) if wanted(name)]
+    found = pytest(suite, folder, variables, suite.files, ["--collect-only"] + (["-k", only] if only else []))
+    names = [report["test"] for report in found if wanted(report["test"])]
     if not names:
         return []
     results = {}
-    with at_distance(cluster.nodes[0].bootstrap, suite.distance) as broker:
-        reports = pytest(suite, folder, cluster, broker, version, names, [])
-    for report in reports:
+    for report in pytest(suite, folder, variables, names, []):
         name = report["test"]
         # A test can pass and then fail in the cleanup of its fixtures. That counts as failed.
         if name not in results or report["outcome"] == "failed":
@@ -60,25 +66,16 @@ def run_suite(suite, folder, cluster, only, version, wanted):
     return list(results.values())
 
 
-def collect(suite, folder, cluster, only, version):
-    options = ["--collect-only"] + (["-k", only] if only else [])
-    reports = pytest(suite, folder, cluster, cluster.nodes[0].bootstrap, version, suite.files, options)
-    return [report["test"] for report in reports]
-
-
-def pytest(suite, folder, cluster, broker, version, tests, options):
-    """Runs pytest in `folder` against the address `broker`. Returns what the report plugin wrote, a dict per test."""
+def pytest(suite, folder, variables, tests, options):
+    """Runs pytest in `folder`. Returns what the report plugin wrote, a dict per test."""
     with tempfile.NamedTemporaryFile("w+") as lines:
-        plugins = [f"suites.{Path(name).stem}" for name in (suite.plugin, REPORT_PLUGIN)]
-        command = [sys.executable, "-m", "pytest", "-c", os.devnull, "--rootdir", str(folder), "-p", plugins[0],
-                   "-p", plugins[1], "-p", "no:cacheprovider", f"--timeout={TEST_SECONDS}", "--tb=short",
+        plugins = [f"-psuites.{Path(name).stem}" for name in (suite.plugin, REPORT_PLUGIN) if name]
+        command = [sys.executable, "-m", "pytest", "-c", os.devnull, "--rootdir", str(folder), *plugins,
+                   "-p", "no:cacheprovider", f"--timeout={TEST_SECONDS}", "--tb=short",
                    *suite.pytest_options, *options, *tests]
-        environment = {**cluster.environment(), "PYTHONPATH": f"{LIBRARY}", "SUITE_REPORT": lines.name,
-                       "SUITE_BROKER": broker, "KAFKA_URI": f"kafka://{broker}", "KAFKA_ROOT": str(folder),
-                       "KAFKA_VERSION": version,
-                       "SUITE_CLUSTER": str(cluster.directory),
-                       "SUITE_CERTIFICATES": str(default_root() / f"suites-{suite.client}-certificates")}
-        log = cluster.directory.with_name(f"suites-{suite.client}.log")
+        environment = {**os.environ, **variables, "PYTHONPATH": f"{LIBRARY}:{folder / 'extras'}",
+                       "SUITE_REPORT": lines.name, "SUITE_CERTIFICATES": str(certificates_of(suite.client))}
+        log = log_of(suite.client)
         with open(log, "a") as output:
             process = subprocess.Popen(command, cwd=folder, env=environment, stdout=output, stderr=output)
             try:

@@ -41,6 +41,8 @@ class Suite:
     pytest_options: tuple = ()
     # File in this folder that points the suite at our cluster.
     plugin: str = ""
+    # Packages that only this suite loads. They stay out of .venv, where their pytest plugins would change other tests.
+    extras: tuple = ()
 
 
 # Both suites set these for their own brokers.
@@ -80,7 +82,40 @@ AIOKAFKA = Suite(
     pytest_options=("--docker-image=holdfast:2.13_3.9.0", "--no-pull", "-W", "error", "-W",
                     "default:unclosed event loop:ResourceWarning"))
 
-SUITES = {suite.client: suite for suite in (KAFKA_PYTHON, AIOKAFKA)}
+KAFKA_SUITES = (KAFKA_PYTHON, AIOKAFKA)
+
+CELERY_STYLE = ("-o", "python_classes=test_*", "-W", "ignore::pytest.PytestUnknownMarkWarning")
+AIOMISC = ("aiomisc==18.0.40", "aiomisc-pytest==2.0.0", "aiothreads==1.1.4", "colorlog==6.12.0",
+           "logging-journald==0.6.12")
+
+PY_AMQP = Suite(
+    "amqp", "5.4.2", "t/integration", ("t/integration/test_rmq.py",),
+    "632c892bbac56c6107787a50ac1342febb1d722449ed9b983b1c4fd50b3738cc",
+    plugin="py_amqp_plugin.py",
+    # These two tests connect to a public web site, not to the broker.
+    pytest_options=(*CELERY_STYLE, "--deselect", "t/integration/test_rmq.py::test_tls_default_certs", "--deselect",
+                    "t/integration/test_rmq.py::test_tls_no_default_certs_fails"))
+
+KOMBU = Suite(
+    "kombu", "5.7.0", "t/integration", ("t/integration/test_py_amqp.py",),
+    "5ede7c0f1acc2ce9f8637ef0a8977e309b556a01d204a28827c9cebbd08acc5d", pytest_options=CELERY_STYLE)
+
+AIORMQ = Suite(
+    "aiormq", "7.2.4", "tests", ("tests",),
+    "36a0689725227a7a39c0da31d11a51c9c5e0a8412b37980d9eea87cff6b67b95",
+    # The suite raises this limit in its RabbitMQ, too.
+    serve_options=("--amqp-max-message-bytes", str(32 << 20)),
+    plugin="aiormq_plugin.py", extras=AIOMISC)
+
+AIO_PIKA = Suite(
+    "aio-pika", "10.2.1", "tests", ("tests",),
+    "25ee0840f8c523d2cf6b441173129a2e902a4f45ce1c49f6d7b3da60b24bd5cf",
+    plugin="aio_pika_plugin.py", extras=(*AIOMISC, "shortuuid==1.0.13"),
+    # The tests of this file restart RabbitMQ inside a container.
+    pytest_options=("--ignore", "tests/test_robust_recovery.py"))
+
+AMQP_SUITES = (PY_AMQP, KOMBU, AIORMQ, AIO_PIKA)
+SUITES = {suite.client: suite for suite in (*KAFKA_SUITES, *AMQP_SUITES)}
 
 
 def digest(folder):
@@ -109,7 +144,7 @@ def unpack(archive, suite, folder):
     with tarfile.open(archive) as tar:
         for member in tar:
             parts = Path(member.name).parts[1:]
-            if member.isfile() and parts[:1] == (suite.tests,) and ".." not in parts:
+            if member.isfile() and Path(*parts).is_relative_to(suite.tests) and ".." not in parts:
                 path = folder.joinpath(*parts)
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_bytes(tar.extractfile(member).read())
@@ -145,5 +180,8 @@ def fetch(suite):
     if found != suite.sha256:
         raise ClusterError(f"the tests of {suite.client} {suite.version} are not those that were pinned: SHA-256 "
                            f"{found}, expected {suite.sha256}; they are in {fresh}")
+    if suite.extras:
+        run([sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps", "--target",
+             fresh / "extras", *suite.extras])
     fresh.rename(folder)
     return folder
