@@ -33,6 +33,11 @@ package struct Delivery: Equatable, Sendable {
 
     package init(steps: [Step]) { self.steps = steps }
 
+    /// Whether the payload of a command is a `Delivery`. Only its first byte is read.
+    package static func isKind(of payload: ByteSlice) -> Bool {
+        !payload.isEmpty && payload.uint8(at: 0) == ProduceTable.Kind.delivery.rawValue
+    }
+
     /// Encodes everything before the first batch.
     func encode() -> ByteSlice { table.encode(.delivery, tail: tail) }
 

@@ -1,3 +1,4 @@
+import Broker
 import LogStore
 
 /// The newest log entries, in memory without gaps: all that are not flushed, and older ones if they fit.
@@ -7,6 +8,8 @@ package struct EntryCache {
     /// Index of the first entry held; undefined while the cache is empty.
     package private(set) var firstIndex: UInt64 = 1
     package private(set) var bytes = 0
+    /// Part of `bytes` that belongs to entries of queues.
+    private var queueBytes = 0
 
     package init() {}
 
@@ -20,7 +23,13 @@ package struct EntryCache {
             firstIndex = entry.index
         }
         entries.append(entry)
-        bytes += entry.payloadLength
+        count(entry, sign: 1)
+    }
+
+    private mutating func count(_ entry: LogEntry, sign: Int) {
+        bytes += sign * entry.payloadLength
+        guard entry.kind.isCommand, let start = entry.payload.first, Delivery.isKind(of: start) else { return }
+        queueBytes += sign * entry.payloadLength
     }
 
     package func entry(_ index: UInt64) -> LogEntry? {
@@ -32,7 +41,7 @@ package struct EntryCache {
 
     package mutating func truncate(after index: UInt64) {
         while let last = lastIndex, last > index {
-            bytes -= entries.removeLast().payloadLength
+            count(entries.removeLast(), sign: -1)
         }
         if isEmpty { removeAll() }
     }
@@ -40,15 +49,19 @@ package struct EntryCache {
     package mutating func removeAll() {
         entries.removeAll(keepingCapacity: true)
         head = 0
-        bytes = 0
+        (bytes, queueBytes) = (0, 0)
     }
+
+    /// Part of `limit` that applied entries may fill now. Entries of queues count four times, so they get a quarter at
+    /// most: a consumer takes a message at once, or after a wait that no cache covers.
+    package func share(of limit: Int) -> Int { max(limit - 3 * queueBytes, limit / 4) }
 
     /// Drops the oldest entries while more than `limit` bytes are held, but none after entry `index`.
     package mutating func evict(through index: UInt64, downTo limit: Int) {
         // A small entry takes about a kilobyte with its buffers, far more than its payload.
         let mostEntries = max(limit / 1024, 1024)
         while bytes > limit || entries.count - head > mostEntries, !isEmpty, firstIndex <= index {
-            bytes -= entries[head].payloadLength
+            count(entries[head], sign: -1)
             entries[head] = .released
             head += 1
             firstIndex += 1

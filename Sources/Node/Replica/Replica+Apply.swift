@@ -105,7 +105,7 @@ extension Replica {
         if hasAppliedMetadata { raft.announceCommit() }
         hasAppliedMetadata = false
         let releasable = min(appliedIndex, raft.flushedIndex)
-        cache.evict(through: releasable == 0 ? 0 : releasable - 1, downTo: settings.cacheBytes)
+        cache.evict(through: releasable == 0 ? 0 : releasable - 1, downTo: cache.share(of: settings.cacheBytes))
         desk?.onApplied(changes)
         onApplied?(changes)
         changes = BrokerChanges()
