@@ -195,7 +195,8 @@ class Against:
                 time.sleep(0.5)
             if holder.poll() is not None or publisher.returncode != 0 or not (line := holder.stdout.readline()):
                 raise ClusterError("a client of section k has failed")
-            for _ in range(self.bench.scaled(20, 6)):
+            # The leader looks for segments to empty every 15 s (NodeSettings.rewriteCheckMilliseconds).
+            for _ in range(self.bench.scaled(40, 4)):
                 time.sleep(0.5)
                 sizes.append(disk_megabytes(cluster))
             resident = resident_megabytes(cluster)
