@@ -1,4 +1,5 @@
 import Bytes
+import Records
 import TestSupport
 import Testing
 
@@ -98,6 +99,17 @@ struct CommandCodingTests {
         .transactions(.end(Self.markedEnd)),
         .transactions(.expire(before: 7)),
         .producers(.expire(before: 8)),
+        .queues(.declare(
+            QueueDeclaration(name: Self.name, isDurable: true, isAutoDelete: false, arguments: ["x": .int32(1)]),
+            id: TopicID(high: 1, low: 2))),
+        .queues(.deliver(Self.delivery)),
+        .routing(.declare(
+            ExchangeDeclaration(
+                name: Self.name, type: .headers, isDurable: false, isAutoDelete: true, isInternal: true,
+                arguments: ["alternate-exchange": .text("a")]))),
+        .routing(.delete(Self.name, ifUnused: true)),
+        .routing(.bind(source: Self.name, Binding(key: "k.#", destination: .queue(7), arguments: ["a": .void]))),
+        .routing(.unbind(source: Self.name, Binding(key: "", destination: .exchange("e"), arguments: [:]))),
     ]
 
     @Test func commandsOfReleasedBuildsKeepTheirMeaning() throws {
@@ -106,6 +118,25 @@ struct CommandCodingTests {
             #expect(commands.contains(command) && command.encode() == released)
         }
     }
+
+    private static let name = QueueName(host: "é", name: ByteString([0xff, 0]))
+
+    private static let delivery: Delivery = {
+        var step = Delivery.Step(queue: 3)
+        step.settled.insert(4..<9)
+        step.moves = [Delivery.Move(targets: [5, 6])]
+        step.moves[0].offsets.insert(11..<12)
+        step.handedOut = 27
+        step.marks = [.wasConsumed, .hasExpiry]
+        var delivery = Delivery(steps: [step])
+        delivery.table.items = [
+            ProduceItem(
+                key: PartitionKey(queue: 5), baseOffset: 1, recordCount: 2, position: 0, length: 90, maxTimestamp: 8,
+                flags: ProduceItem.logAppendTimeFlag)
+        ]
+        delivery.table.place(after: delivery.tail.count)
+        return delivery
+    }()
 
     private static let markedEnd: TransactionEnd = {
         var end = TransactionEnd(name: "t", producer: ProducerIdentity(id: 9, epoch: 4), commits: false, next: .fence)
@@ -218,7 +249,7 @@ struct CommandCodingTests {
 extension Command {
     fileprivate var hasBatches: Bool {
         switch self {
-        case .records(.produce), .transactions(.end): true
+        case .records(.produce), .transactions(.end), .queues(.deliver): true
         default: false
         }
     }

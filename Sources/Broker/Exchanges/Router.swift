@@ -1,7 +1,8 @@
 import Bytes
 import Records
 
-/// Finds the queues for a message, on the leader. It also has the bindings of exclusive queues, which are not in the log.
+/// Finds the queues for a message, on the leader. It also has the bindings of exclusive queues, which are not in the
+/// log.
 package struct Router: Sendable {
     /// Result of routing.
     package struct Targets: Sendable {
@@ -125,7 +126,9 @@ package struct Router: Sendable {
         return found
     }
 
-    private mutating func remembered(_ question: Question, _ find: () -> [Binding.Destination]) -> [Binding.Destination] {
+    private mutating func remembered(
+        _ question: Question, _ find: () -> [Binding.Destination]
+    ) -> [Binding.Destination] {
         if let known = topicMatches[question] { return known }
         if topicMatches.count >= Self.maximumKeys || rememberedDestinations > Self.maximumDestinations {
             forgetMatches()

@@ -1,7 +1,8 @@
 /// The leader's view of one queue: the messages that are ready, their order, and which of them were delivered before.
 ///
-/// Each unsettled message is in one place: ready here, held by a client, or on its way out in a log entry. So no message
-/// is both acknowledged and dead-lettered. Ready messages take no memory of their own, unless they were returned.
+/// Each unsettled message is in one place: ready here, held by a client, or on its way out in a log entry. So no
+/// message is both acknowledged and dead-lettered. Ready messages take no memory of their own, unless they were
+/// returned.
 package struct Dispatch: Sendable {
     /// Facts about one message, which only its record has.
     package struct Summary: Equatable, Sendable {

@@ -12,7 +12,9 @@ extension Topic {
     ]
     private static let queueSettings = TopicSettings(queueOverrides)
 
-    fileprivate init(_ queue: QueueState, number: UInt32, id: TopicID, recreatedAt: UInt64, _ partition: PartitionState) {
+    fileprivate init(
+        _ queue: QueueState, number: UInt32, id: TopicID, recreatedAt: UInt64, _ partition: PartitionState
+    ) {
         self.init(
             number: number, id: id, name: queue.declaration.name.topicName, recreatedAt: recreatedAt,
             overrides: Self.queueOverrides, settings: Self.queueSettings, partitions: [partition], queue: queue)

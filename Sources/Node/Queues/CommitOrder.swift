@@ -3,8 +3,8 @@ import Broker
 /// The desk's log entries on their way to the commit, and the clients that wait for them.
 ///
 /// A *round* proves that this node still led at some time after the round began. A read barrier is a round, and so is
-/// each entry that this leader commits. Without a round, a deposed leader could confirm a message as unroutable that its
-/// successor has a binding for, or deliver a message that was acknowledged there.
+/// each entry that this leader commits. Without a round, a deposed leader could confirm a message as unroutable that
+/// its successor has a binding for, or deliver a message that was acknowledged there.
 struct CommitOrder {
     enum Proposal {
         case delivery(OpenDelivery, [QueueBatch], [Delivery.Step])

@@ -33,7 +33,8 @@ struct DeadLetter {
     /// Entries of `x-death`, newest first.
     private var deaths: [FieldTable] { properties.headers?[Self.history]?.array?.compactMap(\.table) ?? [] }
 
-    /// Adds a death in `queue`, and addresses the message to the queue's dead-letter exchange. `time` is in milliseconds.
+    /// Adds a death in `queue`, and addresses the message to the queue's dead-letter exchange. `time` is in
+    /// milliseconds.
     mutating func die(in queue: LiveQueue, _ reason: DeathReason, time: Int64) {
         let (name, cause) = (FieldValue.text(queue.name.name), FieldValue.text(ByteString(reason.rawValue)))
         var earlier = deaths

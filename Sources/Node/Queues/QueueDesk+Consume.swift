@@ -9,13 +9,17 @@ extension QueueDesk {
         perform(on: [name], answer) { desk throws(QueueRefusal) in
             let queue = try desk.existing(queue: name, for: client)
             if queue.consumers.hasExclusive || options.isExclusive && queue.consumers.count > 0 {
-                throw QueueRefusal(.forbidden, "\(name.words("queue")) in exclusive use")
+                throw Self.inExclusiveUse(name)
             }
             queue.consumers.add(.init(consumer: consumer, options: options))
             if queue.declaration.isAutoDelete { desk.add(.wasConsumed, to: queue) }
             desk.markDue(queue)
             answer(.success(queue.id))
         }
+    }
+
+    private static func inExclusiveUse(_ name: QueueName) -> QueueRefusal {
+        QueueRefusal(.forbidden, "\(name.words("queue")) in exclusive use")
     }
 
     /// Ends a subscription. The client keeps the messages that it holds.
@@ -38,7 +42,7 @@ extension QueueDesk {
     ) {
         perform(on: [name], answer) { desk throws(QueueRefusal) in
             let queue = try desk.existing(queue: name, for: client)
-            if queue.consumers.hasExclusive { throw QueueRefusal(.forbidden, "\(name.words("queue")) in exclusive use") }
+            if queue.consumers.hasExclusive { throw Self.inExclusiveUse(name) }
             desk.request(.get(acknowledges: acknowledges, answer), of: queue)
         }
     }

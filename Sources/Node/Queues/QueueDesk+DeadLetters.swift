@@ -52,7 +52,8 @@ extension QueueDesk {
 
     /// Dead-letters a message that a full queue has refused. Its publisher is told, so the dead letter is only a copy.
     func deadLetter(refused message: QueueMessage, by queue: LiveQueue) {
-        guard queue.settings.deadLetterExchange != nil, let publication = route(dead: message, of: queue, .maximumLength),
+        guard queue.settings.deadLetterExchange != nil,
+            let publication = route(dead: message, of: queue, .maximumLength),
             open.byteCount + publication.byteCount <= replica.settings.maximumQueueEntryBytes
         else { return }
         queue.traffic.counters.deadLettered += 1
@@ -67,7 +68,8 @@ extension QueueDesk {
         if let name = queue.settings.deadLetterExchange {
             let exchange = replica.broker.routing[queue.name.sibling(name)]
             if exchange != nil || name.isEmpty {
-                routed = targets(of: exchange, keys: letter.keys, headers: letter.properties.headers, host: queue.name.host)
+                routed = targets(
+                    of: exchange, keys: letter.keys, headers: letter.properties.headers, host: queue.name.host)
             }
         }
         var publication = Publication(letter.message, letter.properties, to: [])
@@ -97,7 +99,9 @@ extension QueueDesk {
         return nil
     }
 
-    private func move(_ stored: StoredMessage, of queue: LiveQueue, as publication: Publication, _ reason: DeathReason?) {
+    private func move(
+        _ stored: StoredMessage, of queue: LiveQueue, as publication: Publication, _ reason: DeathReason?
+    ) {
         let offset = stored.offset
         makeRoom(for: publication.byteCount)
         store(publication)
@@ -117,8 +121,8 @@ extension QueueDesk {
 
     // MARK: Redrive
 
-    /// Moves at most `limit` ready dead letters back to the queues in which they died last. Messages stay where they are
-    /// if they name no such queue, or if it is deleted or full. The answer comes when the moves are committed.
+    /// Moves at most `limit` ready dead letters back to the queues in which they died last. Messages stay where they
+    /// are if they name no such queue, or if it is deleted or full. The answer comes when the moves are committed.
     package func redrive(_ name: QueueName, limit: Int, _ answer: @escaping QueueAnswer<(moved: Int, left: Int)>) {
         perform(on: [name], answer) { desk throws(QueueRefusal) in
             let queue = try desk.existing(queue: name, for: 0)
@@ -144,7 +148,8 @@ extension QueueDesk {
             redrive.next = offset + 1
             var letter = DeadLetter(stored.message)
             guard let target = letter.revive().flatMap({ self.queue(named: queue.name.sibling($0)) }),
-                target !== queue, target.owner == nil, hasRoom(in: target, for: 1, bytes: stored.message.body.count, memory: 0)
+                target !== queue, target.owner == nil,
+                hasRoom(in: target, for: 1, bytes: stored.message.body.count, memory: 0)
             else { return true }
             queue.dispatch.take(queue.summary(of: stored))
             move(stored, of: queue, as: Publication(letter.message, letter.properties, to: [target.id]), nil)

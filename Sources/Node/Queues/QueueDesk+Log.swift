@@ -1,6 +1,7 @@
 import Broker
 
-/// Writes to the log. All that clients do in one turn of the event loop becomes one `deliver` entry, unless it is large.
+/// Writes to the log. All that clients do in one turn of the event loop becomes one `deliver` entry, unless it is
+/// large.
 extension QueueDesk: ProposalWaiter {
     /// Size of the messages that are accepted and not in the log yet, in bytes.
     var openBytes: Int { open.byteCount + commits.unproposedBytes }

@@ -74,7 +74,8 @@ extension QueueDesk {
                 store(publication, &headers, in: queue)
             } else {
                 isTaken = false
-                if queue.settings.overflow == .rejectAndDeadLetter { deadLetter(refused: publication.message, by: queue) }
+                guard queue.settings.overflow == .rejectAndDeadLetter else { continue }
+                deadLetter(refused: publication.message, by: queue)
             }
         }
         return isTaken
@@ -110,7 +111,8 @@ extension QueueDesk {
         guard queue.settings.overflow != .dropHead, queue.settings.hasLengthLimit else { return true }
         refresh(queue)
         survey(queue)
-        return !queue.exceedsLimit(adding: queue.arriving.count + Int64(count), bytes: queue.arriving.bytes + Int64(bytes))
+        let arriving = queue.arriving
+        return !queue.exceedsLimit(adding: arriving.count + Int64(count), bytes: arriving.bytes + Int64(bytes))
     }
 
     /// Adds a message to all its queues, whatever their limits are.

@@ -64,7 +64,8 @@ extension QueueDesk {
             totals.counters += report.counters
             totals.publishedPerSecond += report.publishedPerSecond
             totals.deliveredPerSecond += report.deliveredPerSecond
-            if let age = report.oldestMilliseconds { totals.oldestMilliseconds = max(totals.oldestMilliseconds ?? 0, age) }
+            guard let age = report.oldestMilliseconds else { continue }
+            totals.oldestMilliseconds = max(totals.oldestMilliseconds ?? 0, age)
         }
         return totals
     }
@@ -81,8 +82,8 @@ extension QueueDesk {
                 .map { max(replica.clock.wallMilliseconds - $0, 0) })
     }
 
-    /// Timestamp of the oldest unsettled message. For old log segments the index has only a later one. With `reads`, the
-    /// message is then read, so that the next report is exact.
+    /// Timestamp of the oldest unsettled message. For old log segments the index has only a later one. With `reads`,
+    /// the message is then read, so that the next report is exact.
     private func oldestTimestamp(of queue: LiveQueue, reads: Bool) -> Int64? {
         guard let key = queue.key else { return queue.reader.own.values.lazy.map(\.timestamp).min() }
         guard let (estimate, isExact) = replica.broker.firstTimestamp(of: key),

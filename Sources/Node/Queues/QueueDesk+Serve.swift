@@ -39,7 +39,8 @@ extension QueueDesk {
         var time: Int64??
     }
 
-    /// Notes size and priority of new messages, if the queue needs them. Returns false if deliveries must wait for that.
+    /// Notes size and priority of new messages, if the queue needs them. Returns false if deliveries must wait for
+    /// that.
     @discardableResult func survey(_ queue: LiveQueue) -> Bool {
         let needsAll = queue.settings.maximumBytes != nil
         guard needsAll || queue.settings.maximumPriority > 0 else { return true }

@@ -60,8 +60,8 @@ struct Equivalence {
     }
 
     private func refusal(_ field: String, _ received: String, _ current: String) -> QueueRefusal {
-        QueueRefusal(
-            .conflict, "inequivalent arg '\(field)' for \(name.words(kind)): received \(received) but current is \(current)")
+        let values = "received \(received) but current is \(current)"
+        return QueueRefusal(.conflict, "inequivalent arg '\(field)' for \(name.words(kind)): \(values)")
     }
 
     private static func words(_ value: FieldValue?) -> String {

@@ -1,0 +1,176 @@
+import Bytes
+import Records
+import TestSupport
+import Testing
+
+@testable import Broker
+
+extension Leader {
+    @discardableResult mutating func declare(_ name: ByteString, host: ByteString = "/") throws -> UInt32 {
+        let declaration = QueueDeclaration(
+            name: QueueName(host: host, name: name), isDurable: true, isAutoDelete: false, arguments: [:])
+        let result = try run(.queues(.declare(declaration, id: topicID(Int(nextIndex)))))
+        guard case .topicCreated(let number) = result else { throw TestFailure("\(result)") }
+        return number
+    }
+
+    /// Proposes a `deliver` entry with one batch for each pair of a queue and a number of messages.
+    fileprivate mutating func deliver(_ messages: [(queue: UInt32, count: Int)] = [], _ steps: [Delivery.Step] = []) {
+        let batches = messages.map { QueueBatch(queue: $0.queue, bytes: batch("m", count: $0.count)) }
+        let payload = ByteSlice.joined(admission.deliver(batches, steps, index: nextIndex, broker: broker))
+        pending.append(LogEntry(index: nextIndex, term: term, timestamp: clock, payload: payload))
+        nextIndex += 1
+    }
+
+    fileprivate mutating func settle(_ queue: UInt32, _ ranges: Range<Int64>..., handedOut: Int64 = 0) throws {
+        var step = Delivery.Step(queue: queue)
+        for range in ranges { step.settled.insert(range) }
+        step.handedOut = handedOut
+        deliver([], [step])
+        try apply()
+    }
+
+    fileprivate func logStart(_ queue: UInt32) -> Int64? {
+        broker.partition(PartitionKey(queue: queue))?.logStartOffset
+    }
+
+    fileprivate func dispatch(_ queue: UInt32) throws -> Dispatch {
+        let partition = try #require(broker.partition(PartitionKey(queue: queue)))
+        return Dispatch(try #require(broker.queue(ofTopic: queue)), partition, term: term)
+    }
+}
+
+struct QueueTests {
+    @Test func offsetRangesAgreeWithASet() {
+        var random = SplitMix64(seed: 1)
+        var ranges = OffsetRanges()
+        var twin: Set<Int64> = []
+        for _ in 0..<3_000 {
+            let start = Int64(random.below(60))
+            let range = start..<start + Int64(random.below(6))
+            #expect(ranges.count(in: range) == Int64(range.count { twin.contains($0) }))
+            #expect(ranges.first(from: start) == twin.filter { $0 >= start }.min())
+            #expect(ranges.firstAbsent(from: start) == (start...).first { !twin.contains($0) })
+            switch random.below(3) {
+            case 0:
+                ranges.insert(range)
+                twin.formUnion(range)
+            case 1:
+                ranges.remove(range)
+                twin.subtract(range)
+            default:
+                let offset = random.happens(50) ? twin.min() ?? start : start
+                ranges.remove(offset)
+                twin.remove(offset)
+            }
+            #expect(ranges.ranges.flatMap { $0 } == twin.sorted() && ranges.count == Int64(twin.count))
+            #expect(ranges.ranges.isAscending { $0.upperBound < $1.lowerBound })
+        }
+    }
+
+    @Test func namesOfTopicsTellAllQueuesApart() throws {
+        #expect(QueueName(host: "/", name: "a.b-c_1").topicName == "a.b-c_1")
+        #expect(QueueName(host: "/", name: "a/b é%").topicName == "a%2Fb%20%C3%A9%25")
+        #expect(QueueName(host: "/x", name: "b").topicName == "%2Fx/b")
+        var leader = Leader()
+        let long = ByteString([UInt8](repeating: 0xff, count: 255))
+        for name in ["a.b", "a_b", "\u{e9}", "e\u{301}", long] { try leader.declare(name) }
+        let number = try leader.declare(long, host: long)
+        #expect(leader.broker.topicNumber(named: QueueName(host: long, name: long).topicName) == number)
+        #expect(try Broker(snapshot: .joined(leader.broker.encodeSnapshot())).queueCount == 6)
+    }
+
+    @Test func theLogStartIsTheFirstUnsettledOffset() throws {
+        var leader = Leader()
+        let queue = try leader.declare("q")
+        leader.deliver([(queue, 4), (queue, 6)])
+        try leader.settle(queue, 1..<3, 5..<6, 9..<50)
+        #expect(leader.logStart(queue) == 0)
+        #expect(leader.broker.queue(ofTopic: queue)?.settled.ranges == [1..<3, 5..<6, 9..<10])
+        try leader.settle(queue, 0..<1)
+        #expect(leader.logStart(queue) == 3)
+        try leader.run(.records(.delete(PartitionKey(queue: queue), before: 5)))
+        #expect(leader.logStart(queue) == 6)
+        let restored = try Broker(snapshot: .joined(leader.broker.encodeSnapshot()))
+        #expect(restored.queue(ofTopic: queue)?.settled.ranges == [9..<10])
+        #expect(restored.digest() == leader.broker.digest())
+    }
+
+    @Test(arguments: [0, 1, 2]) func aMoveSettlesOnlyIfATargetIsLeft(deleted: Int) throws {
+        var leader = Leader()
+        let source = try leader.declare("source")
+        let targets = [try leader.declare("one"), try leader.declare("two")]
+        leader.deliver([(source, 1)])
+        for target in targets.prefix(deleted) { _ = leader.propose(.topics(.delete(target))) }
+        var step = Delivery.Step(queue: source)
+        step.moves = [Delivery.Move(targets: targets)]
+        step.moves[0].offsets.insert(0..<1)
+        leader.deliver(targets.map { ($0, 1) }, [step])
+        try leader.apply()
+        #expect(leader.logStart(source) == (deleted == 2 ? 0 : 1))
+    }
+
+    @Test func kafkaRecordsAndMessagesShareTheOffsets() throws {
+        var leader = Leader()
+        let key = PartitionKey(queue: try leader.declare("q"))
+        leader.deliver([(key.topic, 2)])
+        _ = leader.admit(batch("kafka"), key)
+        leader.seal()
+        leader.deliver([(key.topic, 1)])
+        #expect(try leader.apply().allSatisfy { $0 == .produced(rejected: []) })
+        #expect(try leader.consume(key).map(\.value?.text) == ["m.0", "m.1", "kafka.0", "m.0"])
+    }
+
+    @Test func noSettingRemovesMessages() throws {
+        var leader = Leader()
+        let queue = try leader.declare("q")
+        let change = ConfigChange(name: "retention.ms", value: "1")
+        let configure = TopicCommand.configure(topic: queue, changes: [change], replacesAll: false)
+        #expect(try leader.run(.topics(configure)) == .refused(.topicIsQueue))
+        #expect(try leader.run(.topics(.addPartitions(topic: queue, total: 2))) == .refused(.topicIsQueue))
+        let defaults = [("log.retention.ms", "1"), ("log.cleanup.policy", "compact")].map(ConfigChange.init)
+        try leader.run(.configuration(.set(.brokers, changes: defaults, replacesAll: true)))
+        let settings = leader.broker.settings(ofTopic: queue)
+        #expect(settings.retentionMilliseconds == -1 && !settings.compacts)
+    }
+
+    @Test func queuesNeedTheirLevel() {
+        var leader = Leader()
+        leader.broker.level = .quotas
+        #expect(throws: TestFailure.self) { try leader.declare("q") }
+    }
+
+    @Test func aNewLeaderFlagsWhatMayHaveBeenDelivered() throws {
+        var leader = Leader()
+        let queue = try leader.declare("q")
+        leader.deliver([(queue, 4)])
+        try leader.settle(queue, 1..<2, handedOut: 6)
+        leader.changeTerm()
+        leader.deliver([(queue, 3)])
+        try leader.apply()
+        var dispatch = try leader.dispatch(queue)
+        var flags: [Bool] = []
+        while let offset = dispatch.next, dispatch.mayGive(offset) {
+            flags.append(dispatch.give(.init(offset: offset, size: 0, priority: 0)).isRedelivered)
+        }
+        #expect(flags == [true, true, true, false, false], "offsets 0, 2 and 3 are older than the term")
+        #expect(dispatch.next == 6 && dispatch.raise(now: 0) == 22 && dispatch.raise(now: 0) == nil)
+    }
+
+    @Test func higherPrioritiesGoFirstAndReturnedMessagesKeepTheirPlace() {
+        let messages = [0, 2, 1, 2, 0].enumerated().map {
+            Dispatch.Summary(offset: Int64($0.offset), size: 10, priority: UInt8($0.element))
+        }
+        var dispatch = Dispatch()
+        dispatch.extend(to: 5)
+        while let offset = dispatch.nextToNote { dispatch.note(messages[Int(offset)]) }
+        _ = dispatch.give(messages[1])
+        #expect(dispatch.noted == (4, 40))
+        dispatch.putBack(messages[1], failures: 0)
+        var order: [String] = []
+        while let offset = dispatch.next {
+            order.append("\(offset)" + (dispatch.give(messages[Int(offset)]).isRedelivered ? " again" : ""))
+        }
+        #expect(order == ["1 again", "3", "2", "0", "4"] && dispatch.noted == (0, 0))
+    }
+}
