@@ -121,6 +121,20 @@ struct QueueTests {
         #expect(try leader.consume(key).map(\.value?.text) == ["m.0", "m.1", "kafka.0", "m.0"])
     }
 
+    @Test func deletedQueuesLeaveNothingBehind() throws {
+        var leader = Leader()
+        leader.admission.tailLimit = 4
+        let lasting = try leader.declare("lasting")
+        for _ in 0..<20 {
+            let queue = try leader.declare("q")
+            leader.deliver([(lasting, 1)])
+            leader.deliver([(queue, 1), (lasting, 1)])
+            #expect(try leader.apply().allSatisfy { $0 == .produced(rejected: []) })
+            try leader.run(.topics(.delete(queue)))
+        }
+        #expect(leader.admission.tails.count == 4 && leader.broker.directory.departed.isEmpty)
+    }
+
     @Test func noSettingRemovesMessages() throws {
         var leader = Leader()
         let queue = try leader.declare("q")

@@ -27,6 +27,9 @@ package struct Admission: Sendable {
     private(set) var clock: Int64
     var tails: [TailPartition] = []
     private var tailOfKey: [PartitionKey: Int] = [:]
+    /// Unused positions in `tails`, and the size of `tails` at which more are looked for.
+    private var freeTails: [Int] = []
+    var tailLimit = 16_384
     /// Position in `tails` of the partition that got the last batch. Often, the next batch is for this partition, too.
     var recentTail = 0
     /// Positions in `tails` of all partitions that have batches in the log entry being filled.
@@ -98,9 +101,22 @@ package struct Admission: Sendable {
     /// Position of the partition in `tails`. The partition is added if it is missing.
     mutating func openTail(_ key: PartitionKey) -> Int {
         if let place = place(of: key) { return place }
-        tails.append(TailPartition(key: key))
-        tailOfKey[key] = tails.count - 1
-        return tails.count - 1
+        if freeTails.isEmpty, tails.count >= tailLimit { freeIdleTails() }
+        let place = freeTails.popLast() ?? tails.count
+        let tail = TailPartition(key: key)
+        if place == tails.count { tails.append(tail) } else { tails[place] = tail }
+        tailOfKey[key] = place
+        return place
+    }
+
+    /// Frees the places of partitions whose batches are all applied. Queues come and go, and would fill the memory.
+    private mutating func freeIdleTails() {
+        freeTails = tails.indices.filter { !tails[$0].isCurrent }
+        for place in freeTails {
+            tailOfKey[tails[place].key] = nil
+            tails[place] = TailPartition(key: PartitionKey(topic: .max, partition: .max))
+        }
+        tailLimit = max(tailLimit, 2 * (tails.count - freeTails.count))
     }
 
     func place(of key: PartitionKey) -> Int? {

@@ -87,6 +87,8 @@ struct TopicDirectory: Sendable {
             topics[slot] = last
             slots[last.number] = slot
         }
+        // Queues are deleted often, and few have had idempotent producers.
+        if topic.queue != nil, topic.partitions[0].producers.states.isEmpty { return }
         departed.append(Departed(name: topic.name, deletedAt: index))
         departures[topic.name] = index
     }

@@ -76,7 +76,7 @@ extension QueueDesk {
         let open = routed.compactMap(self.queue).filter { !letter.wouldCircle(in: $0.name.name) }
         if open.isEmpty, !routed.isEmpty, reason != .deliveryLimit { return publication }
         // A dead letter exceeds length limits rather than being lost. Only the limit for memory holds.
-        let hasMemory = exclusiveBytes + publication.size * open.count <= replica.settings.exclusiveQueueBytes
+        let hasMemory = exclusiveBytes + letter.message.memoryBytes * open.count <= replica.settings.exclusiveQueueBytes
         publication.queues = open.filter { $0.owner == nil || hasMemory }.map(\.id)
         if publication.queues.isEmpty || publication.byteCount > replica.settings.maximumQueueEntryBytes {
             guard let shelter = shelter(for: queue) else { return nil }

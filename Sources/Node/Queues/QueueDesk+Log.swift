@@ -101,7 +101,9 @@ extension QueueDesk: ProposalWaiter {
     /// Removes messages from their queue for good.
     func remove(_ offsets: Range<Int64>, from queue: LiveQueue) {
         guard queue.owner == nil else {
-            for offset in offsets { exclusiveBytes -= queue.reader.own.removeValue(forKey: offset)?.memoryBytes ?? 0 }
+            for offset in offsets {
+                exclusiveBytes -= queue.reader.own.removeValue(forKey: offset)?.message.memoryBytes ?? 0
+            }
             return
         }
         let place = open.place(of: queue)

@@ -66,16 +66,17 @@ extension QueueDesk {
     package func publish(_ publication: Publication) -> Bool {
         guard isOpen else { return false }
         makeRoom(for: publication.byteCount)
+        let message = publication.message
         var isTaken = true
         var headers: [RecordHeader] = []
         for id in publication.queues {
             guard let queue = queue(id) else { continue }
-            if hasRoom(in: queue, for: 1, bytes: publication.message.body.count, memory: publication.size) {
+            if hasRoom(in: queue, for: 1, bytes: message.body.count, memory: message.memoryBytes) {
                 store(publication, &headers, in: queue)
             } else {
                 isTaken = false
                 guard queue.settings.overflow == .rejectAndDeadLetter else { continue }
-                deadLetter(refused: publication.message, by: queue)
+                deadLetter(refused: message, by: queue)
             }
         }
         return isTaken
@@ -94,7 +95,7 @@ extension QueueDesk {
                 let before = added[queue.id] ?? (0, 0)
                 let sum = (count: before.count + 1, bytes: before.bytes + publication.message.body.count)
                 added[queue.id] = sum
-                if queue.owner != nil { memory += publication.size }
+                if queue.owner != nil { memory += publication.message.memoryBytes }
                 guard hasRoom(in: queue, for: sum.count, bytes: sum.bytes, memory: memory) else {
                     throw QueueRefusal(.conflict, "\(queue.name.words("queue")) is full; nothing was committed")
                 }
@@ -143,7 +144,7 @@ extension QueueDesk {
             offset: queue.dispatch.end, timestamp: arrivalTime, lifetime: publication.lifetime,
             priority: publication.priority, message: message)
         queue.reader.own[stored.offset] = stored
-        exclusiveBytes += stored.memoryBytes
+        exclusiveBytes += message.memoryBytes
         queue.dispatch.extend(to: stored.offset + 1)
         markDue(queue)
     }
@@ -156,7 +157,7 @@ extension QueueDesk {
     }
 }
 
-extension StoredMessage {
+extension QueueMessage {
     /// Approximate memory for a message of an exclusive queue, in bytes.
-    var memoryBytes: Int { message.body.count + message.properties.count + message.routingKey.count + 384 }
+    var memoryBytes: Int { body.count + properties.count + exchange.count + routingKey.count + 384 }
 }

@@ -135,7 +135,7 @@ extension QueueDesk {
         }
         exclusiveQueues[owner]?[queue.id] = nil
         exclusiveCount -= 1
-        exclusiveBytes -= queue.reader.own.values.reduce(0) { $0 + $1.memoryBytes }
+        exclusiveBytes -= queue.reader.own.values.reduce(0) { $0 + $1.message.memoryBytes }
         queue.reader.own = [:]
         remove(queue)
         let sources = queue.sources.sorted()
