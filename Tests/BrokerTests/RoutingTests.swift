@@ -45,7 +45,7 @@ struct RoutingTests {
             let words = (0..<random.below(6)).map { _ in ["a", "b", "#"][random.below(3)] }
             let key = ByteString(pattern.joined(separator: "."))
             let binding = Binding(key: key, destination: .queue(0), arguments: [:])
-            let isMatch = binding.matches(words: Binding.words(of: ByteString(words.joined(separator: "."))))
+            let isMatch = binding.matches(topic: ByteString(words.joined(separator: ".")))
             #expect(isMatch == matches(pattern[...], words[...]), "\(pattern) \(words)")
             if isMatch { matched += 1 }
         }
@@ -55,7 +55,8 @@ struct RoutingTests {
     @Test func headersAreMatchedAsXMatchSays() {
         func modes(_ headers: FieldTable) -> [Bool] {
             ["all", "any", "all-with-x", "any-with-x"].map {
-                let arguments: FieldTable = ["x-match": .text(ByteString($0)), "a": .int32(1), "b": .void, "x-c": .text("c")]
+                let mode = FieldValue.text(ByteString($0))
+                let arguments: FieldTable = ["x-match": mode, "a": .int32(1), "b": .void, "x-c": .text("c")]
                 return Binding(key: "", destination: .queue(0), arguments: arguments).matches(headers)
             }
         }
@@ -79,6 +80,18 @@ struct RoutingTests {
         #expect(try route("direct", "k", "other") == [queues[0]])
         #expect(try route("direct", "other") == [queues[1]])
         #expect(try route("fan", "other") == queues)
+    }
+
+    @Test mutating func routingByManyKeysAndBindingsIsGivenUp() throws {
+        let topic = try #require(leader.broker.routing[Self.name("amq.topic")])
+        for id in 0..<3_000 as Range<QueueID> {
+            router.bind(topic.declaration.name, Binding(key: "k", destination: .queue(id), arguments: [:]))
+        }
+        for count in [100, 1_000] {
+            let keys = [ByteString](repeating: "k", count: count)
+            let targets = router.route(from: topic, keys: keys, headers: nil, leader.broker.routing)
+            #expect(targets.isGivenUp == (count > 100))
+        }
     }
 
     @Test mutating func bindingsEndWithTheirDestination() throws {

@@ -55,33 +55,42 @@ package struct Binding: Equatable, Sendable {
     /// Rule of a topic exchange: "*" stands for one word of the routing key, and "#" for any number of words.
     ///
     /// After a mismatch only the last "#" takes one more word. So a pattern with many of them does not take long.
-    func matches(words: [ArraySlice<UInt8>]) -> Bool {
-        let pattern = Self.words(of: key)
-        var (part, word) = (0, 0)
+    func matches(topic routingKey: ByteString) -> Bool {
+        // Positions are those of the first bytes of words. After the last word, they are above the length.
+        var (part, word) = (key.isEmpty ? 1 : 0, routingKey.isEmpty ? 1 : 0)
         var retry: (part: Int, word: Int)?
-        func isSign(_ sign: Unicode.Scalar) -> Bool {
-            part < pattern.count && pattern[part].count == 1 && pattern[part].first == UInt8(ascii: sign)
-        }
-        while word < words.count {
-            if isSign("#") {
-                part += 1
-                retry = (part, word + 1)
-            } else if isSign("*") || part < pattern.count && pattern[part] == words[word] {
-                (part, word) = (part + 1, word + 1)
+        while word <= routingKey.count {
+            let (partEnd, wordEnd) = (key.endOfWord(at: part), routingKey.endOfWord(at: word))
+            if key.has("#", at: part) {
+                part += 2
+                retry = (part, wordEnd + 1)
+            } else if part <= key.count,
+                key.has("*", at: part) || key.bytes[part..<partEnd] == routingKey.bytes[word..<wordEnd]
+            {
+                (part, word) = (partEnd + 1, wordEnd + 1)
             } else if let next = retry {
                 (part, word) = next
-                retry = (part, word + 1)
+                retry = (part, routingKey.endOfWord(at: word) + 1)
             } else {
                 return false
             }
         }
-        while isSign("#") { part += 1 }
-        return part == pattern.count
+        while key.has("#", at: part) { part += 2 }
+        return part > key.count
+    }
+}
+
+/// Words of a routing key, which '.' separates. An empty key has none.
+extension ByteString {
+    fileprivate func endOfWord(at start: Int) -> Int {
+        var end = start
+        while end < bytes.count, bytes[end] != UInt8(ascii: ".") { end += 1 }
+        return end
     }
 
-    /// Words of a routing key. An empty key has none.
-    static func words(of key: ByteString) -> [ArraySlice<UInt8>] {
-        key.isEmpty ? [] : key.bytes.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
+    /// Whether the word at `start` is only this sign.
+    fileprivate func has(_ sign: Unicode.Scalar, at start: Int) -> Bool {
+        start < bytes.count && bytes[start] == UInt8(ascii: sign) && endOfWord(at: start) == start + 1
     }
 }
 

@@ -10,8 +10,13 @@ package struct Router: Sendable {
         package var queues: [QueueID] = []
         /// Whether the message has reached the default exchange. Its routing keys then name queues.
         package var usesDefault = false
+        /// Whether routing was given up, because it needs more than `maximumSteps`. The other fields are then wrong.
+        package var isGivenUp: Bool { steps > Router.maximumSteps }
+        fileprivate var steps = 0
     }
 
+    /// Most bindings and keys that are looked at for one message. One routing key never needs so many.
+    package static let maximumSteps = 4 * RoutingTable.maximumBindings + RoutingTable.maximumExchanges
     /// Most routing keys for which the result of a topic exchange is remembered, and most destinations in all of them.
     private static let maximumKeys = 10_000
     private static let maximumDestinations = 1_000_000
@@ -78,8 +83,8 @@ package struct Router: Sendable {
         var visited: Set<ByteString> = []
         var waiting: [ByteString] = []
         var next: Exchange? = first
-        while let exchange = next {
-            var found = destinations(of: exchange, keys, headers)
+        while let exchange = next, !targets.isGivenUp {
+            var found = destinations(of: exchange, keys, headers, steps: &targets.steps)
             if found.isEmpty, let alternate = exchange.declaration.alternate { found = [.exchange(alternate)] }
             for destination in found {
                 switch destination {
@@ -96,11 +101,12 @@ package struct Router: Sendable {
     }
 
     private mutating func destinations(
-        of exchange: Exchange, _ keys: [ByteString], _ headers: FieldTable?
+        of exchange: Exchange, _ keys: [ByteString], _ headers: FieldTable?, steps: inout Int
     ) -> [Binding.Destination] {
         let name = exchange.declaration.name
         let exclusive = transient.isEmpty ? BindingList() : transient[name] ?? BindingList()
         func choose(_ rule: (Binding) -> Bool) -> [Binding.Destination] {
+            steps += exchange.bindings.all.count + exclusive.all.count
             var chosen: [Binding.Destination] = []
             for binding in exchange.bindings.all where rule(binding) { chosen.append(binding.destination) }
             for binding in exclusive.all where rule(binding) { chosen.append(binding.destination) }
@@ -111,18 +117,16 @@ package struct Router: Sendable {
         case .fanout: return choose { _ in true }
         case .headers: return choose { $0.matches(headers) }
         case .direct:
-            for key in keys {
+            for key in keys where steps + found.count <= Self.maximumSteps {
                 for binding in exchange.bindings.with(key: key) { found.append(binding.destination) }
                 for binding in exclusive.with(key: key) { found.append(binding.destination) }
             }
         case .topic:
-            for key in keys {
-                found += remembered(Question(exchange: name, key: key)) {
-                    let words = Binding.words(of: key)
-                    return choose { $0.matches(words: words) }
-                }
+            for key in keys where steps + found.count <= Self.maximumSteps {
+                found += remembered(Question(exchange: name, key: key)) { choose { $0.matches(topic: key) } }
             }
         }
+        steps += keys.count + found.count
         return found
     }
 

@@ -69,7 +69,7 @@ extension QueueDesk {
             let exchange = replica.broker.routing[queue.name.sibling(name)]
             if exchange != nil || name.isEmpty {
                 routed = targets(
-                    of: exchange, keys: letter.keys, headers: letter.properties.headers, host: queue.name.host)
+                    of: exchange, keys: letter.keys, headers: letter.properties.headers, host: queue.name.host) ?? []
             }
         }
         var publication = Publication(letter.message, letter.properties, to: [])

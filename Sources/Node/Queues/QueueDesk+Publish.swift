@@ -30,8 +30,10 @@ extension QueueDesk {
         if exchange?.declaration.isInternal == true {
             throw QueueRefusal(.forbidden, "cannot publish to internal \(name.words("exchange"))")
         }
-        let publication = Publication(
-            message, properties, to: targets(of: exchange, keys: keys, headers: properties.headers, host: host))
+        guard let queues = targets(of: exchange, keys: keys, headers: properties.headers, host: host) else {
+            throw QueueRefusal(.conflict, "the keys in CC and BCC meet more than \(Router.maximumSteps) bindings")
+        }
+        let publication = Publication(message, properties, to: queues)
         try requireFitting(publication.byteCount, "the copies of this message")
         return publication
     }
@@ -45,9 +47,10 @@ extension QueueDesk {
         return list.compactMap(\.text).filter { $0.count <= 255 }
     }
 
-    /// Queues that `exchange` leads to. Nil stands for the default exchange.
-    func targets(of exchange: Exchange?, keys: [ByteString], headers: FieldTable?, host: ByteString) -> [QueueID] {
+    /// Queues that `exchange` leads to. Nil stands for the default exchange. The result is nil if it takes too long.
+    func targets(of exchange: Exchange?, keys: [ByteString], headers: FieldTable?, host: ByteString) -> [QueueID]? {
         let found = exchange.map { router.route(from: $0, keys: keys, headers: headers, replica.broker.routing) }
+        if found?.isGivenUp == true { return nil }
         var queues = found?.queues ?? []
         guard found?.usesDefault ?? true else { return queues }
         for key in keys {
