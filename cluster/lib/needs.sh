@@ -189,11 +189,14 @@ alone() {
 #   module that such a build is not incremental.
 # - One thread: the package manager expects an object file for each source file. With whole modules the compiler writes
 #   those only if the number of threads is given.
-# The path of the folder is relative to the repository.
+# - No debug information: it takes up to a third of the time. Failed checks still print file and line.
+test_options=(-c debug -Xswiftc -O -Xswiftc -whole-module-optimization -Xswiftc -num-threads -Xswiftc 1
+    -Xswiftc -disable-batch-mode -debug-info-format none)
+
+# Options for the build of the Swift tests, one on each line. The path of the folder is relative to the repository.
 test_build_folder=.build/tests
-CLUSTER_TEST_BUILD="--scratch-path $test_build_folder -c debug -Xswiftc -O"
-CLUSTER_TEST_BUILD+=" -Xswiftc -whole-module-optimization -Xswiftc -num-threads -Xswiftc 1"
-CLUSTER_TEST_BUILD+=" -Xswiftc -disable-batch-mode"
+CLUSTER_TEST_BUILD="$(printf '%s\n' --scratch-path "$test_build_folder" "${test_options[@]}" \
+    -Xswiftc -driver-use-frontend-path -Xswiftc "$repository/cluster/lib/test_compiler.sh")"
 export CLUSTER_TEST_BUILD
 
 # Builds a copy of the program with all planted defects, and exports its path as CLUSTER_PLANTED.
@@ -204,11 +207,10 @@ require_planted() {
 }
 
 build_planted() {
-    local copy="$1/source" flags build
+    local copy="$1/source" build
     discard_stale_build "$1" debug Package.swift Sources cluster/planted.d cluster/lib/planted.py
     [ ! -x "$CLUSTER_PLANTED" ] || return 0
-    read -ra flags <<<"${CLUSTER_TEST_BUILD#--scratch-path * }"
-    build=(swift build --package-path "$copy" --scratch-path "$1" "${flags[@]}" --product holdfast)
+    build=(swift build --package-path "$copy" --scratch-path "$1" "${test_options[@]}" --product holdfast)
     say "building holdfast with its planted defects"
     rm -rf "$copy"
     mkdir -p "$copy"
@@ -234,7 +236,7 @@ build_fuzzer() {
     discard_stale_build "$folder" release Package.swift Sources Tests/TestSupport
     build=(swift build --package-path "$repository" --scratch-path "$folder" -c release -Xswiftc -enable-testing
         -Xswiftc "-sanitize=$checks" -Xcc -fsanitize=fuzzer-no-link -Xcc -fsanitize=address
-        -Xswiftc -assert-config -Xswiftc Debug)
+        -Xswiftc -assert-config -Xswiftc Debug -Xswiftc -gline-tables-only)
     products="$("${build[@]}" --show-bin-path)"
     if [ -x "$CLUSTER_FUZZER" ] && [ -d "$products" ] &&
         [ -z "$(cd "$repository" && find "${sources[@]}" -newer "$CLUSTER_FUZZER" -print -quit)" ]; then

@@ -88,7 +88,7 @@ def finish(counts, name, code, reports):
 
 def swift_tests(counts, results, arguments):
     report = results / "swift.xml"
-    command = ["swift", "test", *os.environ["CLUSTER_TEST_BUILD"].split(), "--xunit-output", str(report)]
+    command = ["swift", "test", *os.environ["CLUSTER_TEST_BUILD"].splitlines(), "--xunit-output", str(report)]
     if arguments.filter:
         command += ["--filter", arguments.filter]
     code = run(command, 30 * MINUTES)

@@ -18,7 +18,7 @@ chrt --idle --pid 0 $$ || true
 build() {
     cluster/fuzz --list && cluster/planted --build || return
     if [ "$which" = all ]; then
-        read -ra flags <<<"$CLUSTER_TEST_BUILD"
+        mapfile -t flags <<<"$CLUSTER_TEST_BUILD"
         swift build "${flags[@]}" --build-tests
     fi
 }
