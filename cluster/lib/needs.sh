@@ -193,11 +193,17 @@ alone() {
 test_options=(-c debug -Xswiftc -O -Xswiftc -whole-module-optimization -Xswiftc -num-threads -Xswiftc 1
     -Xswiftc -disable-batch-mode -debug-info-format none)
 
-# Options for the build of the Swift tests, one on each line. The path of the folder is relative to the repository.
-test_build_folder=.build/tests
-CLUSTER_TEST_BUILD="$(printf '%s\n' --scratch-path "$test_build_folder" "${test_options[@]}" \
-    -Xswiftc -driver-use-frontend-path -Xswiftc "$repository/cluster/lib/test_compiler.sh")"
-export CLUSTER_TEST_BUILD
+# Exports the options for the build of the Swift tests as CLUSTER_TEST_BUILD, one on each line.
+prepare_test_build() {
+    local folder="$repository/.build/tests" resources
+    discard_stale_build "$folder" debug Package.swift Sources
+    # The compiler would look for its libraries beside the front end.
+    resources="$(swiftc -print-target-info | sed -n 's/.*"runtimeResourcePath": "\(.*\)".*/\1/p')"
+    CLUSTER_TEST_BUILD="$(printf '%s\n' --scratch-path "$folder" "${test_options[@]}" \
+        -Xswiftc -driver-use-frontend-path -Xswiftc "$repository/cluster/lib/test_compiler.sh" \
+        -Xswiftc -resource-dir -Xswiftc "$resources")"
+    export CLUSTER_TEST_BUILD
+}
 
 # Builds a copy of the program with all planted defects, and exports its path as CLUSTER_PLANTED.
 require_planted() {
