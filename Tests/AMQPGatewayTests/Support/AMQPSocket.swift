@@ -23,7 +23,7 @@ final class AMQPSocket: ClientConnection {
 
     func setReading(_ enabled: Bool) {
         isReading = enabled
-        while isReading, !unread.isEmpty { link?.receive(unread.removeFirst()) }
+        while isReading, !unread.isEmpty, let link { link.receive(unread.removeFirst()) }
     }
 
     /// Delivers `bytes` to the gateway in chunks, as a socket does.
