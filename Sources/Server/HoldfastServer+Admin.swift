@@ -27,6 +27,15 @@ extension HoldfastServer {
         if isAboutQueues { return answerQueues(request.path, request.queryAsJSON) { reply.send($0) } }
         if request.path == "/outcome" { return answerOutcome(request) { reply.send($0) } }
         if request.path == "/digest" { return answerDigest { reply.send($0) } }
+        if request.path == "/status" {
+            return countQueues { [unowned self] in reply.send(.json(statusDocument($0).encoded + "\n")) }
+        }
+        if request.path == "/metrics" {
+            let type = "text/plain; version=0.0.4; charset=utf-8"
+            return countQueues { [unowned self] in
+                reply.send(HTTPResponse(contentType: type, body: ByteSlice(utf8: metricsText($0))))
+            }
+        }
         reply.send(answerAdmin(request))
     }
 
@@ -49,9 +58,6 @@ extension HoldfastServer {
         switch request.path {
         case "/health/live": .text("alive\n")
         case "/health/ready": readiness
-        case "/status": .json(statusDocument.encoded + "\n")
-        case "/metrics":
-            HTTPResponse(contentType: "text/plain; version=0.0.4; charset=utf-8", body: ByteSlice(utf8: metricsText))
         case "/":
             .text(
                 "holdfast node \(configuration.node): /status /digest /metrics /outcome /queue/list /exchange/list "
@@ -80,7 +86,7 @@ extension HoldfastServer {
         ])
     }
 
-    private var statusDocument: JSONValue {
+    private func statusDocument(_ queues: QueueTotals?) -> JSONValue {
         let status = node.status
         let followers = status.followers.map { follower in
             JSONValue.object([
@@ -115,7 +121,7 @@ extension HoldfastServer {
             ("learners", .array(status.learners.map { number($0.rawValue) })),
             ("configuration", number(status.configurationIndex)), ("member", .bool(status.isMember)),
             ("inTouch", number(node.replica.votersInTouch)), ("followers", .array(followers)),
-            ("topics", .array(topics)), ("groups", groupsDocument), ("queues", queuesDocument),
+            ("topics", .array(topics)), ("groups", groupsDocument), ("queues", queuesDocument(queues)),
             ("amqp", clientListeners?.address(of: amqp).map { .string("\($0)") } ?? .null),
             ("kafka", .string("\(configuration.doors[0].listen)")),
             ("connections", number(gateways.connectionCount)),
@@ -129,10 +135,4 @@ extension HoldfastServer {
 extension HTTPRequest {
     /// The query as a JSON object of texts. In this form it is passed on to the leader.
     var queryAsJSON: ByteSlice { ByteSlice(utf8: JSONValue.object(query.map { ($0.name, .string($0.value)) }).encoded) }
-}
-
-extension Broker {
-    fileprivate var topicsWithoutQueues: [Topic] {
-        topicNumbers.filter { queue(ofTopic: $0) == nil }.compactMap(topic(number:))
-    }
 }

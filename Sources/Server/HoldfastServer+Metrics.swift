@@ -8,7 +8,7 @@ import SystemIO
 
 extension HoldfastServer {
     /// All metrics in Prometheus text format 0.0.4.
-    var metricsText: String {
+    func metricsText(_ queues: QueueTotals?) -> String {
         var page = MetricsPage()
         let status = node.status
         for role in [Role.follower, .preCandidate, .candidate, .leader] {
@@ -43,7 +43,7 @@ extension HoldfastServer {
         kafkaMetrics(into: &page)
         groupMetrics(into: &page)
         amqpMetrics(into: &page)
-        queueMetrics(into: &page)
+        queueMetrics(queues, into: &page)
         page.histogram(
             "holdfast_loop_turn_seconds", "duration of one turn of the event loop", loop.turnNanoseconds.snapshot(),
             .seconds)
@@ -182,9 +182,7 @@ extension HoldfastServer {
             page.gauge("holdfast_voters_in_touch", "voters that answer the leader, itself included", inTouch)
             page.gauge(
                 "holdfast_topics_under_min_isr", "topics that refuse acks=all because too few nodes answer",
-                node.replica.broker.topics.count {
-                    node.replica.copiesBeyondMajority($0.settings.minimumInsyncReplicas) > inTouch
-                })
+                node.replica.broker.topicCount { node.replica.copiesBeyondMajority($0) > inTouch })
         }
         page.gauge(
             "holdfast_open_transactions", "transactions begun and not ended",

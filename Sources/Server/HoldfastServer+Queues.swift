@@ -9,6 +9,8 @@ extension HoldfastServer {
     private static let client: QueueClient = 0
     /// Most queues that `/status` shows one by one.
     private static let queuesInStatus = 20
+    /// Most queues that one turn of the event loop counts.
+    private static let queuesPerTurn = 1000
 
     /// `body` is a JSON object with the parameters.
     func answerQueues(_ path: String, _ body: ByteSlice, _ answer: @escaping (HTTPResponse) -> Void) {
@@ -81,10 +83,25 @@ extension HoldfastServer {
         }
     }
 
+    /// Calls `done` with the sums of all queues; with nil if this node does not lead. Waiting requests share one count.
+    func countQueues(_ done: @escaping (QueueTotals?) -> Void) {
+        guard let desk = node.replica.desk else { return done(nil) }
+        censusWaiters.append(done)
+        if censusWaiters.count == 1 { proceed(QueueCensus(desk), at: desk) }
+    }
+
+    private func proceed(_ census: QueueCensus, at desk: QueueDesk) {
+        var census = census
+        let totals = desk.isOpen ? census.proceed(limit: Self.queuesPerTurn) : nil
+        if desk.isOpen, totals == nil { return loop.soon { [unowned self, census] in proceed(census, at: desk) } }
+        let waiters = censusWaiters
+        censusWaiters = []
+        for waiter in waiters { waiter(totals) }
+    }
+
     /// Figures of all queues together and of the first ones by name; null on a node that does not lead.
-    var queuesDocument: JSONValue {
-        guard let desk = node.replica.desk else { return .null }
-        let totals = desk.totals
+    func queuesDocument(_ totals: QueueTotals?) -> JSONValue {
+        guard let totals, let desk = node.replica.desk else { return .null }
         let first = desk.reports(host: nil, from: "", limit: Self.queuesInStatus)
         return .object(
             [("count", .integer(Int64(totals.queues)))] + totals.figures
@@ -92,9 +109,8 @@ extension HoldfastServer {
     }
 
     /// Adds the metrics of the queues, on the leader only. Sums cover all queues; only the first have their own series.
-    func queueMetrics(into page: inout MetricsPage) {
-        guard let desk = node.replica.desk else { return }
-        let totals = desk.totals
+    func queueMetrics(_ totals: QueueTotals?, into page: inout MetricsPage) {
+        guard let totals, let desk = node.replica.desk else { return }
         page.gauge("holdfast_queues", "queues in all virtual hosts", totals.queues)
         page.add(queues: [("", totals)], prefix: "holdfast_queues")
         let reports = desk.reports(host: nil, from: "", limit: configuration.queuesInMetrics)

@@ -24,6 +24,8 @@ package final class HoldfastServer {
     private var adminServer: HTTPServer?
     let adminGuard: AdminGuard
     var adminRefusals = RefusalFilter()
+    /// Requests that wait for the running count of all queues.
+    var censusWaiters: [(QueueTotals?) -> Void] = []
     /// Time of the request to stop, in monotonic nanoseconds; nil while the node serves.
     private var stoppingSince: UInt64?
     private var hadLeadership = false

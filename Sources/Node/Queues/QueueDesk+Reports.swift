@@ -41,8 +41,11 @@ extension QueueDesk {
         var found = exclusiveQueues.values.flatMap(\.values).map { (name: $0.name.topicName, queue: $0) }
             .filter { $0.name >= first && $0.queue.name.host == host ?? $0.queue.name.host }
         var stored = 0
-        for number in replica.broker.topicNumbers(from: first) {
+        // The topic names of a virtual host begin alike, unless it is the default one.
+        let prefix = host.map { QueueName(host: $0, name: "").topicName } ?? ""
+        for number in replica.broker.topicNumbers(from: max(first, prefix)) {
             if stored == limit { break }
+            if !prefix.isEmpty, replica.broker.topic(number: number)?.name.hasPrefix(prefix) != true { break }
             guard let name = replica.broker.queue(ofTopic: number)?.declaration.name, name.host == host ?? name.host,
                 let queue = queue(QueueID(number))
             else { continue }
@@ -52,25 +55,13 @@ extension QueueDesk {
         return found.sorted { $0.name < $1.name }.prefix(limit).map { report(of: $0.queue, reads: true) }
     }
 
+    /// Sums of all queues, in one step. That takes too long for an event loop if there are many: see `QueueCensus`.
     package var totals: QueueTotals {
-        var totals = QueueTotals(counters: deletedCounters)
-        let stored = replica.broker.queueCount > 0 && isOpen ? replica.broker.topicNumbers : []
-        for queue in stored.compactMap({ queue(QueueID($0)) }) + exclusiveQueues.values.flatMap(\.values) {
-            let report = report(of: queue, reads: false)
-            totals.queues += 1
-            totals.ready += report.ready
-            totals.unacked += report.unacked
-            totals.consumers += report.consumers
-            totals.counters += report.counters
-            totals.publishedPerSecond += report.publishedPerSecond
-            totals.deliveredPerSecond += report.deliveredPerSecond
-            guard let age = report.oldestMilliseconds else { continue }
-            totals.oldestMilliseconds = max(totals.oldestMilliseconds ?? 0, age)
-        }
-        return totals
+        var census = QueueCensus(self)
+        return census.proceed(limit: .max) ?? QueueTotals()
     }
 
-    private func report(of queue: LiveQueue, reads: Bool) -> QueueReport {
+    func report(of queue: LiveQueue, reads: Bool) -> QueueReport {
         refresh(queue)
         let isEmpty = queue.dispatch.ready.isEmpty && queue.held == 0
         return QueueReport(

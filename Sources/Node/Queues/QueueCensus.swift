@@ -1,0 +1,44 @@
+import Broker
+
+/// Adds up the figures of all queues in steps, so that 100,000 queues do not hold up the event loop.
+///
+/// It counts the queues that existed when it began, also those that are deleted meanwhile. So no counter is missed or
+/// counted twice, and the sums of the counters never fall.
+package struct QueueCensus {
+    private let desk: QueueDesk
+    private let used: [QueueID: LiveQueue]
+    private var topics: ArraySlice<UInt32>
+    private var exclusive: ArraySlice<LiveQueue>
+    private var totals: QueueTotals
+
+    package init(_ desk: QueueDesk) {
+        self.desk = desk
+        used = desk.queues
+        topics = desk.replica.broker.queueCount > 0 ? desk.replica.broker.topicNumbers[...] : []
+        exclusive = ArraySlice(desk.exclusiveQueues.values.flatMap(\.values))
+        totals = QueueTotals(counters: desk.deletedCounters)
+    }
+
+    /// Looks at up to `limit` topics and as many exclusive queues. Returns the sums when none is left.
+    package mutating func proceed(limit: Int) -> QueueTotals? {
+        for number in topics.prefix(limit) {
+            if let queue = used[QueueID(number)] ?? desk.restored(number) { add(queue) }
+        }
+        for queue in exclusive.prefix(limit) { add(queue) }
+        topics = topics.dropFirst(limit)
+        exclusive = exclusive.dropFirst(limit)
+        return topics.isEmpty && exclusive.isEmpty ? totals : nil
+    }
+
+    private mutating func add(_ queue: LiveQueue) {
+        let report = desk.report(of: queue, reads: false)
+        totals.queues += 1
+        totals.ready += report.ready
+        totals.unacked += report.unacked
+        totals.consumers += report.consumers
+        totals.counters += report.counters
+        totals.publishedPerSecond += report.publishedPerSecond
+        totals.deliveredPerSecond += report.deliveredPerSecond
+        if let age = report.oldestMilliseconds { totals.oldestMilliseconds = max(totals.oldestMilliseconds ?? 0, age) }
+    }
+}
