@@ -141,6 +141,22 @@ extension HoldfastServer {
         }
     }
 
+    private func transactionMetrics(into page: inout MetricsPage) {
+        let kafka = kafka.metrics
+        page.gauge(
+            "holdfast_open_transactions", "transactions begun and not ended",
+            node.replica.broker.ongoingTransactions.count)
+        page.counter(
+            "holdfast_committed_transactions_total", "transactions committed by this node as the leader",
+            kafka.committedTransactions)
+        page.counter(
+            "holdfast_aborted_transactions_total", "transactions aborted by this node as the leader",
+            kafka.abortedTransactions + node.timedOutTransactions)
+        page.counter(
+            "holdfast_timed_out_transactions_total", "transactions aborted because of their timeout",
+            node.timedOutTransactions)
+    }
+
     private func kafkaMetrics(into page: inout MetricsPage) {
         let kafka = kafka.metrics
         let clients = gateways.metrics
@@ -184,18 +200,7 @@ extension HoldfastServer {
                 "holdfast_topics_under_min_isr", "topics that refuse acks=all because too few nodes answer",
                 node.replica.broker.topicCount { node.replica.copiesBeyondMajority($0) > inTouch })
         }
-        page.gauge(
-            "holdfast_open_transactions", "transactions begun and not ended",
-            node.replica.broker.ongoingTransactions.count)
-        page.counter(
-            "holdfast_committed_transactions_total", "transactions committed by this node as the leader",
-            kafka.committedTransactions)
-        page.counter(
-            "holdfast_aborted_transactions_total", "transactions aborted by this node as the leader",
-            kafka.abortedTransactions + node.timedOutTransactions)
-        page.counter(
-            "holdfast_timed_out_transactions_total", "transactions aborted because of their timeout",
-            node.timedOutTransactions)
+        transactionMetrics(into: &page)
         page.gauge("holdfast_quotas", "entities with quotas", node.replica.broker.quotas.entries.count)
         page.gauge("holdfast_acls", "access rules", node.replica.broker.acls.count)
         page.counter("holdfast_kafka_refused_logins_total", "logins refused", clients.refusedLogins)
