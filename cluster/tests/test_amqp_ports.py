@@ -9,9 +9,9 @@ import pytest
 from pika.exceptions import AMQPConnectionError, ConnectionClosedByBroker
 
 from amqp_client import SECONDS, Client, Consumer, bodies, refused
-from certificates import make_certificates
+from certificates import TLSNode, make_certificates
 from conftest import follower
-from nodes import Node, wait_until
+from nodes import wait_until
 from test_access import tool
 
 
@@ -68,16 +68,6 @@ def test_only_an_address_that_was_set_must_be_free(new_cluster):
         node.start()
         cluster.wait_ready(60)
         assert node.status()["amqp"] is None and "this node has no AMQP port" in node.log.read_text()
-
-
-class TLSNode(Node):
-    @property
-    def tls_port(self):
-        # `free_ports` leaves 20 ports to each cluster.
-        return self.amqp_port + 10
-
-    def amqp_options(self):
-        return [*super().amqp_options(), "--amqp-tls-listen", f"{self.host}:{self.tls_port}"]
 
 
 def test_tls_logins_and_rights_hold_through_a_follower(new_cluster, scratch):
