@@ -112,8 +112,8 @@ struct CommandCodingTests {
         .routing(.unbind(source: Self.name, Binding(key: "", destination: .exchange("e"), arguments: [:]))),
     ]
 
-    @Test func commandsOfReleasedBuildsKeepTheirMeaning() throws {
-        for released in try FormatFiles.samples("level-2/commands", present: commands.map { $0.encode() }) {
+    @Test(arguments: [2, 3]) func commandsOfReleasedBuildsKeepTheirMeaning(level: Int) throws {
+        for released in try FormatFiles.samples("level-\(level)/commands", present: commands.map { $0.encode() }) {
             let command = try Command.decode(released)
             #expect(commands.contains(command) && command.encode() == released)
         }
