@@ -3,6 +3,7 @@
 import random
 import signal
 import time
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
 from faults.sites import ask_all
@@ -166,7 +167,7 @@ class Round:
         times = self.stage.wait_written(self.healed_at, LIVENESS_SECONDS)
         self.outcome.recovery = max(times.values()) - self.healed_at
         self.cluster.wait_ready(LIVENESS_SECONDS)
-        time.sleep(WARM_UP)
+        time.sleep(WARM_UP * self.pace)
         self.outcome.queue_recovery = self.stage.queues.wait_served(self.healed_at, LIVENESS_SECONDS)
 
     def _judge(self, began):
@@ -194,9 +195,11 @@ class Round:
         stage.pause_writing(LIVENESS_SECONDS)
         gaps = ask_all(stage.sites, "gap", **{"from": began + WARM_UP, "to": time.monotonic() - WARM_UP})
         self.outcome.unavailable = max(reply["gap"] for reply in gaps)
-        stage.queues.drain(LIVENESS_SECONDS)
-        found = stage.read_round(READ_SECONDS)
-        stage.wait_seen(stage.ends(found), LIVENESS_SECONDS)
+        with ThreadPoolExecutor() as beside:
+            draining = beside.submit(stage.queues.drain, LIVENESS_SECONDS)
+            found = stage.read_round(READ_SECONDS)
+            stage.wait_seen(stage.ends(found), LIVENESS_SECONDS)
+            draining.result()
         stage.compare_nodes(LIVENESS_SECONDS)
         return found
 
