@@ -59,10 +59,11 @@ final class QueueHistory {
         var failures: [Int] = []
     }
 
-    /// The way from a publishing channel through a queue to a consuming channel.
+    /// The way from a publishing channel through a queue to a consuming channel. Each priority has its own.
     private struct Path: Hashable {
         let publisher: Int
         let queue: Int
+        let priority: UInt8
         let consumer: Int
     }
 
@@ -81,6 +82,8 @@ final class QueueHistory {
     /// Logical clock. It tells which of two events came first.
     private var moment = 0
     private(set) var confirmedCount = 0
+
+    var messageCount: Int { messages.count }
 
     init(queues: [QueueRules]) { self.queues = queues }
 
@@ -104,6 +107,8 @@ final class QueueHistory {
     }
 
     // MARK: Publishing
+
+    static func priority(of message: Int) -> UInt8 { UInt8(message % 3) }
 
     /// Returns the number of a new transaction.
     func begin() -> Int {
@@ -185,7 +190,7 @@ final class QueueHistory {
             switch reason {
             case "rejected": self[copy].isRejected
             case "expired": age + Self.clockSkew >= lifetime
-            case "maxlen": rules.maximumLength != nil && !rules.refusesPublishes
+            case "maxlen": (rules.maximumLength ?? rules.maximumBytes) != nil && !rules.refusesPublishes
             case "delivery_limit": rules.deliveryLimit != nil
             default: false
             }
@@ -266,7 +271,10 @@ final class QueueHistory {
             return "Q6: \(name(first)) was returned, but message \(copy.message) has taken its place"
         }
         guard !copy.isDead, !isFlagged || subscription.isAlone else { return nil }
-        let path = Path(publisher: messages[copy.message].channel, queue: copy.queue, consumer: subscription.channel)
+        let path = Path(
+            publisher: messages[copy.message].channel, queue: copy.queue,
+            priority: queues[copy.queue].hasPriorities ? Self.priority(of: copy.message) : 0,
+            consumer: subscription.channel)
         guard let before = latest.updateValue(copy.message, forKey: path), before > copy.message else { return nil }
         return "Q6: \(name(copy)) came after message \(before), which was published later"
     }

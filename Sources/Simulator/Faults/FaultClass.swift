@@ -104,6 +104,9 @@ package enum FaultClass: String, CaseIterable, Sendable {
     // A node's data is replaced by an older copy of its files, or by an older image of its whole disk.
     case oldCopy = "old-copy"
     case oldImage = "old-image"
+    // Queues: power fails just when a client relies on an answer; a deposed leader wakes up and still has clients.
+    case crashAtAnswer = "crash-at-answer"
+    case leaderFrozen = "leader-frozen"
     // Queues: what their clients see.
     case redelivered
     case publishRefused = "publish-refused"

@@ -17,6 +17,8 @@ final class Nemesis {
     var spoiled: Set<UInt64> = []
     /// True while a schedule of `forgetBehindLeader` is under way. Only one runs at a time.
     var isForgetting = false
+    /// Moments at which the fault `crashAtAnswer` strikes next.
+    var awaitedMoments: Set<QueueMoment> = []
     /// Machines whose power fails during their next start, while the node reads its disk.
     private var crashesInRecovery: [Int] = []
 
@@ -100,6 +102,8 @@ final class Nemesis {
         case .lostBlock: random.chance(perMille: 700) ? damage(fault, in: simulation) : loseBlock(in: simulation)
         case .forgetfulMinority:
             random.chance(perMille: 400) ? forgetBehindLeader(in: simulation) : forgetWithKeeper(in: simulation)
+        case .crashAtAnswer: awaitedMoments.insert(random.pick(QueueMoment.allCases))
+        case .leaderFrozen: freezeLeader(in: simulation)
         case .lowSpace: crowdDisks(in: simulation)
         case .leaderRelay: relay(4 + random.below(6), after: nil, in: simulation)
         case .clockJump, .clockDrift: disturbClock(fault, in: simulation)
@@ -240,7 +244,7 @@ extension Nemesis {
 // MARK: - Processes and power
 
 extension Nemesis {
-    private func stopProcesses(_ fault: FaultClass, in simulation: Simulation) {
+    func stopProcesses(_ fault: FaultClass, in simulation: Simulation) {
         let running = simulation.machines.filter(\.isUp)
         guard !running.isEmpty else { return }
         let one = random.chance(perMille: 500) ? running.first(where: \.isLeader) : nil

@@ -17,8 +17,11 @@ struct QueueRules: Sendable {
     var deliveryLimit: Int?
     var lifetimeMilliseconds: Int?
     var maximumLength: Int?
+    var maximumBytes: Int?
     /// Whether the full queue refuses new messages. Otherwise its oldest ones become dead letters.
     var refusesPublishes = false
+    var hasPriorities = false
+    var hasSingleActiveConsumer = false
     /// False if messages may vanish: the queue is deleted now and then, and its consumers do not ack.
     var keepsAll = true
     /// An exclusive queue is not in the log. It delivers messages before their other copies are committed.
@@ -31,6 +34,9 @@ struct QueueRules: Sendable {
         }
         if let lifetimeMilliseconds { table["x-message-ttl"] = .int32(Int32(lifetimeMilliseconds)) }
         if let maximumLength { table["x-max-length"] = .int32(Int32(maximumLength)) }
+        if let maximumBytes { table["x-max-length-bytes"] = .int32(Int32(maximumBytes)) }
+        if hasPriorities { table["x-max-priority"] = .int32(2) }
+        if hasSingleActiveConsumer { table["x-single-active-consumer"] = .bool(true) }
         if refusesPublishes { table["x-overflow"] = .text("reject-publish") }
         return table
     }
@@ -74,6 +80,8 @@ struct QueuePlan: Sendable {
     var refusalPerMille: Int
     var hasKafkaReader: Bool
     var hasKafkaWriter: Bool
+    /// Fault that is aimed at queues. It makes up a third of the run's faults.
+    var fault: FaultClass?
 
     init(seed: UInt64) {
         var random = SimulationRandom(seed: seed ^ 0x7175_6575_6573)
@@ -89,6 +97,7 @@ struct QueuePlan: Sendable {
         refusalPerMille = random.pick([0, 100, 400])
         hasKafkaReader = random.chance(perMille: 200)
         hasKafkaWriter = random.chance(perMille: 250)
+        fault = random.pick([nil, nil, .crashAtAnswer, .crashAtAnswer, .leaderFrozen])
         let refuses = random.chance(perMille: 300)
         queues = [
             Self.competed("work", &random), Self.competed("more", &random),
@@ -98,15 +107,18 @@ struct QueuePlan: Sendable {
                 lifetimeMilliseconds: random.pick([nil, nil, 100, 1_500])),
             QueueRules(name: "passing", keepsAll: false), QueueRules(name: "own", keepsAll: false, isExclusive: true),
         ]
+        queues[Queue.more.rawValue].hasSingleActiveConsumer = random.chance(perMille: 300)
     }
 
     private static func competed(_ name: String, _ random: inout SimulationRandom) -> QueueRules {
         var rules = QueueRules(name: name, deadLetters: random.pick([.dropped, .routed, .routed, .unrouted]))
         if random.chance(perMille: 500) { rules.deliveryLimit = 1 + random.below(3) }
+        rules.hasPriorities = random.chance(perMille: 200)
         // Messages that are dropped for their age or the queue's length could not be told from lost ones.
         guard rules.deadLetters != .dropped else { return rules }
         rules.lifetimeMilliseconds = random.pick([nil, nil, 50, 500, longLifetimeMilliseconds])
         if random.chance(perMille: 250) { rules.maximumLength = 1 + random.below(10) }
+        if random.chance(perMille: 150) { rules.maximumBytes = 50 << random.below(8) }
         return rules
     }
 

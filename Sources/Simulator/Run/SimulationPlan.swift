@@ -51,7 +51,9 @@ package struct SimulationPlan: Sendable {
 
     /// Queues take the place of most other clients, so that the run does not get longer.
     private mutating func addQueues() {
-        queues = QueuePlan(seed: seed)
+        let queues = QueuePlan(seed: seed)
+        self.queues = queues
+        if let fault = queues.fault { faults += Array(repeating: fault, count: 1 + faults.count / 2) }
         (groups, compaction, transactors) = (nil, nil, 0)
         (producers, consumers, maximumValueBytes) = (1, 0, 16)
         produceInterval = max(produceInterval, 100_000)
@@ -195,7 +197,7 @@ extension FaultClass {
 
     package static let ofQueues: [FaultClass] = [
         .redelivered, .publishRefused, .publishReturned, .queueTransaction, .queueReadByKafka, .queueWrittenByKafka,
-        .deadRejected, .deadExpired, .deadMaxlen, .deadDeliveryLimit,
+        .deadRejected, .deadExpired, .deadMaxlen, .deadDeliveryLimit, .crashAtAnswer, .leaderFrozen,
     ]
 
     /// Changes of the members. A run with one of these has extra machines.

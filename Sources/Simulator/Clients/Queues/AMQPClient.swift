@@ -38,6 +38,8 @@ class AMQPClient {
         if let wrong { simulation.fail("\(wrong) (\(name))") }
     }
 
+    func announce(_ moment: QueueMoment) { simulation.nemesis.notice(moment, in: simulation) }
+
     // MARK: For subclasses
 
     func channelOpened() {}
@@ -55,9 +57,11 @@ class AMQPClient {
 
     // MARK: Connections and channels
 
-    func connect() {
+    /// With `machine`, the client connects to this one, and ends with its first channel.
+    func connect(onlyTo machine: Int? = nil) {
         guard !isStopped else { return }
-        let socket = simulation.open(name, to: random.below(simulation.machines.count))
+        isStopped = machine != nil
+        let socket = simulation.open(name, to: machine ?? random.below(simulation.machines.count))
         socket.receiver = ClientSocket.Receiver(
             receive: { [unowned self] in try self.receive($0) }, closed: { [unowned self] in self.disconnected() })
         self.socket = socket
@@ -158,6 +162,7 @@ class AMQPClient {
             at: simulation.now)
         simulation.note(name, "publishes", "message \(message) to \(targets.map { "\($0)" })")
         var properties = MessageProperties()
+        properties.priority = QueueHistory.priority(of: message)
         properties.expiration = expirationMilliseconds.map { ByteString("\($0)") }
         send(.publish(exchange: exchange, key: key, isMandatory: true))
         writer.content(properties: properties.encode(), body: queues.body(of: message), channel: 1)
@@ -167,7 +172,10 @@ class AMQPClient {
     /// Commits or rolls back a transaction, and calls `then` when the node has answered.
     func end(_ transaction: Int, then: @escaping (_ isCommitted: Bool) -> Void) {
         let commits = random.chance(perMille: 800)
-        if commits { history.asked(transaction) }
+        if commits {
+            history.asked(transaction)
+            announce(.storing)
+        }
         call(commits ? .txCommit : .txRollback) { [unowned self] _ in
             self.simulation.note(self.name, commits ? "has committed" : "has rolled back")
             self.check(self.history.ended(transaction, commits: commits))

@@ -8,6 +8,8 @@ final class QueuePublisher: AMQPClient {
         case confirming, transactional
         /// Binds a new key, publishes, unbinds and publishes again, all without waiting.
         case binding
+        /// Publishes only to the queue `work`, to fill the log at the end of the run.
+        case filling
     }
 
     private let style: Style
@@ -30,7 +32,7 @@ final class QueuePublisher: AMQPClient {
     }
 
     private func pause() {
-        let interval = queues.plan.publishInterval * simulation.slowdown
+        let interval = style == .filling ? 50_000 : queues.plan.publishInterval * simulation.slowdown
         // Some bursts follow at once, while the one before is not confirmed yet.
         let delay = random.chance(perMille: 250) ? random.between(100...4_000) : random.between(0...2 * interval)
         later(delay) { [unowned self] in self.step() }
@@ -40,6 +42,8 @@ final class QueuePublisher: AMQPClient {
         switch style {
         case .confirming: for _ in 0...random.skewed(below: 8) { awaitAnswer(to: publishSomewhere(in: nil)) }
         case .binding: bindAndPublish()
+        case .filling:
+            for _ in 0..<8 { awaitAnswer(to: publish(key: ByteString(queues.plan[.work].name), to: [.work])) }
         case .transactional:
             let transaction = history.begin()
             for _ in 0...random.below(4) { _ = publishSomewhere(in: transaction) }
@@ -54,6 +58,7 @@ final class QueuePublisher: AMQPClient {
 
     private func publishSomewhere(in transaction: Int?) -> Int {
         if random.chance(perMille: 300) {
+            if transaction == nil { announce(.storing) }
             return publish(exchange: "amq.fanout", key: "", to: SimulatedQueues.fanOut, in: transaction)
         }
         // A transaction must not meet a full queue: its commit would fail.
@@ -101,6 +106,7 @@ final class QueuePublisher: AMQPClient {
             return check("Q1: publish \(tag) was answered, but is not open on channel \(channel)")
         }
         lastAnswer = simulation.now
+        announce(.confirmed)
         for (_, message, isReturned) in pending[(multiple ? 0 : last)...last] {
             simulation.note(name, isConfirmed ? "has a confirm" : "is refused", "message \(message)")
             if !isConfirmed { simulation.coverage[.publishRefused] += 1 }

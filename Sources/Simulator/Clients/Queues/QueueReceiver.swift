@@ -38,6 +38,9 @@ final class QueueReceiver: AMQPClient {
     private var acked: [QueueHistory.Copy] = []
     private var isInTransaction = false
     private var isDeleting = false
+    /// Time of the last ack, in microseconds. Time of the last unflagged delivery, and the number at that time.
+    private var lastAck: UInt64 = 0
+    private var flood: (time: UInt64, count: Int) = (0, 0)
 
     init(queues: SimulatedQueues, random: SimulationRandom, style: Style, queue: String) {
         self.style = style
@@ -48,7 +51,7 @@ final class QueueReceiver: AMQPClient {
 
     private var rules: QueueRules? { position.map { queues.plan.queues[$0] } }
 
-    override var keepsChannel: Bool { style == .holder && queues.isClosing && !held.isEmpty }
+    override var keepsChannel: Bool { style == .holder }
 
     /// An earlier connection of this client may still have the queue, or the queue may just have been deleted.
     override func tolerates(_ code: UInt16) -> Bool {
@@ -66,7 +69,8 @@ final class QueueReceiver: AMQPClient {
     override func channelOpened() {
         (held, acked, isInTransaction, isDeleting) = ([], [], false, false)
         switch style {
-        case .getter, .holder: get()
+        case .getter: get()
+        case .holder: consume(prefetch: 1)
         case .worker: consume(prefetch: random.pick([1, 3, 0]))
         case .collector: consume(prefetch: 100)
         case .renewer: renew()
@@ -81,7 +85,10 @@ final class QueueReceiver: AMQPClient {
         }
     }
 
-    override func channelClosed() { check(history.committed(acked)) }
+    override func channelClosed() {
+        check(history.committed(acked))
+        if lastAck + 10_000 > simulation.now { announce(.acksCommitted) }
+    }
 
     private func consume(prefetch: UInt16, _ options: ConsumeOptions = []) {
         subscription = history.subscribe(on: channel, isAlone: style == .alone)
@@ -104,7 +111,6 @@ final class QueueReceiver: AMQPClient {
     private func get() {
         subscription = history.subscribe(on: channel)
         call(.get(queue: queue, noAck: false)) { [unowned self] _ in
-            guard self.style == .getter || self.held.isEmpty else { return }
             self.later(self.random.between(0...self.queues.plan.publishInterval)) { [unowned self] in self.get() }
         }
     }
@@ -123,11 +129,16 @@ final class QueueReceiver: AMQPClient {
                 let copy = identify(message, properties.headers ?? [:])
             else { return check("Q1: nobody has sent the message with tag \(tag)") }
             simulation.note(name, "gets", "message \(message), tag \(tag)\(isFlagged ? ", redelivered" : "")")
-            if isFlagged { simulation.coverage[.redelivered] += 1 }
+            if isFlagged { simulation.coverage[.redelivered] += 1 } else { noteFirstDelivery() }
             check(history.delivered(copy, to: subscription, isFlagged: isFlagged))
             if isOpen, style != .listener { process(Held(tag: tag, copy: copy)) }
         default: super.received(method, properties, body)
         }
+    }
+
+    private func noteFirstDelivery() {
+        flood = (simulation.now, flood.time == simulation.now ? flood.count + 1 : 1)
+        if flood.count == 9 { announce(.flooded) }
     }
 
     /// Finds out which copy of the message this is. A dead letter says in its headers where it comes from, and why.
@@ -184,6 +195,7 @@ final class QueueReceiver: AMQPClient {
             history.settled(other.copy, verdict, on: channel)
             if verdict == .ack { acked.append(other.copy) }
         }
+        if verdict == .ack { lastAck = simulation.now }
         held.removeAll(where: isMeant)
     }
 

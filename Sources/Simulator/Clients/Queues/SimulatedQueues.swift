@@ -6,6 +6,8 @@ import Node
 final class SimulatedQueues {
     /// Queues that are bound to `amq.fanout`. The last two exist only at times.
     static let fanOut: [QueuePlan.Queue] = [.work, .more, .passing, .own]
+    /// Size of the bodies that `fillLog` publishes, in bytes.
+    private static let fillingBytes = 4_000
 
     unowned let simulation: Simulation
     let plan: QueuePlan
@@ -17,6 +19,8 @@ final class SimulatedQueues {
     private var reader: QueueTopicReader?
     private var writer: QueueTopicWriter?
     private(set) var isClosing = false
+    /// Number of the first message of `fillLog`.
+    private var firstFilling = Int.max
 
     init(simulation: Simulation, plan: QueuePlan) {
         self.simulation = simulation
@@ -44,10 +48,15 @@ final class SimulatedQueues {
         writer?.begin()
     }
 
-    private func addReceiver(_ style: QueueReceiver.Style, of queue: String) {
+    private func addReceiver(_ style: QueueReceiver.Style, of queue: String, onlyAt machine: Int? = nil) {
         let receiver = QueueReceiver(queues: self, random: random.fork(), style: style, queue: queue)
         receivers.append(receiver)
-        receiver.connect()
+        receiver.connect(onlyTo: machine)
+    }
+
+    /// Lets a new client ask this machine for messages.
+    func sendVisitor(to machine: Int) {
+        if !publishers.isEmpty { addReceiver(.getter, of: plan[.work].name, onlyAt: machine) }
     }
 
     /// Whether every publisher has got a confirm or committed a transaction since `time`.
@@ -60,7 +69,8 @@ final class SimulatedQueues {
         var random = SimulationRandom(seed: UInt64(message))
         var writer = ByteWriter()
         writer.uint64(UInt64(message))
-        writer.bytes([UInt8](repeating: UInt8(message & 0xff), count: random.skewed(below: plan.maximumBodyBytes)))
+        let size = message < firstFilling ? random.skewed(below: plan.maximumBodyBytes) : Self.fillingBytes
+        writer.bytes([UInt8](repeating: UInt8(message & 0xff), count: size))
         return writer.finish()
     }
 
@@ -82,10 +92,22 @@ final class SimulatedQueues {
     /// Empties the queues, checks the log's size while one message is still held, and then checks the whole history.
     func audit() {
         let holders = receivers.filter { $0.style == .holder }
+        if !holders.isEmpty { fillLog() }
         guard wait(for: { self.backlog(unacked: holders.count) ?? self.waste(held: holders.count) }) else { return }
         for holder in holders { holder.stop() }
         guard wait(for: { self.backlog(unacked: 0) ?? self.history.audit() }) else { return }
         for receiver in receivers where receiver.style == .collector { receiver.stop() }
+    }
+
+    /// Publishes six log segments of messages behind the one that is held.
+    private func fillLog() {
+        firstFilling = history.messageCount
+        let goal = history.confirmedCount + 6 * Int(simulation.plan.settings.log.segmentBytes) / Self.fillingBytes
+        let filler = QueuePublisher(name: "filling publisher", queues: self, random: random.fork(), style: .filling)
+        publishers.append(filler)
+        filler.connect()
+        _ = wait { self.history.confirmedCount < goal ? "I17: publishes are not confirmed" : nil }
+        filler.stop()
     }
 
     /// Runs until `obstacle` returns nil. If that takes too long, the obstacle is the violation.
@@ -129,7 +151,7 @@ final class SimulatedQueues {
         let needed = leader.log.sealedSegments(through: leader.appliedIndex).filter { $0.last >= first }
         return QueueHistory.checkSpace(
             needed: needed.reduce(0) { $0 + Int($1.bytes) },
-            left: Int(topicBytes[0]) + held * (plan.maximumBodyBytes + 200), livePercent: settings.rewriteLivePercent,
-            segmentBytes: Int(settings.log.segmentBytes))
+            left: Int(topicBytes[0]) + held * (max(plan.maximumBodyBytes, Self.fillingBytes) + 200),
+            livePercent: settings.rewriteLivePercent, segmentBytes: Int(settings.log.segmentBytes))
     }
 }
