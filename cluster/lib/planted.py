@@ -22,6 +22,13 @@ DEFECTS = ROOT / "cluster" / "planted.d"
 FOUND = re.compile(r"seed (\d+)(?:: FAILED|\s+of the simulation)")
 # These defects keep a cluster without a leader while some links are down for good, as in the link graphs.
 IN_LINK_GRAPHS = {"no-pre-vote", "no-check-quorum"}
+# These defects show only in runs with queues.
+IN_QUEUES = {
+    "acks-and-dead-letters", "closes-before-acks", "confirms-by-channel-number", "confirms-too-many", "drops-unsettled",
+    "expires-by-own-clock", "forgets-expiry", "forgets-handed-out", "gives-when-deposed", "hands-out-uncommitted",
+    "keeps-settled", "moves-in-two-entries", "routes-before-binding", "settles-on-delivery", "settles-unrouted",
+    "shows-open-transaction", "snapshot-forgets-settled", "splits-publish", "stamps-by-own-clock",
+}
 
 
 def bugs():
@@ -104,6 +111,8 @@ def find(program, bug, first, limit, jobs):
         arguments = ["--link-graphs"]
     else:
         arguments = ["--seeds", f"{first}..{first + limit - 1}", "--stop-after", "1", "--jobs", str(jobs)]
+        if bug in IN_QUEUES:
+            arguments.append("--queues")
     environment = dict(os.environ, SWIFT_BACKTRACE="enable=no", HOLDFAST_PLANTED=bug)
     try:
         result = subprocess.run([program, "simulate", *arguments], capture_output=True, text=True,

@@ -19,7 +19,8 @@ QUICK = [
     "new-leader-forgets-producers", "snapshot-forgets-producers", "loses-deletes", "no-pre-vote", "no-check-quorum",
     "learners-count", "changes-while-pending", "records-removed-directory", "transactions-not-fenced",
     "takes-late-transactional", "admits-behind-markers", "snapshot-forgets-aborted", "trusts-old-copies",
-    "trusts-old-images",
+    "trusts-old-images", "settles-on-delivery", "forgets-handed-out", "moves-in-two-entries", "drops-unsettled",
+    "acks-and-dead-letters", "routes-before-binding", "confirms-by-channel-number",
 ]
 # These defects show in one of several hundred seeds, so the search begins shortly before a seed that shows them.
 FIRST_SEEDS = {"tail-not-rewritten": 620, "trusts-old-images": 270}
@@ -87,7 +88,7 @@ def test_every_planted_defect_fits_the_sources(tmp_path):
     planted.plant(tmp_path)
     text = "".join(path.read_text() for path in (tmp_path / "Sources").rglob("*.swift"))
     assert [bug for bug in planted.bugs() if f'Planted.has("{bug}")' not in text] == []
-    assert len(planted.bugs()) > 60
+    assert len(planted.bugs()) > 80
 
 
 @pytest.fixture(scope="module")
