@@ -3,6 +3,7 @@
 import argparse
 import os
 import shutil
+import subprocess
 import sys
 from contextlib import contextmanager
 from pathlib import Path
@@ -86,10 +87,12 @@ def play_kafka(suite, known, arguments):
 def play_amqp(suite, arguments):
     print(f"{suite.client} {suite.version}, against three nodes, through the {arguments.through}", flush=True)
     folder = certificates(suite)
-    options = (*suite.serve_options, "--tls-certificate", str(folder / "server.crt"), "--tls-key",
-               str(folder / "server.key"))
+    options = (*suite.serve_options, "--amqp-login", "true", "--tls-certificate", str(folder / "server.crt"),
+               "--tls-key", str(folder / "server.key"))
     with new_cluster(3, options, arguments, TLSNode) as cluster:
         leader = cluster.wait_ready()
+        subprocess.run([cluster.binary, "user", "set", "guest", "--bootstrap", leader.bootstrap], input=b"guest\n",
+                       stdout=subprocess.DEVNULL, check=True, timeout=60)
         node = leader if arguments.through == "leader" else next(n for n in cluster.nodes if n is not leader)
         if suite is AMQP091_GO:
             return run_go_suite(node.amqp_port, arguments.only)

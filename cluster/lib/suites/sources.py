@@ -85,6 +85,8 @@ AIOKAFKA = Suite(
 KAFKA_SUITES = (KAFKA_PYTHON, AIOKAFKA)
 
 CELERY_STYLE = ("-o", "python_classes=test_*", "-W", "ignore::pytest.PytestUnknownMarkWarning")
+# The suites of aiormq and aio-pika raise this limit in their RabbitMQ, too.
+LARGE_MESSAGES = ("--amqp-max-message-bytes", str(32 << 20))
 AIOMISC = ("aiomisc==18.0.40", "aiomisc-pytest==2.0.0", "aiothreads==1.1.4", "colorlog==6.12.0",
            "logging-journald==0.6.12")
 
@@ -103,14 +105,12 @@ KOMBU = Suite(
 AIORMQ = Suite(
     "aiormq", "7.2.4", "tests", ("tests",),
     "36a0689725227a7a39c0da31d11a51c9c5e0a8412b37980d9eea87cff6b67b95",
-    # The suite raises this limit in its RabbitMQ, too.
-    serve_options=("--amqp-max-message-bytes", str(32 << 20)),
-    plugin="aiormq_plugin.py", extras=AIOMISC)
+    serve_options=LARGE_MESSAGES, plugin="aiormq_plugin.py", extras=AIOMISC)
 
 AIO_PIKA = Suite(
     "aio-pika", "10.2.1", "tests", ("tests",),
     "25ee0840f8c523d2cf6b441173129a2e902a4f45ce1c49f6d7b3da60b24bd5cf",
-    plugin="aio_pika_plugin.py", extras=(*AIOMISC, "shortuuid==1.0.13"),
+    serve_options=LARGE_MESSAGES, plugin="aio_pika_plugin.py", extras=(*AIOMISC, "shortuuid==1.0.13"),
     # The tests of this file restart RabbitMQ inside a container.
     pytest_options=("--ignore", "tests/test_robust_recovery.py"))
 
