@@ -174,6 +174,16 @@ def test_a_deletion_is_answered_before_its_consumers_are_cancelled(raw, amqp):
     raw.expect(Basic.Cancel)
 
 
+def test_a_rejection_counts_although_its_exclusive_queue_ends_at_once(raw, amqp, cluster):
+    name, arguments = amqp.name(), {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": QUEUE}
+    raw.open().ask(Queue.Declare(queue=name, exclusive=True, arguments=arguments), Queue.DeclareOk)
+    amqp.publish(name, b"rejected")
+    tag = raw.ask(Basic.Get(queue=name), Basic.GetOk).delivery_tag
+    raw.send(method(Basic.Reject(tag, requeue=False)), method(Connection.Close(200, "", 0, 0), 0))
+    amqp.wait_ready(QUEUE, 1)
+    assert bodies(amqp.drain(QUEUE)) == [b"rejected"]
+
+
 @pytest.mark.parametrize("prefix", (b"", b"a"))
 def test_an_error_may_quote_a_long_name(raw, cluster, prefix):
     """The reply text has 255 bytes at most. It must not end inside a character, for clients decode it as UTF-8."""

@@ -313,6 +313,18 @@ def test_a_cycle_without_a_rejection_ends(amqp):
     assert bodies(Consumer(amqp, witness).wait(2)) == [b"first", b"second"]
 
 
+def test_dead_letters_that_multiply_do_not_stall_the_leader(amqp, cluster):
+    """Each queue passes the message to all that have not had it. That would end after 10^18 copies."""
+    exchange, (queue, dead) = amqp.exchange("fanout"), amqp.queue_with_dead_letters()
+    amqp.publish(queue, b"other")
+    tag = amqp.take(queue).tag
+    for _ in range(20):
+        amqp.bound_queue(exchange, exclusive=True, max_length=0, dead_letter_exchange=exchange)
+    amqp.publish("", b"", exchange=exchange)
+    amqp.channel.basic_reject(tag, requeue=False)
+    assert amqp.take(dead).body == b"other"
+
+
 @both_kinds
 @pytest.mark.parametrize("limit", ({"max_length": 2}, {"max_length_bytes": 25}), ids=("count", "bytes"))
 def test_a_full_queue_drops_its_head(amqp, exclusive, limit):

@@ -130,6 +130,10 @@ package struct BindingList: Equatable, Sendable {
         return before - all.count
     }
 
+    mutating func removeAll(toQueues queues: Set<QueueID>) {
+        all.removeAll { if case .queue(let id) = $0.destination { queues.contains(id) } else { false } }
+    }
+
     /// Positions of the bindings that differ from `binding` at most in their arguments.
     private func places(like binding: Binding) -> Range<Int> {
         let start = all.lowerBound { ($0.key, $0.destination) < (binding.key, binding.destination) }

@@ -49,10 +49,10 @@ package struct Router: Sendable {
         return transientCount < before
     }
 
-    /// Removes the bindings from `source` to an exclusive queue, or to all of them if `queue` is nil.
-    package mutating func unbindAll(_ source: QueueName, to queue: QueueID?) {
+    /// Removes the bindings from `source` to some exclusive queues, or to all of them if `queues` is nil.
+    package mutating func unbindAll(_ source: QueueName, to queues: Set<QueueID>?) {
         change(source) { list in
-            if let queue { list.removeAll(to: .queue(queue)) } else { list = BindingList() }
+            if let queues { list.removeAll(toQueues: queues) } else { list = BindingList() }
         }
     }
 

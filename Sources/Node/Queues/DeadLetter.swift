@@ -64,13 +64,10 @@ struct DeadLetter {
         message.exchange = queue.settings.deadLetterExchange ?? message.exchange
     }
 
-    /// Whether the message has died in `queue` before, and no client has rejected it since. It would circle for ever.
-    func wouldCircle(in queue: ByteString) -> Bool {
-        for death in deaths {
-            if death["reason"]?.text?.description == DeathReason.rejected.rawValue { return false }
-            if death["queue"]?.text == queue { return true }
-        }
-        return false
+    /// Queues in which the message has died since a client last rejected it. There it would circle for ever.
+    var circle: Set<ByteString> {
+        let rejected = ByteString(DeathReason.rejected.rawValue)
+        return Set(deaths.prefix { $0["reason"]?.text != rejected }.compactMap { $0["queue"]?.text })
     }
 
     /// Gives the message the exchange and key that it had before its last death. Returns the queue of that death.

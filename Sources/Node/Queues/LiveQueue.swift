@@ -66,9 +66,10 @@ final class LiveQueue {
     var openPart: Int?
     /// Tick in which the desk looks at this queue again; nil if it has no timer.
     var timer: Int?
-    /// Whether the queue is in the desk's lists `due`, `hungry` and `readers`.
+    /// Whether the queue is in the desk's lists `due`, `hungry`, `movers` and `readers`.
     var isDue = false
     var isHungry = false
+    var awaitsMoves = false
     var isAmongReaders = false
     var isGone = false
 

@@ -1,6 +1,9 @@
 import Broker
 
 extension QueueDesk {
+    /// Most consumers of one queue. Cancelling one, and finding one with room, may look at all of them.
+    private static let maximumConsumers = 10_000
+
     /// Subscribes a consumer. `answer` is called before the consumer gets its first message.
     package func consume(
         _ name: QueueName, _ consumer: any QueueConsumer, _ options: ConsumerOptions, by client: QueueClient,
@@ -11,8 +14,13 @@ extension QueueDesk {
             if queue.consumers.hasExclusive || options.isExclusive && queue.consumers.count > 0 {
                 throw Self.inExclusiveUse(name)
             }
+            guard queue.consumers.count < Self.maximumConsumers else {
+                throw QueueRefusal(.conflict, "\(name.words("queue")) has \(Self.maximumConsumers) consumers already")
+            }
             queue.consumers.add(.init(consumer: consumer, options: options))
             if queue.declaration.isAutoDelete { desk.add(.wasConsumed, to: queue) }
+            // Otherwise the first message would wait for a second commit, and arrive after its confirm.
+            desk.reserveDeliveries(of: queue)
             desk.markDue(queue)
             answer(.success(queue.id))
         }

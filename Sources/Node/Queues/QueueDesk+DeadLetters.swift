@@ -30,11 +30,27 @@ extension QueueDesk {
         remove(offset..<offset + 1, from: queue)
     }
 
+    /// Lets the queues that had to stop moving dead letters go on, one after the other, before all others.
+    ///
+    /// The limit is for all queues together, because dead letters can multiply: eleven full queues that pass theirs to
+    /// each other make 40 million of one message.
+    func resumeMoves() {
+        while movesLeft > 0, !movers.isEmpty {
+            let queue = movers.removeFirst()
+            queue.awaitsMoves = false
+            guard isOpen, !queue.isGone else { continue }
+            moveDying(of: queue)
+            markDue(queue)
+        }
+    }
+
     func moveDying(of queue: LiveQueue) {
-        var steps = 0
         while let (offset, reason) = queue.dying.first {
-            steps += 1
-            if steps > Self.messagesAtOnce || replica.isCongested { return schedule(queue, afterMilliseconds: 0) }
+            if replica.isCongested { return schedule(queue, afterMilliseconds: 0) }
+            guard movesLeft > 0 else {
+                if !queue.awaitsMoves { movers.append(queue) }
+                return queue.awaitsMoves = true
+            }
             switch lookUp(offset, in: queue) {
             case .pending: return
             case .gap: break
@@ -72,13 +88,17 @@ extension QueueDesk {
                     of: exchange, keys: letter.keys, headers: letter.properties.headers, host: queue.name.host) ?? []
             }
         }
+        movesLeft -= max(routed.count, 1)
         var publication = Publication(letter.message, letter.properties, to: [])
-        let open = routed.compactMap(self.queue).filter { !letter.wouldCircle(in: $0.name.name) }
+        let circle = letter.circle
+        let open = routed.compactMap(self.queue).filter { !circle.contains($0.name.name) }
         if open.isEmpty, !routed.isEmpty, reason != .deliveryLimit { return publication }
         // A dead letter exceeds length limits rather than being lost. Only the limit for memory holds.
         let hasMemory = exclusiveBytes + letter.message.memoryBytes * open.count <= replica.settings.exclusiveQueueBytes
         publication.queues = open.filter { $0.owner == nil || hasMemory }.map(\.id)
-        if publication.queues.isEmpty || publication.byteCount > replica.settings.maximumQueueEntryBytes {
+        // While disks are low, a dead letter must not become several.
+        let limit = replica.isIntakeStopped ? publication.size : replica.settings.maximumQueueEntryBytes
+        if publication.queues.isEmpty || publication.byteCount > limit {
             guard let shelter = shelter(for: queue) else { return nil }
             publication.queues = [shelter.id]
         }

@@ -134,21 +134,31 @@ extension QueueDesk {
             }
         }
         exclusiveQueues[owner]?[queue.id] = nil
-        exclusiveCount -= 1
-        exclusiveBytes -= queue.reader.own.values.reduce(0) { $0 + $1.message.memoryBytes }
-        queue.reader.own = [:]
-        remove(queue)
-        let sources = queue.sources.sorted()
-        for source in sources { router.unbindAll(source, to: queue.id) }
-        deleteUnbound(sources)
+        delete(exclusive: [queue])
         answer(.success(()))
+    }
+
+    /// Looks at the bindings of each exchange once, however many of the queues are bound to it.
+    private func delete(exclusive ended: [LiveQueue]) {
+        for queue in ended {
+            // A client may reject a message and close its connection at once.
+            moveDying(of: queue)
+            exclusiveCount -= 1
+            exclusiveBytes -= queue.reader.own.values.reduce(0) { $0 + $1.message.memoryBytes }
+            queue.reader.own = [:]
+            remove(queue)
+        }
+        let (ids, sources) = (Set(ended.map(\.id)), Set(ended.flatMap(\.sources)).sorted())
+        for source in sources { router.unbindAll(source, to: ids) }
+        deleteUnbound(sources)
     }
 
     /// Deletes the exclusive queues of a connection that has ended.
     package func leave(_ client: QueueClient) {
         clients.remove(client)
-        for (_, queue) in (exclusiveQueues[client] ?? [:]).sorted(by: { $0.key < $1.key }) { delete(queue) { _ in } }
-        exclusiveQueues[client] = nil
+        if let ended = exclusiveQueues.removeValue(forKey: client) {
+            delete(exclusive: ended.values.sorted { $0.id < $1.id })
+        }
     }
 
     /// Deletes an auto-delete queue that has lost its consumers, or a queue that was unused for `x-expires`.

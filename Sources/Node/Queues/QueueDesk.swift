@@ -7,6 +7,8 @@ import Ports
 package final class QueueDesk {
     /// Time after which work is tried again that could not be done, in milliseconds.
     static let retryMilliseconds = 100
+    /// Most copies of dead letters that are routed in one tick.
+    private static let movesPerTick = 1_024
     /// Number of topics that a new leader looks at in each tick, to find the queues that it must watch.
     private static let topicsPerTick = 2_000
     /// Time that consumers have to return after a change of leader, before their queues are deleted as unused.
@@ -43,6 +45,9 @@ package final class QueueDesk {
     private var due: [LiveQueue] = []
     /// Queues whose deliveries wait until a majority has confirmed that this node leads.
     var hungry: [LiveQueue] = []
+    /// Queues whose dead letters wait for the next tick, and the rest of `movesPerTick` in this one.
+    var movers = Queue<LiveQueue>()
+    var movesLeft = movesPerTick
     /// Queues to be looked at in a later tick, by that tick.
     private var timers: [Int: [QueueID]] = [:]
     private var unexamined: ArraySlice<UInt32>
@@ -155,6 +160,7 @@ package final class QueueDesk {
         }
         unexamined = unexamined.dropFirst(Self.topicsPerTick)
         commits.mayAskMajority = true
+        movesLeft = Self.movesPerTick
         if readers.count > 2 * queues.count { readers = Queue(readers.removeAll().filter { !$0.isGone }) }
     }
 
@@ -167,6 +173,8 @@ package final class QueueDesk {
         guard !isWorking else { return }
         isWorking = true
         defer { isWorking = false }
+        noteChanges()
+        resumeMoves()
         repeat {
             noteChanges()
             answerWaits()
