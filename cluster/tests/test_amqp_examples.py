@@ -1,0 +1,45 @@
+"""The examples of the page "Coming from RabbitMQ" do what the page says."""
+
+import re
+import subprocess
+import sys
+from contextlib import contextmanager
+
+from amqp_client import SECONDS
+from nodes import REPOSITORY, wait_until
+
+PAGE = REPOSITORY / "Sources" / "AMQPGateway" / "AMQPGateway.docc" / "ComingFromRabbitMQ.md"
+PUBLISHER, CONSUMER, RETRIES = re.findall(r"^```python\n(.*?)^```", PAGE.read_text(), re.MULTILINE | re.DOTALL)
+
+
+@contextmanager
+def running(example, cluster):
+    """Runs an example with the ports of `cluster`. Yields a function that waits for its output."""
+    source = re.sub(r"\b567([234])\b", lambda port: str(cluster.node(int(port[1]) - 1).amqp_port), example)
+    with subprocess.Popen([sys.executable, "-c", source], stdout=subprocess.PIPE, text=True) as process:
+        try:
+            yield lambda: process.communicate(timeout=2 * SECONDS)[0]
+        finally:
+            process.kill()
+
+
+def test_publisher_and_consumer_survive_the_death_of_the_leader(amqp, cluster):
+    amqp.names.append("orders")
+    leader = cluster.leader()
+    amqp.channel.queue_declare("orders", durable=True)
+    with running(CONSUMER, cluster) as consumed:
+        wait_until(lambda: amqp.channel.queue_declare("orders", passive=True).method.consumer_count, SECONDS,
+                   "the consumer")
+        start = leader.status()["commit"]
+        with running(PUBLISHER, cluster) as published:
+            wait_until(lambda: leader.status()["commit"] > start + 10, SECONDS, "the first orders")
+            leader.kill()
+            assert (published(), consumed()) == ("all orders are confirmed\n", "100 orders are done\n")
+    leader.start()
+    cluster.wait_ready(60)
+
+
+def test_a_job_is_retried_after_a_delay(amqp, cluster):
+    amqp.names += ["jobs", "jobs.wait"]
+    with running(RETRIES, cluster) as output:
+        assert output() == "done after 2 failures\n"
