@@ -86,7 +86,7 @@ def test_tls_logins_and_rights_hold_through_a_follower(new_cluster, scratch):
 
     # The guest would be a super user if it were let in.
     for wrong in (pika.PlainCredentials("guest", "guest"), pika.PlainCredentials("alice", "guess"), external):
-        with pytest.raises(AMQPConnectionError, match="403"):
+        with pytest.raises(AMQPConnectionError, match="EXTERNAL" if wrong is external else "403"):
             Client(node.amqp_port, credentials=wrong)
     for port, options in ((node.amqp_port, {}), (node.tls_port, tls)):
         with Client(port, credentials=alice, **options) as client:

@@ -37,7 +37,9 @@ extension AMQPSession {
             "version": .text(ByteString(gateway.settings.productVersion)),
         ]
         phase = .awaitsStartOk
-        send(.connectionStart(properties: properties, mechanisms: "PLAIN AMQPLAIN EXTERNAL", locales: "en_US"))
+        // py-amqp chooses EXTERNAL whenever it is offered, even if it has a password and no certificate.
+        let mechanisms: ByteString = link.client.isAnonymous ? "PLAIN AMQPLAIN" : "PLAIN AMQPLAIN EXTERNAL"
+        send(.connectionStart(properties: properties, mechanisms: mechanisms, locales: "en_US"))
     }
 
     /// Handles a frame of channel 0, or any frame before the connection is open.
