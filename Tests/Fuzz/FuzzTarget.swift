@@ -32,7 +32,8 @@ struct FuzzTarget: Sendable {
         kafkaRequest, kafkaResponse, kafkaSession, login, forwardedRequest, consumerProtocol, frameStream,
         recordBatch, compressedRecords, cleanedBatches, peerFrame, peerHandshake, voteFile, identity, memberships,
         sidecar, segmentRows, snapshotFile, logRecovery, brokerCommand, brokerLog, brokerSnapshot, httpRequest,
-        httpResponse, adminRequest, json, configuration, peerAuthentication, planted,
+        httpResponse, adminRequest, json, configuration, peerAuthentication, amqpFrames, amqpTable, amqpMethod,
+        amqpSession, planted,
     ]
 
     /// A defect on purpose, to test the fuzzer itself: with coverage as its guide, it finds this in seconds. The target

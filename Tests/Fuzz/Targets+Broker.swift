@@ -1,4 +1,5 @@
 import Bytes
+import Records
 
 @testable import Broker
 
@@ -111,6 +112,33 @@ extension FuzzTarget {
             .records(.delete(PartitionKey(topic: 0, partition: 1), before: 1)),
             .topics(.create(name: "u", id: TopicID(high: 3, low: 4), partitionCount: 1, configs: [])),
             .topics(.delete(1)),
+        ] + queueCommands
+    }
+
+    /// The queue gets topic number 2.
+    private static var queueCommands: [Command] {
+        let (queue, exchange) = (QueueName(host: "/", name: "q"), QueueName(host: "/", name: "e"))
+        let declaration = QueueDeclaration(
+            name: queue, isDurable: true, isAutoDelete: true, arguments: ["x-message-ttl": .int32(5)])
+        let binding = Binding(key: "*.a", destination: .queue(2), arguments: [:])
+        var delivery = Delivery(steps: [])
+        delivery.table = ProduceTable(items: [
+            ProduceItem(
+                key: PartitionKey(topic: 2, partition: 0), baseOffset: 0, recordCount: 5, position: 200, length: 100,
+                maxTimestamp: 900, producerId: -1, producerEpoch: -1, baseSequence: -1,
+                flags: ProduceItem.logAppendTimeFlag)
+        ])
+        var (step, move) = (Delivery.Step(queue: 2), Delivery.Move(targets: [2]))
+        for range in [0..<1, 2..<3] as [Range<Int64>] { step.settled.insert(range) }
+        move.offsets.insert(3..<4)
+        (step.moves, step.handedOut, step.marks) = ([move], 16, .wasConsumed)
+        return [
+            .queues(.declare(declaration, id: TopicID(high: 5, low: 6))),
+            .routing(.declare(ExchangeDeclaration(
+                name: exchange, type: .topic, isDurable: true, isAutoDelete: true, isInternal: false, arguments: [:]))),
+            .routing(.bind(source: exchange, binding)), .queues(.deliver(delivery)),
+            .queues(.deliver(Delivery(steps: [step]))), .routing(.unbind(source: exchange, binding)),
+            .routing(.delete(exchange, ifUnused: true)),
         ]
     }
 

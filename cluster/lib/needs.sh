@@ -237,7 +237,7 @@ require_fuzzer() {
 # Tests/Fuzz/checksum.c replaces CRC-32C.
 build_fuzzer() {
     local folder="$1" build objects sources target products checks="fuzzer,address" package
-    sources=(Tests/Fuzz Tests/KafkaWireTests Tests/KafkaGatewayTests Tests/NodeTests)
+    sources=(Tests/Fuzz Tests/KafkaWireTests Tests/KafkaGatewayTests Tests/NodeTests Tests/AMQP{Wire,Gateway}Tests)
     package="$(basename "$repository" | tr '[:upper:]' '[:lower:]' | tr -c '[:alnum:]\n' _)"
     discard_stale_build "$folder" release Package.swift Sources Tests/TestSupport
     build=(swift build --package-path "$repository" --scratch-path "$folder" -c release -Xswiftc -enable-testing
@@ -268,6 +268,7 @@ build_fuzzer() {
             -Xcc -fmodule-map-file=Sources/CSnappy/module.modulemap -lssl -lcrypto -lpcre2-8 -lz -llz4 -lzstd -lsnappy \
             Tests/Fuzz/*.swift Tests/KafkaWireTests/{Samples+*,Messages,TestValues}.swift \
             Tests/KafkaGatewayTests/Support/*.swift Tests/NodeTests/PeerFrame+Samples.swift \
+            Tests/AMQPGatewayTests/Support/*.swift Tests/AMQPWireTests/AMQPMethod+Samples.swift \
             "$folder/checksum.o" "${objects[@]}" \
             -o "$CLUSTER_FUZZER" 2>&1 | sed '/warning: Cannot export local symbol/d' >&2
     ) || fail "linking the fuzzer failed"
