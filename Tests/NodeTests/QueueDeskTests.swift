@@ -140,6 +140,23 @@ import Testing
         #expect(try rig.drain("dlq.q") == ["a"] && rig.drain("q").isEmpty)
     }
 
+    @Test(arguments: [false, true]) func aDeadLetterIsNotMultipliedWhileDisksAreLow(isLow: Bool) throws {
+        let rig = try QueueRig(count: 1) { $0.minimumFreeBytes = 1 << 20 }
+        try rig.declare("q", ["x-dead-letter-exchange": .text("amq.fanout")])
+        for name in ["one", "two"] as [ByteString] {
+            try rig.declare(name)
+            let binding = BindingRequest(
+                source: rig.name("amq.fanout"), target: .queue, destination: name, key: "", arguments: [:])
+            try rig.ask { $0.bind(binding, by: 0, $1) }
+        }
+        try rig.publish(["a"], to: "q")
+        let disk = rig.cluster.member(1).disk
+        disk.capacity = disk.usedBytes + (isLow ? 1 << 19 : 1 << 22)
+        rig.cluster.run(milliseconds: 1_000)
+        try rig.settle([try rig.get("q")], .reject)
+        #expect(try rig.drain("one") + rig.drain("two") == (isLow ? [] : ["a", "a"]) && rig.exists("dlq.q") == isLow)
+    }
+
     @Test(arguments: ["x-max-length", "x-max-length-bytes"]) func limitsDropTheHeadOrRefuse(limit: ByteString) throws {
         let rig = try QueueRig()
         try rig.declare("dead")
