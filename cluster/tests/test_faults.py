@@ -79,7 +79,7 @@ def test_a_node_that_traps_is_noticed(known, scratch):
     program, starts = scratch / "holdfast", scratch / "starts"
     # The fourth start is that of the node that the fault has stopped. This program crashes there.
     program.write_text(f"""#!/bin/sh
-if [ "$1" = serve ]; then
+if [ "$1" = serve ] && [ "$2" != --help ]; then
     echo started >> "{starts}"
     if [ "$(wc -l < "{starts}")" = 4 ]; then kill -ILL $$; fi
 fi
