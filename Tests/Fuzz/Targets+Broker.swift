@@ -124,10 +124,11 @@ extension FuzzTarget {
         var delivery = Delivery(steps: [])
         delivery.table = ProduceTable(items: [
             ProduceItem(
-                key: PartitionKey(topic: 2, partition: 0), baseOffset: 0, recordCount: 5, position: 200, length: 100,
+                key: PartitionKey(topic: 2, partition: 0), baseOffset: 0, recordCount: 5, position: 0, length: 100,
                 maxTimestamp: 900, producerId: -1, producerEpoch: -1, baseSequence: -1,
                 flags: ProduceItem.logAppendTimeFlag)
         ])
+        delivery.table.place(after: delivery.tail.count)
         var (step, move) = (Delivery.Step(queue: 2), Delivery.Move(targets: [2]))
         for range in [0..<1, 2..<3] as [Range<Int64>] { step.settled.insert(range) }
         move.offsets.insert(3..<4)
