@@ -15,12 +15,14 @@ if [ -w /proc/self/autogroup ]; then
 fi
 chrt --idle --pid 0 $$ || true
 
+# Two builds run side by side, because each of them often has work for only one core.
 build() {
-    cluster/fuzz --list && cluster/planted --build || return
+    (cluster/fuzz --list && cluster/planted --build) &
     if [ "$which" = all ]; then
         mapfile -t flags <<<"$CLUSTER_TEST_BUILD"
-        swift build "${flags[@]}" --build-tests
+        swift build "${flags[@]}" --build-tests || true
     fi
+    wait
 }
 build >/dev/null 2>&1 || true
 exec "$@"

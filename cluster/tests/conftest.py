@@ -30,6 +30,11 @@ def pytest_configure():
         signal.signal(number, signal.default_int_handler)
 
 
+def pytest_collection_modifyitems(items):
+    # The fuzzer is built while the other tests run, so its tests come last.
+    items.sort(key=lambda item: item.path.name == "test_fuzz.py")
+
+
 def pytest_runtest_setup(item):
     if RABBITMQ and "cluster" in item.fixturenames:
         pytest.skip("tests what only Holdfast does")
