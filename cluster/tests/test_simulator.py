@@ -56,6 +56,12 @@ def test_the_same_seeds_give_the_same_runs():
     assert hashes[0] == hashes[1]
 
 
+def test_a_new_member_catches_up_while_queues_are_busy():
+    """In this seed, acks and dead letters alone made more entries than the new member could write."""
+    code, words = simulate("--seed", "1005193")
+    assert code == 0, words[-4000:]
+
+
 def test_every_link_graph_passes():
     """Each of the 64 graphs is run with three different leaders."""
     code, words = simulate("--link-graphs")

@@ -124,7 +124,9 @@ class AMQPClient {
 
     /// Calls `body` after `delay` microseconds if the current channel is still open, and sends what it writes.
     func later(_ delay: UInt64, _ body: @escaping () -> Void) {
-        simulation.after(delay) { [unowned self, channel] in
+        // Acks and dead letters are log entries, too. So consumers must also slow down while a new member catches up.
+        let isSlowed = simulation.slowdown > 1 && !simulation.clusterOperator.isIdle
+        simulation.after(delay + (isSlowed ? 300_000 : 0)) { [unowned self, channel] in
             guard self.isOpen, self.channel == channel else { return }
             body()
             self.flush()
