@@ -48,7 +48,7 @@ struct AdminGuard {
 
     private func tokenProblem(_ request: HTTPRequest) -> AdminProblem? {
         let isRead = request.method == "GET" || request.method == "HEAD"
-        if isRead, hasOpenReads || Self.probes.contains(request.path) { return nil }
+        if isRead, hasOpenReads || Self.probes.contains(request.path) || PageFiles.has(request.path) { return nil }
         guard let tokens else {
             return AdminProblem(
                 403, "no-key", "this node has no cluster key, so it accepts no token; "

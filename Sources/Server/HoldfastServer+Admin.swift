@@ -58,11 +58,7 @@ extension HoldfastServer {
         switch request.path {
         case "/health/live": .text("alive\n")
         case "/health/ready": readiness
-        case "/":
-            .text(
-                "holdfast node \(configuration.node): /status /digest /metrics /outcome /queue/list /exchange/list "
-                    + "/health/live /health/ready\n")
-        default: .notFound
+        default: PageFiles.response(to: request) ?? .notFound
         }
     }
 

@@ -95,7 +95,7 @@ final class HTTPSession: ConnectionHandler {
         guard let answered = request, connection.isOpen else { return }
         request = nil
         connection.send(response.head(keepsAlive: answered.keepsAlive))
-        if answered.method != "HEAD" { connection.send(response.body) }
+        if answered.method != "HEAD", response.status != 304 { connection.send(response.body) }
         guard answered.keepsAlive else {
             return connection.closeAfterFlush(within: settings.idleNanoseconds)
         }

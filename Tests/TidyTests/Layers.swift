@@ -10,6 +10,7 @@ enum Layers {
     /// Our own modules that each module may import.
     static let own: [String: Set<String>] = [
         "CSystem": [],
+        "CPage": [],
         "Bytes": ["CSystem"],
         "Ports": ["Bytes"],
         "Raft": [],
@@ -32,7 +33,7 @@ enum Layers {
         "AMQPGateway": ["AMQPWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node"],
         "RocketMQGateway": ["RocketMQWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node"],
         "SystemIO": ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"],
-        "Server": cores.union(codecs).union(gateways).union(["GatewayCore", "SystemIO"]),
+        "Server": cores.union(codecs).union(gateways).union(["GatewayCore", "SystemIO", "Digests", "CPage"]),
         "HoldfastClient": codecs.union(["SystemIO", "Digests", "Compression", "Bytes", "Records"]),
         "Simulator": cores.union(codecs).union(gateways).union(["GatewayCore", "Compression"]),
         "holdfast": cores.union(codecs).union(["Server", "SystemIO", "HoldfastClient", "Simulator"]),

@@ -261,6 +261,7 @@ build_fuzzer() {
         swiftc "-sanitize=$checks" -assert-config Debug -O -wmo -parse-as-library -swift-version 6 \
             -module-name Fuzz -package-name "$package" \
             -I "$products/Modules" -Xcc -fmodule-map-file="$products/CSystem.build/module.modulemap" \
+            -Xcc -fmodule-map-file="$products/CPage.build/module.modulemap" \
             -Xcc -fmodule-map-file=Sources/COpenSSL/module.modulemap \
             -Xcc -fmodule-map-file=Sources/CPcre2/module.modulemap \
             -Xcc -fmodule-map-file=Sources/CZlib/module.modulemap -Xcc -fmodule-map-file=Sources/CLz4/module.modulemap \
