@@ -1,3 +1,4 @@
+import Glibc
 import LogStore
 import Node
 import Ports
@@ -9,9 +10,10 @@ extension Command {
     static let format = Command(
         "format", "prepare the data directory of a new node",
         flags: [
-            Flag("data", "DIR", "data directory; created if missing, but its parent must exist", need: .required),
+            Flag("config", "FILE", "configuration file of the node; replaces --data, --node-id and --peers"),
+            Flag("data", "DIR", "data directory; created if missing, but its parent must exist"),
             Flag("cluster-id", "UUID", "id of the cluster, equal on all nodes; 'uuidgen' makes one", need: .required),
-            Flag("node-id", "N", "number of this node, different on every node", need: .required),
+            Flag("node-id", "N", "number of this node, different on every node"),
             Flag("peers", "1=HOST:PORT,...", "for a new cluster: addresses of all its nodes, this one included"),
             Flag(switch: "join", "for a node that joins a running cluster, instead of --peers"),
             Flag("key-file", "FILE", "cluster key to copy: cluster.key of another node [HOLDFAST_KEY_FILE]"),
@@ -19,7 +21,7 @@ extension Command {
         ],
         details: """
             Run this once for each node, before its first 'holdfast serve'. A directory that is formatted already is not
-            changed.
+            changed. Run it as the user that runs the node.
 
             All nodes need the same cluster key. Format the first node without --key-file: this creates DIR/cluster.key.
             Give a copy of that file to the others. If all --peers are on loopback, a node takes the key of a directory
@@ -32,7 +34,8 @@ extension Command {
               3. 'holdfast serve' starts the node.
               4. 'holdfast cluster add' adds it again. It then copies all data from the other nodes.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { typed throws(CommandFailure) in
+        let arguments = try addingConfiguration(to: typed)
         let path = try arguments.text("data")
         let (identity, peers) = try identity(arguments, cluster: try clusterID(arguments))
         let segmentBytes = try arguments.integer("segment-bytes", in: (1 << 20)...(1 << 31))
@@ -60,7 +63,36 @@ extension Command {
             throw .failed("\(path): \(error)")
         }
         try Output.printAll("formatted \(path) for node \(identity.node) of cluster \(identity.cluster)\n\(origin)\n")
+        warnOfOtherOwner(path)
         return 0
+    }
+
+    /// Adds the flags for which the file in `--config` has a value. Flags on the command line win.
+    private static func addingConfiguration(to arguments: Arguments) throws(CommandFailure) -> Arguments {
+        guard let file = arguments.given("config") else { return arguments }
+        var words: [String] = []
+        do throws(ConfigurationError) {
+            let values = try SettingValues(arguments: ["--config", file], environment: [:], readFile: readConfiguration)
+            let names = ["data", "node-id", "segment-bytes"] + (arguments.has("join") ? [] : ["peers"])
+            for name in names where !arguments.has(name) {
+                guard let value = try values.optionalText(name) else {
+                    throw ConfigurationError("\(file) does not set \(name)")
+                }
+                words += ["--\(name)", value]
+            }
+        } catch {
+            throw .usage(error.description)
+        }
+        return try Arguments(words + arguments.words, for: format)
+    }
+
+    /// Warns if the directory belongs to another user, whose node could not open the new files.
+    private static func warnOfOtherOwner(_ path: String) {
+        var details = stat()
+        guard stat(path, &details) == 0, details.st_uid != 0, details.st_uid != geteuid() else { return }
+        Console.error(
+            "warning: \(path) belongs to another user than the new files; if that user runs the node, run: "
+                + "chown -R \(details.st_uid):\(details.st_gid) \(path)")
     }
 
     /// Key for a new node, and a sentence that tells the user where it comes from.

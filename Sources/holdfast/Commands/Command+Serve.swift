@@ -29,7 +29,7 @@ extension Command {
         }
     }
 
-    private static func readConfiguration(_ path: String) throws(ConfigurationError) -> String {
+    static func readConfiguration(_ path: String) throws(ConfigurationError) -> String {
         do throws(CommandFailure) {
             return try TextFile.read(path)
         } catch {
