@@ -5,9 +5,11 @@
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <nss.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/auxv.h>
 #include <sys/sendfile.h>
 #include <sys/socket.h>
 #include <sys/uio.h>
@@ -17,6 +19,13 @@
 
 _Static_assert(sizeof(struct holdfast_piece) == sizeof(struct iovec), "a piece is an iovec");
 _Static_assert(offsetof(struct holdfast_piece, length) == offsetof(struct iovec, iov_len), "a piece is an iovec");
+
+// A static program asks only /etc/hosts and DNS, which are built into it. For other sources in /etc/nsswitch.conf it
+// would load shared libraries of the machine, and those can crash beside another version of the C library.
+__attribute__((constructor)) static void choose_name_sources(void) {
+    int is_static = getauxval(AT_BASE) == 0;
+    if (is_static) __nss_configure_lookup("hosts", "files dns");
+}
 
 int holdfast_resolve(
     const char *host, uint16_t port, int numeric_only, int for_listening, struct holdfast_address *address) {
