@@ -39,7 +39,7 @@ have_package() {
     case "$1" in
         python3) command -v python3 >/dev/null ;;
         python3-venv) python3 -c 'import ensurepip, venv' 2>/dev/null ;;
-        kcat | gcc | g++ | git | shellcheck | openssl) command -v "$1" >/dev/null ;;
+        kcat | curl | gcc | g++ | git | shellcheck | openssl) command -v "$1" >/dev/null ;;
         libc6-dev) printf '#include <stdio.h>\n' | gcc -E -x c - >/dev/null 2>&1 ;;
         librdkafka-dev) printf '#include <librdkafka/rdkafka.h>\n' | gcc -E -x c - >/dev/null 2>&1 ;;
         # Without dpkg-query nothing can be asked about libraries; the build then names those it lacks.
@@ -81,22 +81,33 @@ require_fault_packages() {
     fi
 }
 
-# Unpacks Debian's RabbitMQ into .build/ and exports the path of its start script as CLUSTER_RABBITMQ. Installing the
-# package would start a service on port 5672, which cluster/up needs.
+# unpack_package NAME FOLDER: unpacks the Debian package NAME into FOLDER, unless that exists. Installing the package
+# would start its service.
+unpack_package() {
+    local name="$1" folder="$2" download
+    [ ! -d "$folder" ] || return 0
+    say "unpacking Debian's $name into ${folder#"$repository/"}/"
+    rm -rf "$folder.new"
+    mkdir -p "$folder.new"
+    download=(apt-get download -qq -o APT::Sandbox::User=root "$name")
+    (cd "$folder.new" && { "${download[@]}" || { as_root apt-get update -qq && "${download[@]}"; }; } &&
+        dpkg-deb --extract ./*.deb .) >&2 || fail "apt-get could not download $name; as root, run: apt-get update"
+    mv "$folder.new" "$folder"
+}
+
+# Unpacks Debian's RabbitMQ and exports the path of its start script as CLUSTER_RABBITMQ.
 require_rabbitmq() {
-    local folder="$repository/.build/rabbitmq"
     require_packages erlang-{base,crypto,eldap,inets,mnesia,os-mon,parsetools,public-key,runtime-tools,ssl} \
         erlang-{syntax-tools,tools,xmerl}
-    CLUSTER_RABBITMQ="$folder/usr/lib/rabbitmq/bin/rabbitmq-server"
-    export CLUSTER_RABBITMQ
-    [ ! -x "$CLUSTER_RABBITMQ" ] || return 0
-    say "unpacking Debian's rabbitmq-server into .build/rabbitmq/"
-    rm -rf "$folder" "$folder.new"
-    mkdir -p "$folder.new"
-    (cd "$folder.new" && apt-get download -qq -o APT::Sandbox::User=root rabbitmq-server &&
-        dpkg-deb --extract ./*.deb .) >&2 ||
-        fail "apt-get could not download rabbitmq-server; as root, run: apt-get update"
-    mv "$folder.new" "$folder"
+    unpack_package rabbitmq-server "$repository/.build/rabbitmq"
+    export CLUSTER_RABBITMQ="$repository/.build/rabbitmq/usr/lib/rabbitmq/bin/rabbitmq-server"
+}
+
+# Unpacks Debian's Prometheus and exports the folder of its programs as CLUSTER_PROMETHEUS. Other systems go without.
+require_prometheus() {
+    command -v apt-get >/dev/null || return 0
+    unpack_package prometheus "$repository/.build/prometheus"
+    export CLUSTER_PROMETHEUS="$repository/.build/prometheus/usr/bin"
 }
 
 # Debian packages that every build needs besides the Swift toolchain. Package.swift names the same libraries.

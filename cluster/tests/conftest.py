@@ -8,12 +8,13 @@ import subprocess
 import sys
 import tempfile
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 from amqp_client import Client  # noqa: E402
-from nodes import Cluster, default_root, ephemeral_cluster, require_binary  # noqa: E402
+from nodes import REPOSITORY, Cluster, default_root, ephemeral_cluster, require_binary  # noqa: E402
 from wire import create_topic  # noqa: E402
 
 OFFSET = int(os.environ.get("CLUSTER_TEST_OFFSET") or 1000)
@@ -104,6 +105,31 @@ def scratch():
     directory = Path(tempfile.mkdtemp(dir=parent))
     yield directory
     shutil.rmtree(directory)
+
+
+@pytest.fixture(scope="session")
+def packages(tmp_path_factory):
+    """Results of docker/package for this build: `deb`, `archive`, and the folder `files` with the unpacked `deb`."""
+    objects = require_binary().parent / "holdfast.product" / "Objects.LinkFileList"
+    if not objects.exists():
+        pytest.skip(f"{require_binary()} was not built here: {objects} is missing")
+    if not shutil.which("dpkg-deb"):
+        pytest.skip("packages are made with dpkg-deb, which this machine lacks")
+    folder = tmp_path_factory.mktemp("packages")
+    done = subprocess.run([REPOSITORY / "docker" / "package", folder], capture_output=True, text=True, timeout=200)
+    assert done.returncode == 0, done.stderr
+    deb, archive = map(Path, done.stdout.splitlines())
+    subprocess.run(["dpkg-deb", "--raw-extract", deb, folder / "files"], check=True)
+    yield SimpleNamespace(deb=deb, archive=archive, files=folder / "files")
+    shutil.rmtree(folder)
+
+
+@pytest.fixture
+def prometheus():
+    """Folder with the programs prometheus and promtool."""
+    if not os.environ.get("CLUSTER_PROMETHEUS"):
+        pytest.skip("CLUSTER_PROMETHEUS is not set; cluster/test sets it on Debian")
+    return Path(os.environ["CLUSTER_PROMETHEUS"])
 
 
 @pytest.fixture

@@ -1,0 +1,163 @@
+# Alert rules for Holdfast. The job of each cluster must have a name that begins with "holdfast".
+#
+# "critical" means that clients fail now or soon. The limits for latency and lag are examples: choose your own.
+
+groups:
+  - name: holdfast-nodes
+    rules:
+      - alert: HoldfastNoLeader
+        expr: count by (job) (up{job=~"holdfast.*"}) unless count by (job) (holdfast_role{role="leader"} == 1)
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "Cluster {{ $labels.job }} has no leader"
+          description: "Clients can neither write nor read. Start the stopped nodes, or mend the network between them."
+
+      - alert: HoldfastNodeDown
+        expr: up{job=~"holdfast.*"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} does not answer"
+          description: "Read 'journalctl -u holdfast' on its machine. If the node runs, check Prometheus's token."
+
+      - alert: HoldfastNodeNotReady
+        expr: holdfast_ready == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} is not ready"
+          description: "It knows no leader, or has not caught up. 'holdfast status' shows which."
+
+      - alert: HoldfastNodeRestarts
+        expr: changes(holdfast_start_time_seconds[15m]) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} starts again and again"
+          description: "The last line of its journal before each start names the fault."
+
+      - alert: HoldfastNodeRejoining
+        expr: holdfast_rejoining == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} may lack entries that it has acknowledged"
+          description: "It does not vote until the other nodes answer. Start all of them."
+
+      - alert: HoldfastManyElections
+        expr: max by (job) (changes(holdfast_term[15m])) > 5
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.job }} changes its leader often"
+          description: "Look for lost packets and for machines without free processor time, or raise election-ms."
+
+      - alert: HoldfastFollowerFallsBehind
+        expr: holdfast_follower_lag_entries > 1000 and deriv(holdfast_follower_lag_entries[5m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.node }} of cluster {{ $labels.job }} falls behind"
+          description: "It is down, or its disk or its network is too slow."
+
+      - alert: HoldfastEventLoopHeldUp
+        expr: histogram_quantile(0.999, rate(holdfast_loop_turn_seconds_bucket[5m])) > 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} reacts slowly"
+          description: "It may lose its leadership. Check the processors and the memory of its machine."
+
+      - alert: HoldfastLostLogLines
+        expr: increase(holdfast_lost_log_lines_total[15m]) > 0
+        labels: {severity: info}
+        annotations:
+          summary: "Node {{ $labels.instance }} drops log lines"
+          description: "The reader of its standard error is too slow."
+
+  - name: holdfast-disks
+    rules:
+      - alert: HoldfastRefusesRecords
+        expr: holdfast_intake_stopped == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Cluster {{ $labels.job }} refuses records, because its disks are low on space"
+          description: "Shorten the retention of a topic, delete topics, or enlarge the disks."
+
+      - alert: HoldfastDiskLow
+        expr: holdfast_disk_low == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.instance }} has less free space than min-free-bytes"
+          description: "A full disk ends the node. Shorten the retention of a topic, or enlarge the disk."
+
+      - alert: HoldfastDiskFillsUp
+        expr: |
+          holdfast_disk_free_bytes / holdfast_disk_total_bytes < 0.4
+          and predict_linear(holdfast_disk_free_bytes[6h], 24 * 3600) < holdfast_disk_minimum_bytes
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of node {{ $labels.instance }} will be low on space within a day"
+          description: "Shorten the retention of the largest topics, or enlarge the disk."
+
+      - alert: HoldfastDamagedEntries
+        expr: increase(holdfast_damaged_entries_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of node {{ $labels.instance }} returns wrong data"
+          description: "The node repairs the entries from the other nodes. Replace the disk soon."
+
+      - alert: HoldfastSlowCommits
+        expr: histogram_quantile(0.99, sum by (job, le) (rate(holdfast_commit_seconds_bucket[5m]))) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Producers of cluster {{ $labels.job }} wait long for acknowledgements"
+          description: "Compare the sync times of the nodes on the dashboard to find a slow disk."
+
+  - name: holdfast-clients
+    rules:
+      - alert: HoldfastTooFewReplicas
+        expr: holdfast_topics_under_min_isr > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} topics of cluster {{ $labels.job }} refuse records"
+          description: "Fewer nodes answer than their min.insync.replicas demands. Start the stopped nodes."
+
+      # The last entry of a partition may be the marker of a transaction, which no consumer commits.
+      - alert: HoldfastGroupFallsBehind
+        expr: |
+          max by (job, group, topic) (holdfast_group_topic_lag_seconds) > 600
+          and max by (job, group, topic) (holdfast_group_topic_lag)
+            > on (job, topic) group_left max by (job, topic) (holdfast_topic_partitions)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
+          description: "'holdfast group describe' shows its members. Start more of them, or delete an unused group."
+
+      - alert: HoldfastQueueWithoutConsumer
+        expr: |
+          max by (job, vhost, queue) (holdfast_queue_ready) > 0
+          and max by (job, vhost, queue) (holdfast_queue_consumers) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Queue {{ $labels.queue }} in {{ $labels.vhost }} has messages and no consumer"
+          description: "Start a consumer. 'holdfast queue redrive' moves dead letters back to their queue."
+
+      - alert: HoldfastMessageNotAcked
+        expr: max by (job, vhost, queue) (holdfast_queue_oldest_unacked_seconds) > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Queue {{ $labels.queue }} in {{ $labels.vhost }} has an old message that is not acked"
+          description: "Its consumers are too slow, or one of them hangs."
+
+      - alert: HoldfastDeadLetters
+        expr: sum by (job, vhost, queue) (increase(holdfast_queue_dead_lettered_total[15m])) > 0
+        labels: {severity: info}
+        annotations:
+          summary: "Queue {{ $labels.queue }} in {{ $labels.vhost }} makes dead letters"
+          description: "Its messages are rejected, expire or exceed a limit of the queue."

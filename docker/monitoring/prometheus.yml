@@ -1,0 +1,19 @@
+# Configuration of Prometheus for a Holdfast cluster. Paths are relative to this file.
+
+global:
+  scrape_interval: 10s
+  evaluation_interval: 10s
+
+rule_files:
+  - holdfast-alerts.yml
+
+scrape_configs:
+  # Each cluster needs a job of its own, whose name begins with "holdfast".
+  - job_name: holdfast
+    static_configs:
+      # List all nodes: only the leader reports topics, groups and queues. A node answers only to its own names and to
+      # those in its setting admin-hosts.
+      - targets: ["node1:8081", "node2:8081", "node3:8081"]
+    # The file holds the output of 'holdfast token --read-only'. Nodes need it if admin-open-reads is false.
+    authorization:
+      credentials_file: holdfast.token
