@@ -77,6 +77,7 @@ DATA, NODE, PEERS = "--data nowhere", "--node-id 1", "--peers 1=127.0.0.1:7001"
     ("quota set --bootstrap 127.0.0.1:1 --client c producer_byte_rate=-1", ["producer_byte_rate", "-1"]),
     ("status --admin nowhere", ["admin", "nowhere"]),
     ("health --admin nowhere", ["admin", "nowhere"]),
+    ("health --wait-s soon", ["wait-s", "soon"]),
     ("topic create --bootstrap 127.0.0.1:1", ["NAME"]),
     ("topic create --bootstrap 127.0.0.1:1 t u", ["'u'"]),
     ("topic list --timeout soon", ["timeout", "soon"]),
@@ -98,6 +99,32 @@ def test_unknown_setting_in_a_file_is_refused_by_name(scratch):
     (scratch / "holdfast.conf").write_text("# ours\nno-such-setting = 1\n")
     code, out, err = run("serve", "--config", scratch / "holdfast.conf")
     assert code != 0 and "no-such-setting" in out + err
+
+
+def test_format_takes_what_the_configuration_file_says(scratch):
+    file = scratch / "holdfast.conf"
+    words = ("format", "--config", file, "--cluster-id", "1" * 32)
+    file.write_text(f"data = {scratch}/data\nnode-id = 2\nsegment-bytes = 1048576\n")
+    code, _, err = run(*words)
+    assert code == 2 and f"{file} does not set peers" in err
+    file.write_text(file.read_text() + "peers = 2=a:7001,3=b:7001\n")
+    code, out, err = run(*words)
+    assert (code, err) == (0, "") and f"formatted {scratch}/data for node 2 " in out
+    code, out, err = run(*words, "--node-id", 3, "--data", scratch / "other")
+    assert code == 0 and f"formatted {scratch}/other for node 3 " in out, err
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a directory away")
+def test_format_warns_if_the_owner_of_the_directory_could_not_use_it(scratch):
+    os.chown(scratch, 4711, 4712)
+    code, _, err = run("format", "--data", scratch, *f"{NODE} {PEERS} --segment-bytes 1048576".split(),
+                       "--cluster-id", "1" * 32)
+    assert code == 0 and f"chown -R 4711:4712 {scratch}" in err
+
+
+def test_health_gives_up_waiting():
+    code, _, err = run("health", "--admin", "127.0.0.1:1", "--wait-s", 1)
+    assert code == 1 and "127.0.0.1:1" in err
 
 
 def test_status_as_json_has_the_leader_and_all_nodes(cluster):
@@ -245,6 +272,7 @@ def test_a_wrong_size_is_refused_before_anything_is_built():
 def test_scripts_pass_shellcheck():
     scripts = [path for path in (REPOSITORY / "cluster").iterdir() if path.is_file()]
     scripts += [*REPOSITORY.glob("cluster/lib/*.sh"), *REPOSITORY.glob("docker/*.sh"), REPOSITORY / ".ci" / "run"]
+    scripts += [REPOSITORY / "docker" / "package", *REPOSITORY.glob("docker/package.d/p*")]
     done = subprocess.run(["shellcheck", "-x", *map(str, scripts)], capture_output=True, text=True, cwd=REPOSITORY)
     assert done.returncode == 0, done.stdout
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from nodes import REPOSITORY, require_binary
+from nodes import REPOSITORY
 
 DOCKER = REPOSITORY / "docker"
 JAIL = Path(__file__).resolve().parent / "jail.py"
@@ -52,21 +52,10 @@ def compose():
     return yaml.safe_load(text)
 
 
-@pytest.fixture(scope="session")
-def static_binary(tmp_path_factory):
-    """The image's binary: this build's objects, linked with the Dockerfile's flag."""
-    objects = require_binary().parent / "holdfast.product" / "Objects.LinkFileList"
-    if not objects.exists():
-        pytest.skip(f"{require_binary()} was not built here: {objects} is missing")
-    binary = tmp_path_factory.mktemp("static") / "holdfast"
-    # The package manager gives main another name, so that tests can be linked with the executable's module.
-    options = ("--gc-sections", "--icf=safe", "--defsym=main=holdfast_main")
-    linker = [word for option in options for word in ("-Xlinker", option)]
-    done = subprocess.run(["swiftc", "-static-executable", *linker, f"@{objects}", "-o", str(binary)],
-                          capture_output=True, text=True, timeout=120)
-    assert done.returncode == 0, done.stderr
-    subprocess.run(["strip", str(binary)], check=True)
-    return binary
+@pytest.fixture
+def static_binary(packages):
+    """The image's binary. docker/package links this build's objects with the Dockerfile's flags."""
+    return packages.files / "usr" / "bin" / "holdfast"
 
 
 def test_the_image_is_a_static_binary_and_runs_as_a_user(static_binary):
