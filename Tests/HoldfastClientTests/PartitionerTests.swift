@@ -2,6 +2,7 @@ import Bytes
 import Testing
 
 @testable import HoldfastClient
+@testable import Records
 
 struct PartitionerTests {
     /// Values from the tests of Kafka's Java client (`UtilsTest.testMurmur2`).
