@@ -34,7 +34,7 @@ let package = Package(
         .target(name: "Digests", dependencies: ["COpenSSL", "Bytes"]),
         .target(name: "SystemIO", dependencies: ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"]),
         .target(name: "CPage", exclude: ["files"]),
-        .target(name: "Server", dependencies: ["CPage", "Digests", "SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "KafkaWire", "Node", "LogStore", "Broker", "Records", "Raft", "Ports", "Bytes"]),
+        .target(name: "Server", dependencies: ["CPage", "Digests", "Compression", "SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "KafkaWire", "Node", "LogStore", "Broker", "Records", "Raft", "Ports", "Bytes"]),
         .target(name: "HoldfastClient", dependencies: ["KafkaWire", "Records", "Compression", "SystemIO", "Digests", "Bytes"]),
         .target(name: "Simulator", dependencies: ["Bytes", "Ports", "Raft", "Records", "Compression", "Broker", "LogStore", "Node", "KafkaWire", "GatewayCore", "KafkaGateway", "AMQPWire", "AMQPGateway"]),
         .executableTarget(name: "holdfast", dependencies: ["Server", "HoldfastClient", "Simulator", "Node", "Raft", "Broker", "LogStore", "SystemIO", "Bytes", "Ports", "KafkaWire", "Records"]),

@@ -80,6 +80,15 @@ package final class AMQPGateway: Gateway {
         desk = nil
     }
 
+    /// Subscriptions of AMQP clients to a queue, at most `limit`.
+    package func subscribers(
+        of queue: QueueName, limit: Int
+    ) -> [(tag: ByteString, acknowledges: Bool, link: ClientLink)] {
+        (replica.desk?.consumers(of: queue) ?? []).prefix(limit).compactMap { consumer in
+            (consumer as? Consumer).map { ($0.tag, $0.acknowledges, $0.channel.session.link) }
+        }
+    }
+
     var holdsTooMuch: Bool { metrics.heldBytes > settings.maximumHeldBytes }
 
     func markStalled(_ session: AMQPSession) { stalled.append(session) }

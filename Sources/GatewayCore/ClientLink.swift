@@ -5,7 +5,7 @@ import Node
 /// and the node can take more requests, and no quota is exceeded. While leadership changes, received frames wait.
 package final class ClientLink {
     package let hub: GatewayHub
-    let channel: ForwardChannel
+    package let channel: ForwardChannel
     /// Order in which the links of the hub were opened.
     let number: UInt64
     /// Whether the link serves a single request that another node has passed on.
@@ -19,6 +19,7 @@ package final class ClientLink {
     var mutedUntil: UInt64 = 0
     package private(set) var isClosed = false
     var activity: ClientActivity
+    package var summary: ClientSummary
     /// Size of the answers that the session and the connection hold, in bytes, when they were last counted.
     private(set) var unreadBytes = 0
 
@@ -50,6 +51,7 @@ package final class ClientLink {
         self.channel = channel
         number = hub.openedLinks
         activity = ClientActivity(lastSeen: hub.now)
+        summary = ClientSummary(openedAt: hub.node.clock.wallMilliseconds, node: hub.node.identity.node)
         self.connection = connection
         self.client = client
         self.isForwarded = isForwarded
@@ -105,6 +107,7 @@ package final class ClientLink {
 
     package func send(_ pieces: [StoredBytes]) {
         activity.isRecent = true
+        for piece in pieces { summary.sentBytes += piece.length }
         connection?.send(pieces)
     }
 
@@ -114,6 +117,7 @@ package final class ClientLink {
         guard isOpen else { return }
         activity.isRecent = true
         activity.hasAsked = true
+        summary.receivedBytes += frame.count
         if replica.lacksState { return close(reason: "this node does not have the cluster's state yet") }
         if !held.isEmpty { return hold(frame) }
         if replica.isHandingOver, !isForwarded { return holdForLeader(frame) }
@@ -154,7 +158,10 @@ package final class ClientLink {
     package func release() {
         let frames = held
         held = []
-        for frame in frames { receive(frame) }
+        for frame in frames {
+            summary.receivedBytes -= frame.count
+            receive(frame)
+        }
         if isPaused { resumeIfDrained() }
     }
 

@@ -63,7 +63,7 @@ package final class GatewayHub {
     package var roomForAnswers: Int { settings.maximumUnreadBytes - unreadBytes }
 
     /// Links of this node's own clients for which `isWanted` is true, oldest first.
-    func clients(where isWanted: (ClientLink) -> Bool) -> [ClientLink] {
+    package func clients(where isWanted: (ClientLink) -> Bool) -> [ClientLink] {
         links.values.filter { !$0.isForwarded && isWanted($0) }.sorted { $0.number < $1.number }
     }
 

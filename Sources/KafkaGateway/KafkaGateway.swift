@@ -26,6 +26,7 @@ package final class KafkaGateway: Gateway {
     let lookups = ClientTurns()
 
     package internal(set) var metrics = KafkaMetrics()
+    package let traffic = TopicTraffic()
 
     package init(_ hub: GatewayHub, settings: KafkaSettings) {
         self.hub = hub
@@ -72,6 +73,7 @@ package final class KafkaGateway: Gateway {
     package func tick() {
         let now = hub.now
         fetches.tick()
+        traffic.forgetDeleted(in: broker)
         settleTransfers()
         coordinator.tick()
         offsetsPublisher.tick(now: now)

@@ -52,6 +52,7 @@ package final class KafkaSession: ClientSession {
             }
             if case .produce(let body) = request.body, holdForKeyCheck(body, frame: frame) { return }
             gateway.metrics.count(request.header.apiKey)
+            if link.summary.name == nil { link.summary.setName(request.header.clientId?.array) }
             link.beginQuotas(clientID: request.header.clientId)
             let ticket = responses.nextTicket
             let key = request.header.apiKey
@@ -85,7 +86,7 @@ package final class KafkaSession: ClientSession {
 
     private func handle(_ request: KafkaRequest, frame: ByteSlice) {
         let header = request.header
-        if link.isForwarded, !Self.forwardable.contains(header.apiKey) {
+        if link.isForwarded, !Self.forwardable.contains(header.apiKey), link.client.listener != .admin {
             return link.close(reason: "\(header.apiKey) is not a request to be forwarded")
         }
         guard mayAsk(header.apiKey) else { return link.close(reason: "\(header.apiKey) before the login") }

@@ -132,11 +132,18 @@ package final class Node {
     package func forwardToLeader(
         _ request: ByteSlice, on channel: ForwardChannel, deadline: UInt64, _ answer: @escaping (ByteSlice?) -> Void
     ) -> Bool {
-        guard let leader = replica.leader, leader != identity.node, connectedPeers.contains(leader),
-            transport.hasRoom(for: request.count, to: leader)
+        replica.leader.map { forward(request, to: $0, on: channel, deadline: deadline, answer) } ?? false
+    }
+
+    /// Like `forwardToLeader`, for any other node.
+    package func forward(
+        _ request: ByteSlice, to peer: NodeID, on channel: ForwardChannel, deadline: UInt64,
+        _ answer: @escaping (ByteSlice?) -> Void
+    ) -> Bool {
+        guard peer != identity.node, connectedPeers.contains(peer), transport.hasRoom(for: request.count, to: peer)
         else { return false }
-        let id = forwards.add(peer: leader, deadline: deadline, answer)
-        replica.send(.forward(channel, id: id, request: request), to: leader)
+        let id = forwards.add(peer: peer, deadline: deadline, answer)
+        replica.send(.forward(channel, id: id, request: request), to: peer)
         return true
     }
 
@@ -164,6 +171,8 @@ package struct ForwardChannel: RawRepresentable, Hashable, Sendable {
     package static let admin = ForwardChannel(rawValue: 0)
     package static let kafka = ForwardChannel(rawValue: 1)
     package static let amqp = ForwardChannel(rawValue: 2)
+    /// Requests of `/api/v1/`. Every node answers them, not only the leader.
+    package static let api = ForwardChannel(rawValue: 3)
 }
 
 /// Answers one request that another node passed on. An empty reply ends the client's connection.

@@ -16,6 +16,8 @@ package struct AccessConfiguration: Sendable {
     /// Certificate and key files; nil if no port uses TLS.
     let files: TLSFiles?
     let settings: AccessSettings
+    /// Whether any port checks who its clients are, or what they may do.
+    let checksClients: Bool
 
     /// `kafkaAdvertise` is the setting of that name; nil if clients are told the address that the node listens on.
     init(_ values: SettingValues, kafkaListen: Address, kafkaAdvertise: Address?) throws(ConfigurationError) {
@@ -39,10 +41,12 @@ package struct AccessConfiguration: Sendable {
         }
         settings = try Self.settings(values)
         let hasPlainPort = try values.boolean("plain-listener")
-        amqp = try AMQPConfiguration(
-            values, guardsClients: settings.isEnforced || !hasPlainPort || doors.contains(where: \.kafka.needsLogin))
+        let guardsClients = settings.isEnforced || !hasPlainPort || doors.contains(where: \.kafka.needsLogin)
+        amqp = try AMQPConfiguration(values, guardsClients: guardsClients)
         let usesTLS = doors.contains(where: \.kafka.usesTLS) || amqp.doors.contains(where: \.listener.usesTLS)
         files = try usesTLS ? Self.files(values) : nil
+        checksClients = guardsClients || files?.clientAuthorities != nil
+            || amqp.doors.contains(where: \.listener.needsLogin)
     }
 
     private static func files(_ values: SettingValues) throws(ConfigurationError) -> TLSFiles {

@@ -10,6 +10,8 @@ struct AdminGuard {
     /// Accepted host names, in lower case.
     private let names: [String]
     private let hasOpenReads: Bool
+    /// Whether every process on this machine can read all messages as a client, so that a token would protect nothing.
+    private var hasOpenClients = false
 
     init(key: ClusterKey?, names: [String], hasOpenReads: Bool) {
         tokens = key.map { (AdminToken(.admin, key: $0), AdminToken(.read, key: $0)) }
@@ -22,10 +24,31 @@ struct AdminGuard {
         self.init(
             key: key, names: own.compactMap { $0?.host } + configuration.trust.adminHosts,
             hasOpenReads: configuration.trust.hasOpenReads)
+        hasOpenClients = !configuration.access.checksClients
     }
 
-    /// Reason to refuse `request`; nil if it may be served.
-    func problem(with request: HTTPRequest) -> AdminProblem? { browserProblem(request) ?? tokenProblem(request) }
+    /// Reason to refuse `request`; nil if it may be served. `isLocal` is true if it comes from a loopback address.
+    func problem(with request: HTTPRequest, isLocal: Bool = false) -> AdminProblem? {
+        browserProblem(request) ?? tokenProblem(request, isLocal: isLocal)
+    }
+
+    /// What the token of `request` allows, for `/api/v1/access`.
+    func access(of request: HTTPRequest, isLocal: Bool) -> Document {
+        let token = Self.token(of: request)
+        let kind = token == nil ? "none" : token == tokens?.admin ? "admin" : token == tokens?.read ? "read" : "none"
+        return ["token": kind, "messages": kind != "none" || showsMessages(to: request, isLocal: isLocal)]
+    }
+
+    /// Whether the content of messages needs no token. A proxy on this machine does not make its callers local.
+    private func showsMessages(to request: HTTPRequest, isLocal: Bool) -> Bool {
+        let isProxied = ["forwarded", "x-forwarded-for", "via"].contains { request.header($0) != nil }
+        return hasOpenReads && hasOpenClients && isLocal && !isProxied
+    }
+
+    private static func token(of request: HTTPRequest) -> AdminToken? {
+        let words = request.header("authorization")?.split(separator: " ") ?? []
+        return words.count == 2 && words[0].lowercased() == "bearer" ? AdminToken(String(words[1])) : nil
+    }
 
     /// Recognises requests of foreign web pages. A page can point its own name at this port (DNS rebinding), but the
     /// browser then sends that name as Host. A request without Host does not come from a browser.
@@ -46,20 +69,20 @@ struct AdminGuard {
         return names.contains(name) || isAddressLiteral(name)
     }
 
-    private func tokenProblem(_ request: HTTPRequest) -> AdminProblem? {
+    private func tokenProblem(_ request: HTTPRequest, isLocal: Bool) -> AdminProblem? {
         let isRead = request.method == "GET" || request.method == "HEAD"
-        if isRead, hasOpenReads || Self.probes.contains(request.path) || PageFiles.has(request.path) { return nil }
+        let isContent = request.path == AdminAPI.prefix + "/messages"
+        let isOpen = isContent ? showsMessages(to: request, isLocal: isLocal) : hasOpenReads
+        if isRead, isOpen || Self.probes.contains(request.path) || PageFiles.has(request.path) { return nil }
         guard let tokens else {
             return AdminProblem(
                 403, "no-key", "this node has no cluster key, so it accepts no token; "
                     + "copy \(ClusterKey.fileName) into its data directory and restart it")
         }
-        let words = request.header("authorization")?.split(separator: " ") ?? []
-        guard words.count == 2, words[0].lowercased() == "bearer" else {
+        guard let token = Self.token(of: request) else {
             return AdminProblem(
                 401, "no-token", "this request needs a token; give --key-file or --token-file ('holdfast help token')")
         }
-        let token = AdminToken(String(words[1]))
         if token == tokens.admin { return nil }
         guard token == tokens.read else {
             return AdminProblem(
@@ -72,7 +95,9 @@ struct AdminGuard {
 extension HoldfastServer {
     /// Answers a request of the admin port, unless `adminGuard` refuses it.
     func admitAdmin(_ request: HTTPRequest, _ reply: HTTPReply) {
-        guard let problem = adminGuard.problem(with: request) else { return answerAdmin(request, reply) }
+        guard let problem = adminGuard.problem(with: request, isLocal: reply.isLocal) else {
+            return answerAdmin(request, reply)
+        }
         if adminRefusals.shouldLog("\(reply.clientHost) \(problem.code)", now: loop.monotonicNanoseconds) {
             logger.warning("refused an admin request", ["address": reply.clientHost, "reason": problem.words])
         }
@@ -80,4 +105,8 @@ extension HoldfastServer {
         if problem.status == 401 { response.headers.append(("WWW-Authenticate", "Bearer")) }
         reply.send(response)
     }
+}
+
+extension HTTPReply {
+    var isLocal: Bool { Address(clientHost + ":80").map { isLoopbackAddress($0.host) } ?? false }
 }

@@ -21,6 +21,8 @@ package struct Configuration: Sendable {
     package var adminListen: Address
     var trust: TrustConfiguration
     var queuesInMetrics: Int
+    var topicsInMetrics: Int
+    var groupsInMetrics: Int
     package var autoCreateTopics: Bool
     package var defaultPartitions: Int
     package var groupRebalanceDelayMilliseconds: Int
@@ -60,6 +62,8 @@ package struct Configuration: Sendable {
         peers = try values.addresses("peers")
         trust = try TrustConfiguration(values)
         queuesInMetrics = try values.integer("metrics-max-queues", in: 0...10_000)
+        topicsInMetrics = try values.integer("metrics-max-topics", in: 0...10_000)
+        groupsInMetrics = try values.integer("metrics-max-groups", in: 0...10_000)
         let advertised = try values.optionalAddress("kafka-advertise")
         kafkaAdvertise = try Self.reachable(advertised ?? kafkaListen)
         rack = try values.optionalText("rack") ?? ""

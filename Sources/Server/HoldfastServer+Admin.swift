@@ -7,25 +7,23 @@ import SystemIO
 extension HoldfastServer {
     /// Answers a request of the admin port. Only backups and changes use POST.
     func answerAdmin(_ request: HTTPRequest, _ reply: HTTPReply) {
+        if request.path.hasPrefix(AdminAPI.prefix + "/"), !PageFiles.has(request.path) {
+            return api.answer(request, reply)
+        }
         let isAboutQueues = QueueRequest.handles(request.path)
         let changesQueues = isAboutQueues && !QueueRequest.isRead(request.path)
         if changesQueues || request.path.hasPrefix("/cluster/") || request.path.hasPrefix("/backup/") {
             guard request.method == "POST" else {
                 return reply.send(.text("\(request.path) takes POST\n", status: 405))
             }
-            // For a page of another site, a browser sends JSON only after a preflight request, which this port
-            // rejects. So no web page can change the cluster.
-            guard request.header("content-type")?.lowercased().hasPrefix("application/json") ?? false else {
-                let words = "\(request.path) takes Content-Type: application/json"
-                return reply.send(AdminProblem(415, "bad-request", words).response)
-            }
+            if let problem = request.contentTypeProblem { return reply.send(problem.response) }
             if request.path.hasPrefix("/backup/") { return answerBackup(request) { reply.send($0) } }
             if changesQueues { return answerQueues(request.path, request.body) { reply.send($0) } }
             return answerMembership(request.path, request.body) { reply.send($0) }
         }
         guard request.method != "POST" else { return reply.send(.text("\(request.path) takes GET\n", status: 405)) }
         if isAboutQueues { return answerQueues(request.path, request.queryAsJSON) { reply.send($0) } }
-        if request.path == "/outcome" { return answerOutcome(request) { reply.send($0) } }
+        if request.path == "/outcome" { return answerOutcome(request.queryAsJSON) { reply.send($0) } }
         if request.path == "/digest" { return answerDigest { reply.send($0) } }
         if request.path == "/status" {
             return countQueues { [unowned self] in reply.send(.json(statusDocument($0).encoded + "\n")) }
@@ -75,60 +73,73 @@ extension HoldfastServer {
         return .text(word + alarm + "\n", status: status.isReady ? 200 : 503)
     }
 
-    private func document(_ disk: SpaceReport) -> JSONValue {
-        .object([
-            ("free", number(disk.space.free)), ("total", number(disk.space.total)),
-            ("minimum", number(configuration.minimumFreeBytes)), ("low", .bool(disk.isLow)),
-        ])
+    /// State of this node, as both `/status` and the API show it.
+    var nodeDocument: Document {
+        let status = node.status
+        let disk = status.diskSpace.map { disk -> Document in
+            [
+                "free": disk.space.free, "total": disk.space.total, "minimum": configuration.minimumFreeBytes,
+                "low": disk.isLow,
+            ]
+        }
+        return [
+            "role": "\(status.role)", "term": status.term, "leader": status.leader, "ready": status.isReady,
+            "rejoining": status.isRejoining, "version": Version.text, "level": node.replica.level.rawValue,
+            "maxLevel": node.settings.levels.upperBound.rawValue, "oldCopy": node.replica.isOldCopy, "disk": disk,
+            "intakeStopped": status.isIntakeStopped, "first": status.firstIndex, "last": status.lastIndex,
+            "flushed": status.flushedIndex, "commit": status.commitIndex, "applied": status.appliedIndex,
+            "amqp": clientListeners?.address(of: amqp)?.description, "kafka": "\(configuration.doors[0].listen)",
+            "connections": gateways.connectionCount, "resident": ProcessMetrics.residentBytes ?? 0,
+            "uptimeMilliseconds": (loop.monotonicNanoseconds - api.started.monotonic) / 1_000_000,
+        ]
+    }
+
+    /// The other members as the leader sees them; empty on other nodes.
+    var followersDocument: [Document] {
+        let status = node.status
+        return status.followers.map { follower in
+            [
+                "node": follower.node, "matched": follower.matchedIndex,
+                "lag": status.lastIndex - min(follower.matchedIndex, status.lastIndex),
+                "connected": follower.isConnected,
+            ]
+        }
+    }
+
+    /// Number of nodes that must have a record of the topic before acks=all is answered.
+    func copies(of topic: Topic) -> Int {
+        max(topic.settings.minimumInsyncReplicas, node.replica.raft.membership.voters.count / 2 + 1)
     }
 
     private func statusDocument(_ queues: QueueTotals?) -> JSONValue {
         let status = node.status
-        let followers = status.followers.map { follower in
-            JSONValue.object([
-                ("node", number(follower.node.rawValue)), ("matched", number(follower.matchedIndex)),
-                ("lag", number(status.lastIndex - min(follower.matchedIndex, status.lastIndex))),
-                ("connected", .bool(follower.isConnected)),
-            ])
+        let topics = node.replica.broker.topicsWithoutQueues.map { topic -> Document in
+            let size = node.replica.broker.size(ofTopic: topic.number)
+            return [
+                "name": topic.name, "partitions": topic.partitions.count, "records": size.records, "bytes": size.bytes,
+                "copies": copies(of: topic), "leaderAcks": topic.settings.allowsLeaderAcks,
+                "flush": topic.settings.flushesLater ? "async" : "sync",
+            ]
         }
-        let topics = node.replica.broker.topicsWithoutQueues.map { topic in
-            JSONValue.object([
-                ("name", .string(topic.name)), ("partitions", number(topic.partitions.count)),
-                ("records", number(topic.partitions.reduce(0) { $0 + $1.endOffset - $1.logStartOffset })),
-                ("bytes", number(topic.partitions.reduce(0) { $0 + $1.byteCount })),
-                ("copies", number(max(topic.settings.minimumInsyncReplicas, status.voters.count / 2 + 1))),
-                ("leaderAcks", .bool(topic.settings.allowsLeaderAcks)),
-                ("flush", .string(topic.settings.flushesLater ? "async" : "sync")),
-            ])
-        }
-        return .object([
-            ("cluster", .string("\(node.identity.cluster)")), ("node", number(status.node.rawValue)),
-            ("role", .string("\(status.role)")), ("term", number(status.term)),
-            ("leader", status.leader.map { number($0.rawValue) } ?? .null),
-            ("ready", .bool(status.isReady)), ("rejoining", .bool(status.isRejoining)),
-            ("version", .string(Version.text)), ("level", number(node.replica.level.rawValue)),
-            ("maxLevel", number(node.settings.levels.upperBound.rawValue)),
-            ("oldCopy", .bool(node.replica.isOldCopy)), ("disk", status.diskSpace.map(document) ?? .null),
-            ("intakeStopped", .bool(status.isIntakeStopped)), ("first", number(status.firstIndex)),
-            ("last", number(status.lastIndex)), ("flushed", number(status.flushedIndex)),
-            ("commit", number(status.commitIndex)), ("applied", number(status.appliedIndex)),
-            ("snapshot", number(status.snapshotIndex)), ("lastTerm", number(node.replica.log.lastTerm)),
-            ("voters", .array(status.voters.map { number($0.rawValue) })),
-            ("learners", .array(status.learners.map { number($0.rawValue) })),
-            ("configuration", number(status.configurationIndex)), ("member", .bool(status.isMember)),
-            ("inTouch", number(node.replica.votersInTouch)), ("followers", .array(followers)),
-            ("topics", .array(topics)), ("groups", groupsDocument), ("queues", queuesDocument(queues)),
-            ("amqp", clientListeners?.address(of: amqp).map { .string("\($0)") } ?? .null),
-            ("kafka", .string("\(configuration.doors[0].listen)")),
-            ("connections", number(gateways.connectionCount)),
-            ("resident", number(ProcessMetrics.residentBytes ?? 0)),
-        ])
+        let identity: Document = ["cluster": "\(node.identity.cluster)", "node": status.node]
+        let rest: Document = [
+            "snapshot": status.snapshotIndex, "lastTerm": node.replica.log.lastTerm, "voters": status.voters,
+            "learners": status.learners, "configuration": status.configurationIndex, "member": status.isMember,
+            "inTouch": node.replica.votersInTouch, "followers": followersDocument, "topics": topics,
+            "groups": groupsDocument, "queues": queuesDocument(queues),
+        ]
+        return (identity + nodeDocument + rest).jsonValue
     }
-
-    private func number(_ value: some BinaryInteger) -> JSONValue { .integer(Int64(clamping: value)) }
 }
 
 extension HTTPRequest {
+    /// Reason to refuse a POST that is not JSON. For a page of another site, a browser sends JSON only after a
+    /// preflight request, which this port rejects. So no such page can change the cluster.
+    var contentTypeProblem: AdminProblem? {
+        if header("content-type")?.lowercased().hasPrefix("application/json") == true { return nil }
+        return AdminProblem(415, "bad-request", "\(path) takes Content-Type: application/json")
+    }
+
     /// The query as a JSON object of texts. In this form it is passed on to the leader.
     var queryAsJSON: ByteSlice { ByteSlice(utf8: JSONValue.object(query.map { ($0.name, .string($0.value)) }).encoded) }
 }

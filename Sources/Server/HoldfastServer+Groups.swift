@@ -4,11 +4,11 @@ import Node
 
 /// Figures about consumer groups, from the state that this node has applied.
 extension HoldfastServer {
-    /// Adds the metrics of all groups, on the leader only: the state of another node may be older.
+    /// Adds the metrics of the first groups, on the leader only: the state of another node may be older.
     func groupMetrics(into page: inout MetricsPage) {
         guard node.replica.isLeader else { return }
         let broker = node.replica.broker
-        let groups = broker.allGroups.sorted { $0.name < $1.name }
+        let groups = broker.allGroups.sorted { $0.name < $1.name }.prefix(configuration.groupsInMetrics)
         for group in groups {
             page.gauge(
                 "holdfast_group_members", "members of a consumer group", group.memberCount,
@@ -24,6 +24,24 @@ extension HoldfastServer {
                     labels: "group=\"\(MetricsPage.escaped(group.name))\",topic=\"\(topic.name)\","
                         + "partition=\"\(offset.key.partition)\"")
             }
+        }
+        var sums: [(labels: String, lag: GroupLag)] = []
+        for group in groups {
+            var offsets = broker.offsets(ofGroup: group.name)[...]
+            while let topic = offsets.first?.key.topic {
+                let own = offsets.prefix { $0.key.topic == topic }
+                offsets = offsets.dropFirst(own.count)
+                let name = broker.name(ofTopic: topic) ?? ""
+                let labels = "group=\"\(MetricsPage.escaped(group.name))\",topic=\"\(name)\""
+                sums.append((labels, api.lag(of: Array(own))))
+            }
+        }
+        for (labels, lag) in sums {
+            page.gauge("holdfast_group_topic_lag", "sum of a group's lag in a topic", lag.records, labels: labels)
+        }
+        for (labels, lag) in sums {
+            guard let age = lag.milliseconds else { continue }
+            page.gauge("holdfast_group_topic_lag_seconds", "age of the oldest unread batch", age / 1000, labels: labels)
         }
     }
 
@@ -44,7 +62,7 @@ extension HoldfastServer {
 
 extension Broker {
     /// Number of records between a committed offset and the partition's end; nil if there is no such partition.
-    fileprivate func lag(behind offset: CommittedOffset) -> Int64? {
+    func lag(behind offset: CommittedOffset) -> Int64? {
         partition(offset.key).map { max($0.endOffset - max(offset.offset, $0.logStartOffset), 0) }
     }
 }

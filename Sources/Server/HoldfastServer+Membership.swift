@@ -18,13 +18,13 @@ extension HoldfastServer {
         })
     }
 
-    private var knownMembers: [NodeID] {
+    var knownMembers: [NodeID] {
         let membership = node.replica.configuration.membership
         let members = (membership.voters + membership.learners).map { NodeID($0) }
         return members.isEmpty ? configuration.peers.keys.sorted() : members.sorted()
     }
 
-    private func peerEndpoint(of id: NodeID) -> Endpoint? {
+    func peerEndpoint(of id: NodeID) -> Endpoint? {
         node.replica.configuration.record(of: id.rawValue).peer ?? configuration.peers[id]?.endpoint
     }
 
@@ -89,36 +89,54 @@ extension HoldfastServer {
     }
 
     func passOn(path: String, _ body: ByteSlice, _ answer: @escaping (HTTPResponse) -> Void) {
-        var writer = ByteWriter()
-        writer.uint16(UInt16(path.utf8.count))
-        writer.text(path)
-        writer.bytes(body)
-        let deadline = loop.monotonicNanoseconds + Self.answerNanoseconds
-        let isPassedOn = node.forwardToLeader(writer.finish(), on: .admin, deadline: deadline) { reply in
-            answer(reply.flatMap(Self.decode) ?? AdminProblem.noAnswer.response)
+        let isPassedOn = ask(node.replica.leader, path, body, on: .admin, within: Self.answerNanoseconds) {
+            answer($0 ?? AdminProblem.noAnswer.response)
         }
         if !isPassedOn { answer(AdminProblem.noLeader("\(configuration.node)").response) }
     }
 
+    /// Sends a request of the admin port to another node. Returns false if that node is not connected. `answer` gets
+    /// nil if the node does not answer in time, or if its build does not know the channel.
+    func ask(
+        _ peer: NodeID?, _ path: String, _ body: ByteSlice, on channel: ForwardChannel, within nanoseconds: UInt64,
+        _ answer: @escaping (HTTPResponse?) -> Void
+    ) -> Bool {
+        guard let peer else { return false }
+        var writer = ByteWriter()
+        writer.uint16(UInt16(path.utf8.count))
+        writer.text(path)
+        writer.bytes(body)
+        return node.forward(writer.finish(), to: peer, on: channel, deadline: loop.monotonicNanoseconds + nanoseconds) {
+            answer($0.flatMap(Self.decode))
+        }
+    }
+
     /// Answers a request that another node passed on. If this node does not lead, it refuses the request.
     func answerForwarded(_ request: ByteSlice, _ answer: @escaping (ByteSlice) -> Void) {
+        Self.serve(request, answer) { path, body, relay in
+            guard node.replica.isLeader else { return relay(AdminProblem.noLeader("\(configuration.node)").response) }
+            if path == Self.backupIndexPath { return answerBackupIndex(relay) }
+            if path == "/outcome" { return answerOutcome(body, relay) }
+            if QueueRequest.handles(path) { return answerQueues(path, body, relay) }
+            answerMembership(path, body, relay)
+        }
+    }
+
+    /// Decodes a request that another node sent with `ask`, and encodes the response of `handler`.
+    static func serve(
+        _ request: ByteSlice, _ answer: @escaping (ByteSlice) -> Void,
+        by handler: (_ path: String, _ body: ByteSlice, _ relay: @escaping (HTTPResponse) -> Void) -> Void
+    ) {
         let relay = { (response: HTTPResponse) in
             var writer = ByteWriter()
             writer.uint16(UInt16(response.status))
             writer.bytes(response.body)
             answer(writer.finish())
         }
-        guard node.replica.isLeader else {
-            return relay(AdminProblem.noLeader("\(configuration.node)").response)
-        }
         do throws(DecodeError) {
             var reader = ByteReader(request)
             let path = try reader.text(Int(try reader.uint16()))
-            let body = try reader.bytes(reader.remaining)
-            if path == Self.backupIndexPath { return answerBackupIndex(relay) }
-            if path == "/outcome" { return answerOutcome(forwarded: body, relay) }
-            if QueueRequest.handles(path) { return answerQueues(path, body, relay) }
-            answerMembership(path, body, relay)
+            handler(path, try reader.bytes(reader.remaining), relay)
         } catch {
             relay(AdminProblem.badRequest("\(error)").response)
         }

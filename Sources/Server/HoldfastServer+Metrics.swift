@@ -41,12 +41,14 @@ extension HoldfastServer {
         nodeMetrics(into: &page)
         clientMetrics(into: &page)
         kafkaMetrics(into: &page)
+        topicMetrics(into: &page)
         groupMetrics(into: &page)
         amqpMetrics(into: &page)
         queueMetrics(queues, into: &page)
         page.histogram(
             "holdfast_loop_turn_seconds", "duration of one turn of the event loop", loop.turnNanoseconds.snapshot(),
             .seconds)
+        page.gauge("holdfast_start_time_seconds", "start of the process, since 1970", api.started.wall / 1000)
         page.gauge("holdfast_resident_bytes", "resident memory", ProcessMetrics.residentBytes ?? 0)
         page.gauge("holdfast_open_descriptors", "open file descriptors", ProcessMetrics.openDescriptors ?? 0)
         return page.text

@@ -6,20 +6,12 @@ import SystemIO
 
 /// Admin request that tells whether a producer's record was committed.
 extension HoldfastServer {
-    func answerOutcome(_ request: HTTPRequest, _ answer: @escaping (HTTPResponse) -> Void) {
+    /// `body` is a JSON object with the parameters.
+    func answerOutcome(_ body: ByteSlice, _ answer: @escaping (HTTPResponse) -> Void) {
         do throws(AdminProblem) {
-            let asked = try OutcomeRequest(request.query)
+            let asked = try OutcomeRequest(body: body)
             if node.replica.isLeader { return answerOutcome(asked, answer) }
-            passOn(path: request.path, request.queryAsJSON, answer)
-        } catch {
-            answer(error.response)
-        }
-    }
-
-    /// Answers a client's request that another node has passed on to this leader.
-    func answerOutcome(forwarded body: ByteSlice, _ answer: @escaping (HTTPResponse) -> Void) {
-        do throws(AdminProblem) {
-            answerOutcome(try OutcomeRequest(body: body), answer)
+            passOn(path: "/outcome", body, answer)
         } catch {
             answer(error.response)
         }

@@ -56,10 +56,7 @@ extension HoldfastServer {
             done(.success([("queues", .array(reports.prefix(limit).map { .object($0.members) })), ("next", next)]))
         case .describeQueue(let name):
             guard let report = desk.report(of: name) else { return done(.failure(.missing("queue", name))) }
-            let bindings = desk.exchanges(host: name.host).flatMap { exchange in
-                exchange.bindings.filter { $0.target == .queue && $0.destination == name.name }
-            }
-            done(.success(report.members + [("bindings", .array(bindings.map(\.json)))]))
+            done(.success(report.members + [("bindings", .array(desk.bindings(to: name).map(\.json)))]))
         case .declareQueue(let queue): desk.declare(queue, isExclusive: false, by: client, answer())
         case .purge(let name): desk.purge(queue: name, by: client, answer { [("messages", $0)] })
         case .deleteQueue(let name, let ifUnused, let ifEmpty):
@@ -156,7 +153,7 @@ extension QueueDesk {
 }
 
 extension AdminProblem {
-    fileprivate static func missing(_ kind: String, _ name: QueueName) -> AdminProblem {
+    static func missing(_ kind: String, _ name: QueueName) -> AdminProblem {
         AdminProblem(404, "not-found", "no \(kind) '\(name.name)' in vhost '\(name.host)'")
     }
 

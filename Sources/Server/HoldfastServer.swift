@@ -23,6 +23,7 @@ package final class HoldfastServer {
     private(set) var clientListeners: ClientListeners?
     private var adminServer: HTTPServer?
     let adminGuard: AdminGuard
+    private(set) lazy var api = AdminAPI(self)
     var adminRefusals = RefusalFilter()
     /// Requests that wait for the running count of all queues.
     var censusWaiters: [(QueueTotals?) -> Void] = []
@@ -126,7 +127,10 @@ package final class HoldfastServer {
     private func openDoors() throws(ServerFault) {
         clientListeners = try ClientListeners(
             configuration, loop, files: queue, kafka: kafka, amqp: amqp, logger: logger)
-        let admin = HTTPServerSettings(host: configuration.adminListen.host, port: configuration.adminListen.port)
+        var admin = HTTPServerSettings(host: configuration.adminListen.host, port: configuration.adminListen.port)
+        // A browser keeps up to six connections open.
+        admin.maximumConnections = min(max((ProcessMetrics.descriptorLimit ?? 0) / 16, admin.maximumConnections), 512)
+        admin.pathLimits = [AdminAPI.prefix + "/message/send": 64 << 10]
         adminServer = try Self.system { () throws(SystemError) in
             try HTTPServer(loop: loop, settings: admin, route: { [unowned self] in self.admitAdmin($0, $1) })
         }
@@ -296,12 +300,14 @@ extension HoldfastServer {
                 "role": "\(change.role)", "term": change.term, "leader": change.leader.map { "\($0)" } ?? "none",
             ])
             self.gateways.onRoleChange()
+            self.api.onRoleChange()
         }
         replica.onOwnCommit = { [unowned self] in self.commitNanoseconds.record($0) }
         replica.onEvent = { [unowned self] in self.log($0) }
         replica.onConfiguration = { [unowned self] in self.membershipChanged() }
         replica.onRemoved = { [unowned self] in self.leaveCluster($0) }
         node.serve(.admin) { [unowned self] in self.answerForwarded($0, $1) }
+        node.serve(.api) { [api] in HoldfastServer.serve($0, $1, by: api.carryOut) }
         amqp.onWarning = { [logger] in logger.warning($0) }
         node.onPeerEvent = { [unowned self] in self.log($0) }
     }

@@ -67,7 +67,7 @@ extension BindingRequest {
 }
 
 extension FieldTable {
-    fileprivate var json: JSONValue { .object(fields.map { ("\($0.name)", $0.value.json) }) }
+    var json: JSONValue { .object(fields.map { ("\($0.name)", $0.value.json) }) }
 }
 
 extension FieldValue {

@@ -57,47 +57,21 @@ enum QueueRequest {
         case "/exchange/unbind": self = .unbind(try given.binding())
         default: throw AdminProblem(404, "not-found", "there is no \(path)")
         }
-        if let other = given.rest.first { throw .badRequest("'\(other.0)' is unknown, or given twice") }
+        try given.finish()
     }
 }
 
-private struct Parameters {
-    /// Members that were not read yet.
-    private(set) var rest: [(String, JSONValue)]
-
-    init(_ body: ByteSlice) throws(AdminProblem) { rest = try body.jsonMembers() }
-
-    private mutating func take(_ name: String) -> JSONValue? {
-        rest.firstIndex { $0.0 == name }.map { rest.remove(at: $0).1 }
-    }
-
-    /// AMQP's names and keys have at most 255 bytes.
-    mutating func text(_ name: String, most: Int = 255) throws(AdminProblem) -> ByteString? {
-        guard let value = take(name) else { return nil }
-        guard let text = value.text, text.utf8.count <= most else {
-            throw .badRequest("'\(name)' is not a text of at most \(most) bytes")
-        }
-        return ByteString(text)
-    }
-
+extension Parameters {
     mutating func name() throws(AdminProblem) -> QueueName {
         guard let name = try text("name"), !name.isEmpty else { throw .badRequest("'name' is missing") }
         return QueueName(host: try text("vhost") ?? "/", name: name)
     }
 
-    mutating func flag(_ name: String) throws(AdminProblem) -> Bool {
-        guard let flag = (take(name) ?? .bool(false)).flag else { throw .badRequest("'\(name)' is not true or false") }
-        return flag
+    fileprivate mutating func limit() throws(AdminProblem) -> Int {
+        try integer("limit", in: 1...QueueRequest.maximumLimit) ?? QueueRequest.maximumLimit
     }
 
-    mutating func limit() throws(AdminProblem) -> Int {
-        guard let value = take("limit") else { return QueueRequest.maximumLimit }
-        guard let limit = value.int ?? value.text.flatMap({ Int64($0) }), limit > 0, limit <= QueueRequest.maximumLimit
-        else { throw .badRequest("'limit' is not a number from 1 to \(QueueRequest.maximumLimit)") }
-        return Int(limit)
-    }
-
-    mutating func type() throws(AdminProblem) -> ExchangeType {
+    fileprivate mutating func type() throws(AdminProblem) -> ExchangeType {
         let name = try text("type")?.description
         guard let type = ExchangeType.allCases.first(where: { $0.name == name }) else {
             throw .badRequest("'type' is not one of \(ExchangeType.allCases.map(\.name).joined(separator: ", "))")
@@ -105,7 +79,7 @@ private struct Parameters {
         return type
     }
 
-    mutating func arguments() throws(AdminProblem) -> FieldTable {
+    fileprivate mutating func arguments() throws(AdminProblem) -> FieldTable {
         guard case .object(let members) = take("arguments") ?? .object([]) else {
             throw .badRequest("'arguments' is not a JSON object")
         }
@@ -122,7 +96,7 @@ private struct Parameters {
         return table
     }
 
-    mutating func binding() throws(AdminProblem) -> BindingRequest {
+    fileprivate mutating func binding() throws(AdminProblem) -> BindingRequest {
         let (source, queue, exchange) = (try name(), try text("queue"), try text("exchange"))
         guard let destination = queue ?? exchange, queue == nil || exchange == nil else {
             throw .badRequest("a binding leads to either 'queue' or 'exchange'")

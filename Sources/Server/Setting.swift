@@ -48,6 +48,8 @@ package struct Setting: Sendable {
         Setting("admin-hosts", "NAME,...", "further host names by which the admin port is reached"),
         Setting("admin-open-reads", "true|false", "GET requests need no token; /health never needs one", "true"),
         Setting("metrics-max-queues", "N", "most queues with series of their own in /metrics", "1000"),
+        Setting("metrics-max-topics", "N", "most topics with series of their own in /metrics", "1000"),
+        Setting("metrics-max-groups", "N", "most groups with series of their own in /metrics", "1000"),
         Setting("auto-create-topics", "true|false", "create a topic when a client first asks for it", "true"),
         Setting("default-partitions", "N", "partitions of a topic created without a count", "1"),
         Setting("group-rebalance-delay-ms", "MS", "time that a new group waits for more members", "3000"),

@@ -4,6 +4,8 @@ package struct HTTPServerSettings: Sendable {
     package var maximumConnections = 64
     /// Largest request in bytes, head and body together.
     package var requestLimit = 8 * 1024
+    /// Higher limits for requests to some paths. The head alone still has at most `requestLimit` bytes.
+    package var pathLimits: [String: Int] = [:]
     /// Time limit for a complete request, from its first byte. For the first request it starts with the connection.
     package var requestNanoseconds: UInt64 = 5_000_000_000
     /// Time after which a connection that is kept open without a request is closed.

@@ -65,8 +65,9 @@ final class HTTPSession: ConnectionHandler {
             }
             var parsed = try HTTPRequest(head: buffer[..<end])
             let bodyStart = end + 4
-            guard parsed.bodyLength <= settings.requestLimit - bodyStart else {
-                throw HTTPProblem(status: 413, reason: "request longer than \(settings.requestLimit) bytes")
+            let limit = settings.pathLimits[parsed.path] ?? settings.requestLimit
+            guard parsed.bodyLength <= limit - bodyStart else {
+                throw HTTPProblem(status: 413, reason: "request longer than \(limit) bytes")
             }
             let next = bodyStart + parsed.bodyLength
             if buffer.count < next { return }

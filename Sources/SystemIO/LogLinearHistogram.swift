@@ -22,6 +22,8 @@ package struct HistogramSnapshot: Sendable, Equatable {
     package private(set) var sum: UInt64 = 0
     package private(set) var maximum: UInt64 = 0
 
+    package init() {}
+
     mutating func record(_ value: UInt64) {
         let index = Self.bucket(of: value)
         while buckets.count <= index { buckets.append(0) }
@@ -52,6 +54,15 @@ package struct HistogramSnapshot: Sendable, Equatable {
     package func count(below bits: Int) -> UInt64 {
         let end = bits > 3 ? (bits - 2) * 8 : 1 << bits
         return buckets.prefix(end).reduce(0, +)
+    }
+
+    /// Counts of the values that were recorded after `earlier`, a snapshot of the same histogram. `maximum` stays.
+    package func since(_ earlier: HistogramSnapshot) -> HistogramSnapshot {
+        var rest = self
+        for (index, count) in earlier.buckets.enumerated() { rest.buckets[index] -= count }
+        rest.count -= earlier.count
+        rest.sum &-= earlier.sum
+        return rest
     }
 
     /// Quantile, such as the median for `perMille` 500, rounded up to the end of its bucket; 0 if nothing is recorded.

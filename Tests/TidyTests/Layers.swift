@@ -33,7 +33,9 @@ enum Layers {
         "AMQPGateway": ["AMQPWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node"],
         "RocketMQGateway": ["RocketMQWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node"],
         "SystemIO": ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"],
-        "Server": cores.union(codecs).union(gateways).union(["GatewayCore", "SystemIO", "Digests", "CPage"]),
+        "Server": cores.union(codecs).union(gateways).union([
+            "GatewayCore", "SystemIO", "Digests", "Compression", "CPage",
+        ]),
         "HoldfastClient": codecs.union(["SystemIO", "Digests", "Compression", "Bytes", "Records"]),
         "Simulator": cores.union(codecs).union(gateways).union(["GatewayCore", "Compression"]),
         "holdfast": cores.union(codecs).union(["Server", "SystemIO", "HoldfastClient", "Simulator"]),

@@ -14,7 +14,7 @@ final class Consumer: QueueConsumer {
 
     let channel: Channel
     let tag: ByteString
-    private let acknowledges: Bool
+    let acknowledges: Bool
     /// Nil until the desk has answered, after the end, and for direct replies.
     var queue: QueueID?
     var takesReplies = false

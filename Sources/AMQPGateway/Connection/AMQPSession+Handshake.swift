@@ -58,6 +58,7 @@ extension AMQPSession {
             let capabilities = properties["capabilities"]?.table
             terms.takesCancel = capabilities?["consumer_cancel_notify"] == .bool(true)
             terms.takesBlocked = capabilities?["connection.blocked"] == .bool(true)
+            link.summary.setName((properties["connection_name"] ?? properties["product"])?.text?.bytes)
             try logIn(mechanism, response)
         case (.awaitsTuneOk, .connectionTuneOk(let channelMax, let frameMax, let heartbeat)):
             try tune(channels: Int(channelMax), frame: Int(frameMax))

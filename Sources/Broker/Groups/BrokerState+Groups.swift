@@ -30,6 +30,10 @@ extension Broker {
         state.groups[name] ?? state.offsets[name].map { ConsumerGroup(name: name, emptySince: $0.createdAt) }
     }
 
+    package var groupCount: Int {
+        state.groups.elements.count + state.offsets.elements.count { state.groups.slot($0.name) == nil }
+    }
+
     /// All consumer groups, not sorted.
     package var allGroups: [ConsumerGroup] {
         state.groups.elements + state.offsets.elements.filter { state.groups.slot($0.name) == nil }.map {

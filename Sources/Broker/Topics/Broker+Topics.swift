@@ -12,6 +12,25 @@ extension Broker {
     package func topicID(ofTopic number: UInt32) -> TopicID? {
         directory.slot(number).map { directory.topics[$0].id }
     }
+    package func name(ofTopic number: UInt32) -> String? { directory.slot(number).map { directory.topics[$0].name } }
+
+    /// Whether the topic stores the messages of a queue; nil if there is no such topic.
+    package func isQueue(topic number: UInt32) -> Bool? {
+        directory.slot(number).map { directory.topics[$0].queue != nil }
+    }
+
+    /// Offsets from the start to the end of all partitions, without the settled ones of a queue, and their bytes.
+    package func size(ofTopic number: UInt32) -> (records: Int64, bytes: Int64) {
+        guard let slot = directory.slot(number) else { return (0, 0) }
+        var size = (records: -(directory.topics[slot].queue?.settled.count ?? 0), bytes: Int64(0))
+        let partitions = directory.topics[slot].partitions
+        for place in partitions.indices {
+            size.records += partitions[place].endOffset - partitions[place].logStartOffset
+            size.bytes += partitions[place].byteCount
+        }
+        return size
+    }
+
     package func partitionCount(ofTopic number: UInt32) -> Int? {
         directory.slot(number).map { directory.topics[$0].partitions.count }
     }

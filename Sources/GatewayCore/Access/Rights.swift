@@ -22,7 +22,7 @@ package final class Rights {
         self.hub = hub
         self.client = client
         let settings = hub.settings.access
-        areUnlimited = !settings.isEnforced
+        areUnlimited = !settings.isEnforced || client.listener == .admin
             || settings.superUsers.contains(client.principal) && !client.isAnonymousOutsider
     }
 

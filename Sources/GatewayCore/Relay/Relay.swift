@@ -85,6 +85,7 @@ final class Relay: RelayReceiver {
             number: number, term: term, credit: RelayStream.window, on: link, end: connection)
         let listener = ClientListener(name: client.listener, usesTLS: client.usesTLS, needsLogin: client.needsLogin)
         connection.link = hub.open(connection, by: listener, of: gateway, user: client.user)
+        connection.link?.summary.node = link.peer
     }
 
     private func sessions(on link: RelayLink) -> [ClientLink] {

@@ -93,17 +93,17 @@ struct MetadataDescriber {
 }
 
 /// Broker ids of the nodes that have copies of a partition. For every partition, these are all voters.
-struct Replicas {
+package struct Replicas {
     /// Broker id of the leader; -1 if it is unknown.
-    let leader: Int32
+    package let leader: Int32
     /// Epoch of the current leader, or of the last one. Clients use it to recognise outdated metadata.
-    let leaderEpoch: Int32
-    let all: [Int32]
-    let inSync: [Int32]
+    package let leaderEpoch: Int32
+    package let all: [Int32]
+    package let inSync: [Int32]
     let offline: [Int32]
 
     /// Only the leader knows which voters are connected and answer it. On other nodes, all voters count as in sync.
-    init(_ gateway: KafkaGateway) {
+    package init(_ gateway: KafkaGateway) {
         let voters = gateway.voters
         let live = gateway.replica.isLeader
             ? voters.filter { gateway.replica.raft.isInTouch($0.rawValue) } : voters

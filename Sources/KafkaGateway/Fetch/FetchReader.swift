@@ -16,6 +16,7 @@ struct FetchReader {
 
     private struct Found {
         var error: KafkaErrorCode
+        var topic: UInt32 = 0
         var highWatermark: Int64 = -1
         var lastStable: Int64 = -1
         var logStart: Int64 = -1
@@ -125,6 +126,7 @@ struct FetchReader {
         guard let state = broker.partition(key) else { return result.error = .unknownTopicOrPartition }
         result.error = gateway.check(leaderEpoch: partition.currentLeaderEpoch)
         if result.error.isError { return }
+        result.topic = topic
         result.highWatermark = state.endOffset
         result.lastStable = state.lastStableOffset
         result.logStart = state.logStartOffset
@@ -233,7 +235,11 @@ struct FetchReader {
                 // The log entry is damaged, or has just been deleted. The error is retriable.
                 if stored == nil { result.error = .kafkaStorageError }
                 pieces.append(stored ?? [])
-                partitions.append(describe(partition, result, length: pieces[ordinal - 1].reduce(0) { $0 + $1.length }))
+                let length = pieces[ordinal - 1].reduce(0) { $0 + $1.length }
+                partitions.append(describe(partition, result, length: length))
+                guard length > 0 else { continue }
+                let count = ranges[result.ranges.upperBound - 1].nextOffset - partition.fetchOffset
+                gateway.traffic.countOut(count, bytes: length, topic: result.topic)
             }
             response.append(topic: topic.name, id: topic.id, partitions: partitions)
         }

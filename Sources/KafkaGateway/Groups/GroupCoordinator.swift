@@ -175,6 +175,9 @@ final class GroupCoordinator {
         return stored + here.filter { gateway.broker.group(named: $0) == nil }
     }
 
+    /// The group in memory; unlike `findEither`, this loads none.
+    func active(_ name: String) -> (any CoordinatedGroup)? { groupOfName[name] ?? consumerGroupOfName[name] }
+
     /// Drops a group that was deleted from the replicated state, unless a new member is joining it.
     func wasDeleted(_ name: String) {
         if let group = groupOfName[name], group.isIdle { drop(group) }

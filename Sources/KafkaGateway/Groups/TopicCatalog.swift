@@ -14,7 +14,7 @@ struct TopicCatalog {
         return broker.partitionCount(ofTopic: number).map { (number, $0) }
     }
 
-    func name(ofTopic number: UInt32) -> String? { broker.topic(number: number)?.name }
+    func name(ofTopic number: UInt32) -> String? { broker.name(ofTopic: number) }
 
     /// Counts a failed comparison of a topic with a pattern.
     func noteFailure() { gateway.metrics.patternFailures += 1 }

@@ -121,6 +121,7 @@ struct ProduceTask {
             gate.index = replica.openEntryIndex
             gate.first = min(gate.first, gate.index)
             gateway.metrics.producedBatches += 1
+            gateway.traffic.countIn(records, topic: key.topic)
             return .stored(.init(partition, baseOffset, appendTime, logStart))
         case .duplicate(let baseOffset, let appendTime, let logStart):
             if copies > 0 { gate.index = max(gate.index, replica.appliedIndex) }

@@ -6,7 +6,7 @@ extension TopicID {
 }
 
 extension KafkaUUID {
-    init(_ id: TopicID) { self.init(high: id.high, low: id.low) }
+    package init(_ id: TopicID) { self.init(high: id.high, low: id.low) }
 }
 
 extension Broker {

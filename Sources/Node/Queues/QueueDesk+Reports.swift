@@ -15,6 +15,20 @@ package struct QueueReport: Sendable {
     package let oldestMilliseconds: Int64?
 }
 
+extension Replica {
+    /// State of a queue, on any node. Without a desk, all unsettled messages count as ready, and the rest is unknown.
+    package func report(ofQueue name: QueueName) -> QueueReport? {
+        if let desk { return desk.report(of: name) }
+        guard let number = broker.topicNumber(named: name.topicName), let queue = broker.queue(ofTopic: number) else {
+            return nil
+        }
+        return QueueReport(
+            declaration: queue.declaration, isExclusive: false, ready: Int(broker.size(ofTopic: number).records),
+            unacked: 0, consumers: 0, counters: QueueCounters(), publishedPerSecond: 0, deliveredPerSecond: 0,
+            oldestMilliseconds: nil)
+    }
+}
+
 /// Sums over all queues. The counters include deleted queues.
 package struct QueueTotals: Sendable {
     package internal(set) var queues = 0
@@ -53,6 +67,25 @@ extension QueueDesk {
             stored += 1
         }
         return found.sorted { $0.name < $1.name }.prefix(limit).map { report(of: $0.queue, reads: true) }
+    }
+
+    /// Names of the exclusive queues, oldest first, with the number of their messages.
+    package var exclusiveDepths: [(name: QueueName, messages: Int64)] {
+        exclusiveQueues.values.flatMap(\.values).sorted { $0.id < $1.id }.map { ($0.name, Int64($0.reader.own.count)) }
+    }
+
+    package func consumers(of name: QueueName) -> [any QueueConsumer] { queue(named: name)?.consumers.all ?? [] }
+
+    /// Bindings that lead to a queue, sorted by their exchanges.
+    package func bindings(to name: QueueName) -> [BindingRequest] {
+        guard let queue = queue(named: name) else { return [] }
+        let table = replica.broker.routing
+        let lists = queue.owner == nil
+            ? table.exchanges[table.places(in: name.host)].map { ($0.declaration.name, $0.bindings.all) }
+            : queue.sources.sorted().map { ($0, router.transientBindings(of: $0)) }
+        return lists.flatMap { source, bindings in
+            bindings.filter { $0.destination == .queue(queue.id) }.compactMap { request(for: $0, from: source) }
+        }
     }
 
     /// Sums of all queues, in one step. That takes too long for an event loop if there are many: see `QueueCensus`.

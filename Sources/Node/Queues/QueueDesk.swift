@@ -29,7 +29,7 @@ package final class QueueDesk {
     /// Exclusive queues of each connection that has some.
     var exclusiveQueues: [QueueClient: [QueueID: LiveQueue]] = [:]
     var nextExclusiveID = LiveQueue.firstExclusiveID
-    var exclusiveCount = 0
+    package internal(set) var exclusiveCount = 0
     /// Memory for the messages of all exclusive queues, in bytes.
     var exclusiveBytes = 0
     private var lastClient: QueueClient = 0

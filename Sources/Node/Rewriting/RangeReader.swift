@@ -75,7 +75,7 @@ final class RangeReader {
         reading.run()
     }
 
-    private final class Reading {
+    final class Reading {
         typealias Read = (StoredRange, @escaping (ByteSlice?) -> Void) -> Void
 
         private let ranges: [StoredRange]

@@ -1,0 +1,23 @@
+import Ports
+
+/// Facts about one connection that only operators need.
+package struct ClientSummary {
+    /// Milliseconds since 1970.
+    package let openedAt: Int64
+    /// Node that has the client's socket.
+    package internal(set) var node: NodeID
+    /// Name that the client gives itself; nil until it has given one.
+    package private(set) var name: String?
+    package internal(set) var receivedBytes = 0
+    package internal(set) var sentBytes = 0
+
+    init(openedAt: Int64, node: NodeID) {
+        self.openedAt = openedAt
+        self.node = node
+    }
+
+    /// Keeps the first 200 bytes.
+    package mutating func setName(_ bytes: [UInt8]?) {
+        name = bytes.map { String(decoding: $0.prefix(200), as: UTF8.self) }
+    }
+}

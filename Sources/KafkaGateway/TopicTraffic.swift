@@ -1,0 +1,50 @@
+import Broker
+import Bytes
+import Records
+
+/// Records that clients have written and read through this node since it started. Bytes are as stored.
+package struct Traffic: Sendable {
+    package var recordsIn: UInt64 = 0
+    package var bytesIn: UInt64 = 0
+    package var recordsOut: UInt64 = 0
+    package var bytesOut: UInt64 = 0
+}
+
+/// `Traffic` of Kafka clients, for each topic and for all together. Only the event loop uses it.
+package final class TopicTraffic {
+    /// Includes deleted topics.
+    package private(set) var total = Traffic()
+    private var topics: [UInt32: Traffic] = [:]
+
+    package subscript(topic: UInt32) -> Traffic { topics[topic] ?? Traffic() }
+
+    /// `batches` must be valid.
+    func countIn(_ batches: ByteSlice, topic: UInt32) {
+        var (position, count) = (0, UInt64(0))
+        while position < batches.count {
+            count &+= UInt64(batches.int32(at: position + 57))
+            position += RecordBatchHeader.lengthOverhead + Int(batches.int32(at: position + 8))
+        }
+        change(topic) {
+            $0.recordsIn &+= count
+            $0.bytesIn &+= UInt64(batches.count)
+        }
+    }
+
+    func countOut(_ count: Int64, bytes: Int, topic: UInt32) {
+        change(topic) {
+            $0.recordsOut &+= UInt64(clamping: count)
+            $0.bytesOut &+= UInt64(bytes)
+        }
+    }
+
+    private func change(_ topic: UInt32, _ change: (inout Traffic) -> Void) {
+        change(&total)
+        change(&topics[topic, default: Traffic()])
+    }
+
+    /// Drops the counters of deleted topics when they are the majority.
+    func forgetDeleted(in broker: Broker) {
+        if topics.count > 2 * broker.topicCount { topics = topics.filter { broker.hasTopic($0.key) } }
+    }
+}

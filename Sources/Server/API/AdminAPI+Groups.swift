@@ -1,0 +1,128 @@
+import Broker
+import Bytes
+import KafkaWire
+import Node
+
+/// Sums over some committed offsets of a group.
+struct GroupLag {
+    var end: Int64 = 0
+    var records: Int64 = 0
+    /// Age of the oldest unread batch; nil if the age in one of the partitions is not known yet.
+    var milliseconds: Int64? = 0
+
+    var document: Document {
+        ["committed": end - records, "end": end, "lag": records, "lagMilliseconds": milliseconds]
+    }
+}
+
+/// Reads of consumer groups. Members are those of the replicated state, so every node knows them.
+extension AdminAPI {
+    /// Most index files that are read at the same time to find the age of a lag.
+    private static let maximumLagLookUps = 16
+
+    func groups(_ given: inout Parameters, _ answer: @escaping Answer) throws(AdminProblem) {
+        let (paging, search) = (try Paging(&given), try NameSearch(&given))
+        let isByName = try given.choice("sort", "name", "lag") == "name"
+        var only: UInt32?
+        if let name = try given.text("topic", most: 8000) { only = try topic(named: name.description).number }
+        try given.finish()
+        let offsets = { [self] (name: String) in
+            broker.offsets(ofGroup: name).filter { only == nil || $0.key.topic == only }
+        }
+        replica.compute({ [names = broker.allGroups.map { $0.name }] in names.sorted() }) { [self] names in
+            list(names.count, paging, perStep: 10) { [self] position in
+                guard search.matches(names[position]) else { return nil }
+                let own = offsets(names[position])
+                if only != nil, own.isEmpty { return nil }
+                return isByName ? 0 : own.reduce(0) { $0 + (broker.lag(behind: $1) ?? 0) }
+            } row: { [self] position in
+                guard let group = broker.group(named: names[position]) else { return nil }
+                let own = offsets(group.name)
+                let topics = Set(own.map { $0.key.topic }).sorted().prefix(10).compactMap(broker.name(ofTopic:))
+                let counts: Document = ["members": group.memberCount, "partitions": own.count, "topics": topics]
+                return listing(of: group) + counts + lag(of: own).document
+            } then: { [self] total, rows in
+                send(["total": total, "groups": rows], answer)
+            }
+        }
+    }
+
+    func group(_ given: inout Parameters, _ answer: @escaping Answer) throws(AdminProblem) {
+        let (name, paging) = (try given.required("name"), try Paging(&given))
+        try given.finish()
+        guard let group = broker.group(named: name) else {
+            throw AdminProblem(404, "not-found", "there is no group '\(name)'")
+        }
+        var owners: [PartitionKey: String] = [:]
+        let members = members(of: group).map { id, document, keys -> Document in
+            for key in keys { owners[key] = id }
+            return document + ["id": id, "partitions": keys.map(place)]
+        }
+        let offsets = broker.offsets(ofGroup: name)
+        let keys = Set(offsets.map { $0.key } + owners.keys).map { (broker.name(ofTopic: $0.topic) ?? "", $0) }
+            .sorted { $0 < $1 }
+        let progress = keys[paging.rows(of: keys.count)].map { _, key -> Document in
+            let committed = offsets.offset(of: key)
+            let lag = committed.map { self.lag(of: [$0]) }
+            let figures: Document = [
+                "committed": committed?.offset, "end": broker.partition(key)?.endOffset ?? 0, "lag": lag?.records,
+                "lagMilliseconds": lag?.milliseconds, "committedAt": committed?.committedAt, "member": owners[key],
+            ]
+            return place(key) + figures
+        }
+        let rest: Document = [
+            "assignor": group.membership?.assignor ?? group.generation.protocolName ?? "", "members": members,
+            "total": keys.count, "progress": progress,
+        ]
+        send(listing(of: group) + lag(of: offsets).document + rest, answer)
+    }
+
+    func place(_ key: PartitionKey) -> Document {
+        ["topic": broker.name(ofTopic: key.topic) ?? "", "partition": key.partition]
+    }
+
+    private func listing(of group: ConsumerGroup) -> Document {
+        let kind = group.membership == nil ? group.generation.protocolType : "consumer"
+        return ["name": group.name, "state": server.kafka.state(of: group), "protocol": kind]
+    }
+
+    private func members(of group: ConsumerGroup) -> [(id: String, document: Document, partitions: [PartitionKey])] {
+        guard let membership = group.membership else {
+            return group.generation.members.map {
+                let document: Document = ["instance": $0.instance, "client": $0.clientID, "host": $0.clientHost]
+                return ($0.id, document, server.kafka.partitions(inAssignment: $0.assignment))
+            }
+        }
+        return membership.members.map {
+            let held = $0.held.filter { broker.hasTopic($0.topic) }
+            return ($0.id, ["instance": $0.instance, "client": $0.clientID, "host": $0.clientHost], held)
+        }
+    }
+
+    func lag(of offsets: [CommittedOffset]) -> GroupLag {
+        var sum = GroupLag()
+        for offset in offsets {
+            guard let records = broker.lag(behind: offset), let end = broker.partition(offset.key)?.endOffset else {
+                continue
+            }
+            sum.end += end
+            sum.records += records
+            guard records > 0 else { continue }
+            let age = age(ofBatchAt: end - records, offset.key)
+            sum.milliseconds = age.flatMap { age in sum.milliseconds.map { max($0, age) } }
+        }
+        return sum
+    }
+
+    /// Age in milliseconds. If the index is on disk, this begins to read it for the next caller, and returns nil.
+    private func age(ofBatchAt offset: Int64, _ key: PartitionKey) -> Int64? {
+        var ranges: [StoredRange] = []
+        let outcome = replica.locate(key, from: offset, maximumBytes: 0, into: &ranges)
+        if case .missing(let place) = outcome, lagLookUps < Self.maximumLagLookUps {
+            lagLookUps += 1
+            replica.loadRows(key, at: place) { [self] _ in lagLookUps -= 1 }
+        }
+        // Records without a timestamp have -1.
+        return ranges.first.map { $0.maxTimestamp < 0 ? 0 : max(server.loop.wallMilliseconds - $0.maxTimestamp, 0) }
+    }
+}

@@ -1,0 +1,73 @@
+import Broker
+import Bytes
+import Node
+import Ports
+import SystemIO
+
+extension AdminAPI {
+    /// The quantiles of the commit time cover one to two such periods, as long as somebody keeps asking.
+    private static let commitPeriodNanoseconds: UInt64 = 3_000_000_000
+
+    func overview(_ given: Parameters, _ answer: @escaping Answer) throws(AdminProblem) {
+        try given.finish()
+        let nodes = nodes
+        ask(nodes, "/node", [:]) { [self] documents in
+            let leader = documents.compactMap { $0 }.filter { $0["source"]?["fromLeader"]?.flag == true }
+                .max { $0["source"]?["term"]?.int ?? 0 < $1["source"]?["term"]?.int ?? 0 }
+            // A leader of an older build does not answer, but this node knows of it.
+            let known = replica.leader.flatMap { server.node.connectedPeers.contains($0) ? $0.jsonValue : nil }
+            let leaderID = leader?["source"]?["node"] ?? known
+            let members = zip(nodes, documents).map { node, document in
+                let follower = leader?["followers"]?.elements.first { $0["node"] == node.jsonValue }
+                return ClusterHealth.Member(
+                    id: node, isConnected: server.node.connectedPeers.contains(node), report: document,
+                    lag: leaderID == node.jsonValue ? 0 : follower?["lag"]?.int)
+            }
+            let best = leader ?? report.jsonValue
+            let health = ClusterHealth(members, leader: leaderID?.int, best: best)
+            let connections = documents.reduce(0) { $0 + ($1?["status"]?["connections"]?.int ?? 0) }
+            let rest: Document = [
+                "cluster": "\(server.node.identity.cluster)", "servedBy": own, "leader": leaderID,
+                "leaderSince": leaderID == nil ? JSONValue.null : best["since"], "nodes": members.map(row),
+                "counts": Document(best["counts"]) + ["connections": connections], "traffic": best["traffic"],
+                "commits": best["commits"],
+            ]
+            answer((Document(best["source"]) + health.document + rest).response)
+        }
+    }
+
+    private func row(_ member: ClusterHealth.Member) -> Document {
+        let known: Document = [
+            "id": member.id, "reachable": member.isReachable, "voter": isVoter(member.id),
+            "peer": server.peerEndpoint(of: member.id)?.description, "lag": member.lag,
+        ]
+        return known + Document(member.report?["status"])
+    }
+
+    /// This node's part of the overview.
+    var report: Document {
+        let (broker, inTouch) = (broker, replica.votersInTouch)
+        let lacksVoters = replica.isLeader && inTouch < replica.raft.membership.voters.count
+        let counts: Document = [
+            "topics": broker.topicCount - broker.queueCount, "partitions": broker.partitionCount - broker.queueCount,
+            "queues": broker.queueCount + (replica.desk?.exclusiveCount ?? 0), "groups": broker.groupCount,
+        ]
+        return [
+            "source": source, "status": server.nodeDocument, "since": roleSince, "followers": server.followersDocument,
+            "counts": counts, "traffic": server.traffic, "commits": commits(),
+            "damaged": !replica.log.damagedRanges.isEmpty,
+            "blockedTopics": lacksVoters ? broker.topicCount { replica.copiesBeyondMajority($0) > inTouch } : 0,
+        ]
+    }
+
+    private func commits() -> Document {
+        let (all, now) = (server.commitNanoseconds.snapshot(), server.loop.monotonicNanoseconds)
+        if now - commitMarks.at >= Self.commitPeriodNanoseconds { commitMarks = (commitMarks.newer, all, now) }
+        let recent = all.since(commitMarks.older)
+        let quantile = { (perMille: UInt64) in recent.count == 0 ? nil : recent.quantile(perMille: perMille) / 1000 }
+        return [
+            "count": all.count, "sumMicroseconds": all.sum / 1000, "medianMicroseconds": quantile(500),
+            "p99Microseconds": quantile(990),
+        ]
+    }
+}

@@ -1,0 +1,257 @@
+import Broker
+import Bytes
+import Node
+import Ports
+import SystemIO
+
+/// Serves `/api/v1/`, which `Sources/CPage/files/openapi.json` describes. Only the event loop uses it.
+final class AdminAPI {
+    typealias Answer = (HTTPResponse) -> Void
+
+    static let prefix = "/api/v1"
+
+    private enum Route {
+        /// GET that this node answers for each caller.
+        case own
+        /// GET for which this node asks all nodes. Callers share the answer.
+        case gathered
+        /// GET that the leader answers, or this node if the leader does not. Callers share the answer.
+        case leading
+        /// POST that the leader carries out.
+        case change
+        /// POST that the admin port also has without the prefix.
+        case olderChange
+    }
+
+    private static let routes: [String: Route] = [
+        "/access": .own, "/messages": .own, "/outcome": .own, "/overview": .gathered, "/connections": .gathered,
+        "/topics": .leading, "/topic": .leading, "/queues": .leading, "/queue": .leading, "/groups": .leading,
+        "/group": .leading, "/trace": .leading, "/message/send": .change, "/topic/create": .change,
+        "/topic/configure": .change, "/topic/grow": .change, "/topic/delete": .change, "/group/delete": .change,
+        "/group/reset-offsets": .change, "/queue/declare": .olderChange, "/queue/purge": .olderChange,
+        "/queue/delete": .olderChange, "/queue/redrive": .olderChange, "/cluster/transfer": .olderChange,
+    ]
+
+    /// Answer to a read, which later callers with the same question get, too.
+    private final class SharedAnswer {
+        var response: HTTPResponse?
+        var waiters: [Answer] = []
+    }
+
+    private static let sharedNanoseconds: UInt64 = 500_000_000
+    /// Longest wait for another node's own figures. Reads that ask all nodes may take twice as long.
+    private static let peerNanoseconds: UInt64 = 1_000_000_000
+    private static let changeNanoseconds: UInt64 = 12_000_000_000
+    /// Most requests that wait for `inSteps` or for a search of messages.
+    private static let maximumWaiting = 256
+
+    unowned let server: HoldfastServer
+    /// Start of the process, in monotonic nanoseconds and in milliseconds since 1970.
+    let started: (monotonic: UInt64, wall: Int64)
+    /// Time of the last change of the leader or of this node's role, in milliseconds since 1970.
+    private(set) var roleSince: Int64
+    private var shared: [String: SharedAnswer] = [:]
+    /// Work of `inSteps`. Each call does one step, and returns whether more follow.
+    private var steps: [() -> Bool] = []
+    /// Searches of messages. Only the first one runs.
+    var searches: [MessageSearch] = []
+    /// Number of index files that are being read to find the age of a group's lag.
+    var lagLookUps = 0
+    /// Two earlier states of the commit times; `newer` was taken at the time `at`, in monotonic nanoseconds.
+    var commitMarks = (older: HistogramSnapshot(), newer: HistogramSnapshot(), at: UInt64(0))
+
+    init(_ server: HoldfastServer) {
+        self.server = server
+        started = (server.loop.monotonicNanoseconds, server.loop.wallMilliseconds)
+        roleSince = started.wall
+    }
+
+    var replica: Replica { server.node.replica }
+    var broker: Broker { server.node.replica.broker }
+    var own: NodeID { server.configuration.node }
+
+    func onRoleChange() {
+        roleSince = server.loop.wallMilliseconds
+        shared = [:]
+    }
+
+    // MARK: Requests of callers
+
+    func answer(_ request: HTTPRequest, _ reply: HTTPReply) {
+        let answer = { (response: HTTPResponse) in
+            var response = response
+            response.headers = [("Cache-Control", "no-store"), ("X-Content-Type-Options", "nosniff")]
+            reply.send(response)
+        }
+        let path = String(request.path.dropFirst(Self.prefix.count))
+        guard let route = Self.routes[path] else {
+            let words = "there is no \(request.path); there are \(Self.routes.keys.sorted().joined(separator: " "))"
+            return answer(AdminProblem(404, "not-found", words).response)
+        }
+        let isChange = route == .change || route == .olderChange
+        guard isChange == (request.method == "POST") else {
+            let words = "\(request.path) takes \(isChange ? "POST" : "GET")"
+            return answer(AdminProblem(405, "bad-request", words).response)
+        }
+        if isChange, let problem = request.contentTypeProblem { return answer(problem.response) }
+        let body = isChange ? request.body : request.queryAsJSON
+        switch route {
+        case .own where path == "/access":
+            answer(server.adminGuard.access(of: request, isLocal: reply.isLocal).response)
+        case .own: carryOut(path, body, answer)
+        case .gathered: share(path + body.text, answer) { carryOut(path, body, $0) }
+        case .leading: share(path + body.text, answer) { read(path, body, $0) }
+        case .change: change(path, body, afterCatchingUp(answer))
+        case .olderChange where QueueRequest.handles(path): server.answerQueues(path, body, afterCatchingUp(answer))
+        case .olderChange: server.answerMembership(path, body, answer)
+        }
+    }
+
+    private func share(_ question: String, _ answer: @escaping Answer, _ work: (@escaping Answer) -> Void) {
+        if let known = shared[question] { return known.response.map(answer) ?? known.waiters.append(answer) }
+        let entry = SharedAnswer()
+        shared[question] = entry
+        work { [self] response in
+            entry.response = response
+            for waiter in [answer] + entry.waiters { waiter(response) }
+            entry.waiters = []
+            server.loop.schedule(afterNanoseconds: response.status == 200 ? Self.sharedNanoseconds : 0) { [self] in
+                if shared[question] === entry { shared[question] = nil }
+            }
+        }
+    }
+
+    private func read(_ path: String, _ body: ByteSlice, _ answer: @escaping Answer) {
+        let isAsked = server.ask(replica.leader, path, body, on: .api, within: 2 * Self.peerNanoseconds) { [self] in
+            $0.map(answer) ?? carryOut(path, body, answer)
+        }
+        if !isAsked { carryOut(path, body, answer) }
+    }
+
+    private func change(_ path: String, _ body: ByteSlice, _ answer: @escaping Answer) {
+        let isAsked = server.ask(replica.leader, path, body, on: .api, within: Self.changeNanoseconds) {
+            answer($0 ?? AdminProblem.noAnswer.response)
+        }
+        if !isAsked { carryOut(path, body, answer) }
+    }
+
+    /// Holds the answer to a change back until this node has applied the change, so that the caller can read it here.
+    private func afterCatchingUp(_ answer: @escaping Answer) -> Answer {
+        { [self] response in
+            let finish = { [self] in
+                shared = [:]
+                answer(response)
+            }
+            guard response.status == 200, let leader = replica.leader, leader != own else { return finish() }
+            ask([leader], "/entry", [:]) { [self] documents in
+                wait(forEntry: documents[0]?["applied"]?.int ?? 0, attempts: 100, finish)
+            }
+        }
+    }
+
+    private func wait(forEntry index: Int64, attempts: Int, _ done: @escaping () -> Void) {
+        if replica.appliedIndex >= index || attempts == 0 { return done() }
+        server.loop.schedule(afterNanoseconds: 10_000_000) { [self] in
+            wait(forEntry: index, attempts: attempts - 1, done)
+        }
+    }
+
+    // MARK: Work on this node
+
+    /// Answers a caller or another node. Only nodes ask for `/node`, `/clients` and `/entry`.
+    func carryOut(_ path: String, _ body: ByteSlice, _ answer: @escaping Answer) {
+        do throws(AdminProblem) {
+            var given = try Parameters(body)
+            if Self.routes[path] == .change { return try carryOutChange(path, &given, answer) }
+            switch path {
+            case "/node": return answer(report.response)
+            case "/entry": return answer(try entry(&given).response)
+            case "/overview": return try overview(given, answer)
+            case "/outcome": return server.answerOutcome(body, answer)
+            default: break
+            }
+            guard steps.count + searches.count < Self.maximumWaiting else {
+                throw AdminProblem(503, "busy", "node \(own) has too many requests of this kind; ask again")
+            }
+            switch path {
+            case "/topics": try topics(&given, answer)
+            case "/topic": try topic(&given, answer)
+            case "/queues": try queues(&given, answer)
+            case "/queue": try queue(&given, answer)
+            case "/groups": try groups(&given, answer)
+            case "/group": try group(&given, answer)
+            case "/connections": try connections(&given, answer)
+            case "/clients": try clients(&given, answer)
+            case "/messages": try messages(&given, answer)
+            case "/trace": try trace(&given, answer)
+            default: throw AdminProblem(404, "not-found", "there is no \(path)")
+            }
+        } catch {
+            answer(error.response)
+        }
+    }
+
+    /// Members with which every answer to a read begins.
+    var source: Document {
+        ["node": own, "term": replica.term, "fromLeader": replica.isLeader, "time": server.loop.wallMilliseconds]
+    }
+
+    /// Encodes a document that may be large on another thread.
+    func send(_ document: Document, _ answer: @escaping Answer) {
+        replica.compute({ [whole = source + document] in whole.response }, answer)
+    }
+
+    /// Asks `nodes` at the same time; this node may be among them. A document is nil if its node does not answer.
+    func ask(_ nodes: [NodeID], _ path: String, _ question: Document, _ done: @escaping ([JSONValue?]) -> Void) {
+        let body = question.response.body
+        var documents = [JSONValue?](repeating: nil, count: nodes.count)
+        var missing = nodes.count
+        for (place, node) in nodes.enumerated() {
+            let take = { (response: HTTPResponse?) in
+                documents[place] = response?.document
+                missing -= 1
+                if missing == 0 { done(documents) }
+            }
+            if node == own {
+                carryOut(path, body, take)
+            } else if !server.ask(node, path, body, on: .api, within: Self.peerNanoseconds, take) {
+                take(nil)
+            }
+        }
+    }
+
+    /// All members, and this node even if it is none; sorted.
+    var nodes: [NodeID] { Set(server.knownMembers + [own]).sorted() }
+
+    func isVoter(_ node: NodeID) -> Bool { replica.raft.membership.voters.contains(node.rawValue) }
+
+    /// Calls `visit` for each number below `count`, then `done`. All requests together take one step in a turn.
+    func inSteps(_ count: Int, perStep: Int, _ visit: @escaping (Int) -> Void, then done: @escaping () -> Void) {
+        var rest = 0..<count
+        steps.append {
+            for position in rest.prefix(perStep) { visit(position) }
+            rest = rest.dropFirst(perStep)
+            if rest.isEmpty { done() }
+            return !rest.isEmpty
+        }
+        if steps.count == 1 { server.loop.soon(takeStep) }
+    }
+
+    private func takeStep() {
+        let step = steps[0]
+        if step() { steps.append(step) }
+        steps.removeFirst()
+        if !steps.isEmpty { server.loop.soon(takeStep) }
+    }
+}
+
+extension HTTPResponse {
+    /// The JSON object in the body; nil if the response tells of an error.
+    fileprivate var document: JSONValue? {
+        do {
+            return status == 200 ? .object(try body.jsonMembers()) : nil
+        } catch {
+            return nil
+        }
+    }
+}

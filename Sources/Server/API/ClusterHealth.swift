@@ -1,0 +1,90 @@
+import Bytes
+import Ports
+
+/// Judges the reports of all nodes. Red means that clients are refused now. Yellow means that they are served, but an
+/// operator should act.
+struct ClusterHealth {
+    struct Member {
+        let id: NodeID
+        let isConnected: Bool
+        /// The node's `AdminAPI.report`; nil if it does not answer.
+        let report: JSONValue?
+        /// Log entries that the node's disk lacks, according to the leader.
+        let lag: Int64?
+
+        var isReachable: Bool { report != nil }
+    }
+
+    /// Lag from which a follower counts as behind. Under load, a few hundred entries are on their way at any time.
+    private static let largeLag: Int64 = 10_000
+    private static let largeClockDifferenceMilliseconds: Int64 = 10_000
+
+    private var alarms: [Document] = []
+    private var colour = "green"
+    private var summary: String
+
+    /// `best` is the leader's report, or else that of this node.
+    init(_ members: [Member], leader: Int64?, best: JSONValue) {
+        let nodes = members.count == 1 ? "the only node is" : "all \(members.count) nodes are"
+        summary = "Everything is all right: \(nodes) up."
+        if leader == nil {
+            let count = members.count { $0.isReachable }
+            raise(
+                "red", "no-leader", nil, "No node leads, so clients can neither write nor read.",
+                "\(count) of \(members.count) nodes answer. A majority of the voters must run and reach each other.")
+        }
+        if best["status"]?["intakeStopped"]?.flag == true {
+            raise(
+                "red", "intake-stopped", nil, "Messages are refused, because disks are low on space.",
+                "Free disk space, shorten the retention of large topics, or delete topics.")
+        }
+        if let count = best["blockedTopics"]?.int, count > 0 {
+            raise(
+                "red", "too-few-copies", nil,
+                "\(count == 1 ? "1 topic refuses" : "\(count) topics refuse") acks=all, because too few nodes answer.",
+                "Start the missing nodes, or lower min.insync.replicas of these topics.")
+        }
+        for member in members { judge(member, time: best["source"]?["time"]?.int ?? 0) }
+    }
+
+    var document: Document { ["health": colour, "summary": summary, "alarms": alarms] }
+
+    private mutating func judge(_ member: Member, time: Int64) {
+        let id = member.id
+        guard let report = member.report, let status = report["status"] else {
+            let advice = member.isConnected
+                ? "It is connected, so it hangs or runs an older build. Read its log."
+                : "Start it, or check the network. If its machine is lost, run 'holdfast cluster remove --node \(id)'."
+            return raise("yellow", "node-down", id, "Node \(id) does not answer.", advice)
+        }
+        if status["disk"]?["low"]?.flag == true {
+            raise("yellow", "disk-low", id, "Node \(id) is low on disk space.", "Free space on its data disk.")
+        }
+        if status["rejoining"]?.flag == true || status["oldCopy"]?.flag == true {
+            raise(
+                "yellow", "rejoining", id, "Node \(id) may have lost entries, and fetches them again.",
+                "Keep all other nodes running until it has caught up.")
+        } else if let lag = member.lag, lag >= Self.largeLag {
+            raise(
+                "yellow", "behind", id, "Node \(id) is \(lag) log entries behind.",
+                "After a restart, wait. If the lag keeps growing, check its disk and its network.")
+        }
+        if report["damaged"]?.flag == true {
+            raise(
+                "yellow", "damaged", id, "Node \(id) has damaged log entries.",
+                "It fetches copies from the other nodes. Check its disk.")
+        }
+        let own = report["source"]?["time"]?.int ?? time
+        if (own &- time).magnitude >= Self.largeClockDifferenceMilliseconds {
+            raise(
+                "yellow", "clock", id, "The clock of node \(id) differs by \((own &- time).magnitude / 1000) seconds.",
+                "Synchronise the clocks of all machines.")
+        }
+    }
+
+    /// The first alarm sets the colour and the summary.
+    private mutating func raise(_ level: String, _ code: String, _ node: NodeID?, _ text: String, _ advice: String) {
+        if alarms.isEmpty { (colour, summary) = (level, level == "red" ? text : text + " Clients are still served.") }
+        alarms.append(["level": level, "code": code, "node": node, "text": text, "advice": advice])
+    }
+}

@@ -1,0 +1,227 @@
+import Broker
+import Bytes
+import Compression
+import Glibc
+import Node
+import Records
+
+/// Messages that a caller of `/messages` wants.
+struct MessageQuery: Sendable {
+    /// Largest product of `limit` and `maximumBytes`.
+    private static let answerBytes = 4 << 20
+
+    let isNewestFirst: Bool
+    let limit: Int
+    /// Size to which keys and values are cut.
+    let maximumBytes: Int
+    /// Earliest timestamp, in milliseconds since 1970.
+    let time: Int64?
+    private let key: ByteSlice?
+    private let text: [UInt8]
+
+    init(_ given: inout Parameters) throws(AdminProblem) {
+        isNewestFirst = try given.choice("order", "newest", "oldest") == "newest"
+        limit = try given.integer("limit", in: 1...200) ?? 50
+        maximumBytes = try given.integer("maxBytes", in: 0...Self.answerBytes / limit) ?? 4096
+        time = try given.integer("time").map { Int64($0) }
+        key = try given.text("key", most: 4096).map { ByteSlice($0.bytes) }
+        text = try given.text("contains")?.bytes ?? []
+    }
+
+    /// Whether most records may not match, so that it pays to read many at once.
+    var isSelective: Bool { key != nil || !text.isEmpty }
+
+    /// `bytes` are the record as it is stored.
+    func matches(_ record: Record, _ bytes: ByteSlice) -> Bool {
+        record.timestamp >= time ?? .min && (key == nil || record.key == key)
+            && bytes.withUnsafeBytes { $0.contains(bytes: text) }
+    }
+}
+
+/// Finds the newest or the oldest matching messages of some partitions. It scans one partition after the other, and
+/// keeps the best `limit` messages. Another thread decodes the batches.
+final class MessageSearch {
+    /// Bytes that one search decodes. Each partition gets an equal share, and at least one batch.
+    private static let budget = 16 << 20
+
+    private let replica: Replica
+    private let query: MessageQuery
+    private let ranges: [(key: PartitionKey, offsets: Range<Int64>)]
+    private let done: (Document) -> Void
+    /// For each partition that was scanned, the part of its range that the answer does not cover.
+    private var rests: [Range<Int64>] = []
+    private var best: [PartitionScan.Found] = []
+    private var unreadable = 0
+
+    init(
+        _ replica: Replica, _ query: MessageQuery, _ ranges: [(key: PartitionKey, offsets: Range<Int64>)],
+        done: @escaping (Document) -> Void
+    ) {
+        self.replica = replica
+        self.query = query
+        self.ranges = ranges
+        self.done = done
+    }
+
+    /// Begins with the next partition.
+    func run() {
+        guard rests.count < ranges.count else { return done(document) }
+        let (key, offsets) = ranges[rests.count]
+        var scan = PartitionScan(
+            query: query, key: key, place: rests.count, rest: offsets, budget: Self.budget / ranges.count,
+            cutoff: best.count == query.limit ? best.last?.rank : nil)
+        guard let time = query.time, !offsets.isEmpty else { return proceed(scan) }
+        replica.search(key, reaching: time, from: offsets.lowerBound) { [self] outcome in
+            switch outcome {
+            case .found(let range): scan.skip(before: range.baseOffset)
+            case .none: scan.skip(before: .max)
+            case .unreadable: scan.isOver = true
+            }
+            proceed(scan)
+        }
+    }
+
+    private func proceed(_ scan: PartitionScan) {
+        var scan = scan
+        scan.skip(before: replica.broker.partition(scan.key)?.logStartOffset ?? .max)
+        if scan.rest.isEmpty || scan.isOver { return merge(scan) }
+        let count = query.isSelective ? .max : query.limit
+        replica.browse(scan.key, scan.rest, fromEnd: query.isNewestFirst, count: count) { [self, scan] batches in
+            guard let batches, let transactions = replica.broker.partition(scan.key)?.transactions else {
+                return merge(scan)
+            }
+            let settled = replica.broker.queue(ofTopic: scan.key.topic)?.settled
+            replica.compute({ scan.advanced(over: batches, transactions, settled: settled) }, proceed)
+        }
+    }
+
+    private func merge(_ scan: PartitionScan) {
+        rests.append(scan.rest)
+        unreadable += scan.unreadable
+        best = (best + scan.found).sorted { $0.rank < $1.rank }
+        // Dropped messages belong to the next request. The best one of each partition comes last, and so counts.
+        while best.count > query.limit, let dropped = best.popLast() {
+            let rest = rests[dropped.place]
+            rests[dropped.place] = query.isNewestFirst
+                ? min(rest.lowerBound, dropped.offset)..<dropped.offset + 1 : dropped.offset..<rest.upperBound
+        }
+        run()
+    }
+
+    private var document: Document {
+        let covered = zip(ranges, rests).map { range, rest in
+            query.isNewestFirst
+                ? (rest.upperBound, range.offsets.upperBound) : (range.offsets.lowerBound, rest.lowerBound)
+        }
+        return [
+            "messages": best.map { $0.document }, "from": covered.map { "\($0.0)" }.joined(separator: ","),
+            "before": covered.map { "\($0.1)" }.joined(separator: ","), "more": rests.contains { !$0.isEmpty },
+            "unreadable": unreadable,
+        ]
+    }
+}
+
+/// Progress of a `MessageSearch` in one partition.
+private struct PartitionScan: Sendable {
+    struct Found: Sendable {
+        let place: Int
+        let offset: Int64
+        /// Order among all partitions, lowest first. It follows the timestamps, but never falls within a partition.
+        let rank: Int64
+        let document: Document
+    }
+
+    /// Least cost of a batch, in bytes, so that the budget also bounds the number of reads.
+    private static let batchCost = 1024
+
+    let query: MessageQuery
+    let key: PartitionKey
+    /// Position of the partition in the search.
+    let place: Int
+    /// Offsets that were not looked at yet.
+    var rest: Range<Int64>
+    var budget: Int
+    /// Rank from which messages are of no use, because other partitions have enough better ones.
+    let cutoff: Int64?
+    var found: [Found] = []
+    var unreadable = 0
+    var isOver = false
+
+    mutating func skip(before offset: Int64) {
+        rest = min(max(rest.lowerBound, offset), rest.upperBound)..<rest.upperBound
+    }
+
+    /// Takes all offsets up to the far end of `offsets` out of `rest`.
+    private mutating func pass(_ offsets: Range<Int64>) {
+        guard query.isNewestFirst else { return skip(before: offsets.upperBound) }
+        rest = rest.lowerBound..<max(min(rest.upperBound, offsets.lowerBound), rest.lowerBound)
+    }
+
+    func advanced(
+        over batches: BrowsedBatches, _ transactions: PartitionTransactions, settled: OffsetRanges?
+    ) -> PartitionScan {
+        var scan = self
+        let all = batches.split()
+        if all == nil { scan.unreadable += 1 }
+        for (bytes, header) in query.isNewestFirst ? (all ?? []).reversed() : all ?? [] where !scan.isOver {
+            let offsets = header.baseOffset..<max(header.lastOffset &+ 1, header.baseOffset)
+            guard offsets.overlaps(scan.rest) else { continue }
+            do {
+                if !header.isControl { try scan.take(bytes, header, transactions, settled) }
+            } catch {
+                scan.unreadable += 1
+                if case CompressionError.tooLarge = error { scan.budget = 0 }
+            }
+            scan.budget -= Self.batchCost
+            if !scan.isOver { scan.pass(offsets) }
+            if scan.budget <= 0 { scan.isOver = true }
+        }
+        if !scan.isOver { scan.pass(batches.offsets) }
+        scan.budget -= Self.batchCost
+        if scan.budget <= 0 { scan.isOver = true }
+        return scan
+    }
+
+    private mutating func take(
+        _ batch: ByteSlice, _ header: RecordBatchHeader, _ transactions: PartitionTransactions, _ settled: OffsetRanges?
+    ) throws {
+        let body = try Compression.records(of: batch, header)
+        budget -= body.count
+        // Headers are decoded only for the messages of the answer: one record can have millions.
+        var records = RecordIterator(header: header, body: body, skipsHeaders: true)
+        var matches: [(record: Record, bytes: ByteSlice)] = []
+        while let record = try records.next() {
+            let bytes = body.slice(records.extent.lowerBound, records.extent.count)
+            guard rest.contains(record.offset), settled?.contains(record.offset) != true, query.matches(record, bytes)
+            else { continue }
+            if matches.count == 2 * query.limit {
+                if !query.isNewestFirst { break }
+                matches.removeFirst(query.limit)
+            }
+            matches.append((record, bytes))
+        }
+        for (record, bytes) in query.isNewestFirst ? matches.reversed() : matches {
+            let rank = max(query.isNewestFirst ? ~record.timestamp : record.timestamp, found.last?.rank ?? .min)
+            if let cutoff, rank >= cutoff { return isOver = true }
+            let message = MessageDocument(record: record, bytes: bytes, batch: header, maximumBytes: query.maximumBytes)
+            let document: Document = ["partition": key.partition] + message.document(transactions)
+            found.append(Found(place: place, offset: record.offset, rank: rank, document: document))
+            pass(record.offset..<record.offset + 1)
+            if found.count == query.limit { return isOver = true }
+        }
+    }
+}
+
+extension UnsafeRawBufferPointer {
+    /// Whether `wanted` occurs in these bytes. `memchr` is many times faster than the standard library's search.
+    func contains(bytes wanted: [UInt8]) -> Bool {
+        guard let first = wanted.first else { return true }
+        guard var start = baseAddress, count >= wanted.count else { return false }
+        let end = start + (count - wanted.count + 1)
+        while let found = memchr(start, Int32(first), end - start) {
+            if memcmp(found, wanted, wanted.count) == 0 { return true }
+            start = UnsafeRawPointer(found) + 1
+        }
+        return false
+    }
+}

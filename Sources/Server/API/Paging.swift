@@ -1,0 +1,54 @@
+import Bytes
+
+/// Rows that a caller asks for.
+struct Paging {
+    private let start: Int
+    private let limit: Int
+
+    init(_ given: inout Parameters) throws(AdminProblem) {
+        start = try given.integer("start") ?? 0
+        limit = try given.integer("limit", in: 1...1000) ?? 100
+    }
+
+    func rows(of count: Int) -> Range<Int> { (0..<count).dropFirst(start).prefix(limit) }
+}
+
+/// Text that a name must contain. The case of ASCII letters is ignored.
+struct NameSearch {
+    let text: ByteString
+
+    init(_ given: inout Parameters) throws(AdminProblem) {
+        text = ByteString(try given.text("search")?.bytes.map(Self.lowered) ?? [])
+    }
+
+    private static func lowered(_ byte: UInt8) -> UInt8 { byte &- UInt8(ascii: "A") < 26 ? byte | 0x20 : byte }
+
+    /// `name` is only made if there is a text to look for. Only its first 1024 bytes count.
+    func matches(_ name: @autoclosure () -> String) -> Bool {
+        text.isEmpty || name().utf8.prefix(1024).map(Self.lowered).withUnsafeBytes { $0.contains(bytes: text.bytes) }
+    }
+}
+
+extension AdminAPI {
+    /// Makes one page of a list with `count` items, in steps. `weigh` returns nil for items to leave out. Heavy items
+    /// come first, and equal ones keep their order. `row` returns nil if the item was deleted meanwhile.
+    func list(
+        _ count: Int, _ paging: Paging, perStep: Int, weigh: @escaping (Int) -> Int64?,
+        row: @escaping (Int) -> Document?, then done: @escaping (_ total: Int, _ rows: [Document]) -> Void
+    ) {
+        var items: [(position: Int, weight: Int64)] = []
+        inSteps(count, perStep: perStep) { position in
+            if let weight = weigh(position) { items.append((position, weight)) }
+        } then: { [self] in
+            let (all, wanted) = (items, paging.rows(of: items.count))
+            replica.compute({ all.sorted { $0.weight > $1.weight }[wanted].map { $0.position } }) { [self] positions in
+                var rows: [Document] = []
+                inSteps(positions.count, perStep: min(perStep, 50)) { place in
+                    if let document = row(positions[place]) { rows.append(document) }
+                } then: {
+                    done(all.count, rows)
+                }
+            }
+        }
+    }
+}
