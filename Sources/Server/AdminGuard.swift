@@ -34,7 +34,7 @@ struct AdminGuard {
 
     /// What the token of `request` allows, for `/api/v1/access`.
     func access(of request: HTTPRequest, isLocal: Bool) -> Document {
-        let token = Self.token(of: request)
+        let token = Self.bearer(of: request).flatMap { AdminToken($0) }
         let kind = token == nil ? "none" : token == tokens?.admin ? "admin" : token == tokens?.read ? "read" : "none"
         return ["token": kind, "messages": kind != "none" || showsMessages(to: request, isLocal: isLocal)]
     }
@@ -45,9 +45,9 @@ struct AdminGuard {
         return hasOpenReads && hasOpenClients && isLocal && !isProxied
     }
 
-    private static func token(of request: HTTPRequest) -> AdminToken? {
+    private static func bearer(of request: HTTPRequest) -> String? {
         let words = request.header("authorization")?.split(separator: " ") ?? []
-        return words.count == 2 && words[0].lowercased() == "bearer" ? AdminToken(String(words[1])) : nil
+        return words.count == 2 && words[0].lowercased() == "bearer" ? String(words[1]) : nil
     }
 
     /// Recognises requests of foreign web pages. A page can point its own name at this port (DNS rebinding), but the
@@ -79,10 +79,11 @@ struct AdminGuard {
                 403, "no-key", "this node has no cluster key, so it accepts no token; "
                     + "copy \(ClusterKey.fileName) into its data directory and restart it")
         }
-        guard let token = Self.token(of: request) else {
+        guard let text = Self.bearer(of: request) else {
             return AdminProblem(
                 401, "no-token", "this request needs a token; give --key-file or --token-file ('holdfast help token')")
         }
+        let token = AdminToken(text)
         if token == tokens.admin { return nil }
         guard token == tokens.read else {
             return AdminProblem(

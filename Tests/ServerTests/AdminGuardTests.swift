@@ -19,6 +19,15 @@ import Testing
             ?? "served"
     }
 
+    @Test func thePageIsOpenAndMessagesAreNot() throws {
+        #expect(try verdict("GET /", hasOpenReads: false) == "served")
+        #expect(try verdict("GET /api/v1/openapi.json", hasOpenReads: false) == "served")
+        #expect(try verdict("GET /api/v1/topics", hasOpenReads: false) == "no-token")
+        #expect(try verdict("GET /api/v1/messages") == "no-token")
+        #expect(try verdict("GET /api/v1/%6dessages") == "no-token")
+        #expect(try verdict("GET /api/v1/messages", bearer(.read)) == "served")
+    }
+
     @Test(arguments: ["POST /cluster/remove", "POST /any/later/route", "POST /health/live"])
     func everyChangeNeedsTheAdminToken(_ line: String) throws {
         #expect(try verdict(line, bearer(.admin)) == "served")
