@@ -1,6 +1,5 @@
 import Broker
 import Bytes
-import KafkaWire
 import Node
 
 /// Sums over some committed offsets of a group.
@@ -13,6 +12,26 @@ struct GroupLag {
     var document: Document {
         ["committed": end - records, "end": end, "lag": records, "lagMilliseconds": milliseconds]
     }
+}
+
+/// Partitions of a group and their readers. A group may have very many, so another thread makes this.
+private struct GroupLayout: Sendable {
+    typealias Member = (id: String, document: Document, partitions: [PartitionKey])
+
+    private let names: [UInt32: String]
+    /// Sorted by the names of their topics.
+    let keys: [PartitionKey]
+    private(set) var owners: [PartitionKey: String] = [:]
+    private(set) var members = JSONValue.null
+
+    init(_ keys: [PartitionKey], _ members: [Member], names: [UInt32: String]) {
+        self.names = names
+        self.keys = Set(keys).map { (names[$0.topic] ?? "", $0) }.sorted { $0 < $1 }.map { $0.1 }
+        for member in members { for key in member.partitions { owners[key] = member.id } }
+        self.members = members.map { $0.document + ["id": $0.id, "partitions": $0.partitions.map(place)] }.jsonValue
+    }
+
+    func place(_ key: PartitionKey) -> Document { ["topic": names[key.topic] ?? "", "partition": key.partition] }
 }
 
 /// Reads of consumer groups. Members are those of the replicated state, so every node knows them.
@@ -53,32 +72,31 @@ extension AdminAPI {
         guard let group = broker.group(named: name) else {
             throw AdminProblem(404, "not-found", "there is no group '\(name)'")
         }
-        var owners: [PartitionKey: String] = [:]
-        let members = members(of: group).map { id, document, keys -> Document in
-            for key in keys { owners[key] = id }
-            return document + ["id": id, "partitions": keys.map(place)]
+        let (members, offsets) = (members(of: group), broker.offsets(ofGroup: name))
+        let head = listing(of: group) + ["assignor": group.membership?.assignor ?? group.generation.protocolName ?? ""]
+        let keys = offsets.map { $0.key } + members.flatMap { $0.partitions }
+        var names: [UInt32: String] = [:]
+        var sum = GroupLag()
+        inSteps(keys.count, perStep: 1000) { [self] position in
+            names[keys[position].topic] = broker.name(ofTopic: keys[position].topic)
+            if position < offsets.count { add(offsets[position], to: &sum) }
+        } then: { [self] in
+            replica.compute({ [names] in GroupLayout(keys, members, names: names) }) { [self] layout in
+                let progress = layout.keys[paging.rows(of: layout.keys.count)].map { key in
+                    layout.place(key) + self.progress(key, offsets.offset(of: key)) + ["member": layout.owners[key]]
+                }
+                let rest: Document = ["members": layout.members, "total": layout.keys.count, "progress": progress]
+                send(head + sum.document + rest, answer)
+            }
         }
-        let offsets = broker.offsets(ofGroup: name)
-        let keys = Set(offsets.map { $0.key } + owners.keys).map { (broker.name(ofTopic: $0.topic) ?? "", $0) }
-            .sorted { $0 < $1 }
-        let progress = keys[paging.rows(of: keys.count)].map { _, key -> Document in
-            let committed = offsets.offset(of: key)
-            let lag = committed.map { self.lag(of: [$0]) }
-            let figures: Document = [
-                "committed": committed?.offset, "end": broker.partition(key)?.endOffset ?? 0, "lag": lag?.records,
-                "lagMilliseconds": lag?.milliseconds, "committedAt": committed?.committedAt, "member": owners[key],
-            ]
-            return place(key) + figures
-        }
-        let rest: Document = [
-            "assignor": group.membership?.assignor ?? group.generation.protocolName ?? "", "members": members,
-            "total": keys.count, "progress": progress,
-        ]
-        send(listing(of: group) + lag(of: offsets).document + rest, answer)
     }
 
-    func place(_ key: PartitionKey) -> Document {
-        ["topic": broker.name(ofTopic: key.topic) ?? "", "partition": key.partition]
+    private func progress(_ key: PartitionKey, _ committed: CommittedOffset?) -> Document {
+        let lag = committed.map { self.lag(of: [$0]) }
+        return [
+            "committed": committed?.offset, "end": broker.partition(key)?.endOffset ?? 0, "lag": lag?.records,
+            "lagMilliseconds": lag?.milliseconds, "committedAt": committed?.committedAt,
+        ]
     }
 
     private func listing(of group: ConsumerGroup) -> Document {
@@ -86,7 +104,7 @@ extension AdminAPI {
         return ["name": group.name, "state": server.kafka.state(of: group), "protocol": kind]
     }
 
-    private func members(of group: ConsumerGroup) -> [(id: String, document: Document, partitions: [PartitionKey])] {
+    private func members(of group: ConsumerGroup) -> [GroupLayout.Member] {
         guard let membership = group.membership else {
             return group.generation.members.map {
                 let document: Document = ["instance": $0.instance, "client": $0.clientID, "host": $0.clientHost]
@@ -101,17 +119,19 @@ extension AdminAPI {
 
     func lag(of offsets: [CommittedOffset]) -> GroupLag {
         var sum = GroupLag()
-        for offset in offsets {
-            guard let records = broker.lag(behind: offset), let end = broker.partition(offset.key)?.endOffset else {
-                continue
-            }
-            sum.end += end
-            sum.records += records
-            guard records > 0 else { continue }
-            let age = age(ofBatchAt: end - records, offset.key)
-            sum.milliseconds = age.flatMap { age in sum.milliseconds.map { max($0, age) } }
-        }
+        for offset in offsets { add(offset, to: &sum) }
         return sum
+    }
+
+    private func add(_ offset: CommittedOffset, to sum: inout GroupLag) {
+        guard let records = broker.lag(behind: offset), let end = broker.partition(offset.key)?.endOffset else {
+            return
+        }
+        sum.end += end
+        sum.records += records
+        guard records > 0 else { return }
+        let age = age(ofBatchAt: end - records, offset.key)
+        sum.milliseconds = age.flatMap { age in sum.milliseconds.map { max($0, age) } }
     }
 
     /// Age in milliseconds. If the index is on disk, this begins to read it for the next caller, and returns nil.

@@ -45,11 +45,11 @@ extension AdminAPI {
         let partition = topic.partitions[try partitions(number, of: topic).lowerBound]
         let key = PartitionKey(topic: topic.number, partition: UInt32(number))
         let isDeleted = offset < partition.logStartOffset
-        let known: Document = [
-            "offset": offset, "state": isDeleted ? "deleted" : offset < partition.endOffset ? "committed" : "absent",
+        let head: Document = [
+            "topic": name, "partition": number, "offset": offset,
+            "state": isDeleted ? "deleted" : offset < partition.endOffset ? "committed" : "absent",
             "settled": topic.queue.map { isDeleted || $0.settled.contains(offset) },
         ]
-        let head = place(key) + known
         var ranges: [StoredRange] = []
         guard case .missing(let place) = replica.locate(key, from: offset, maximumBytes: 0, into: &ranges) else {
             return trace(ranges.first?.index, head, answer)

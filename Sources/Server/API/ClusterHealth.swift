@@ -31,7 +31,8 @@ struct ClusterHealth {
             let count = members.count { $0.isReachable }
             raise(
                 "red", "no-leader", nil, "No node leads, so clients can neither write nor read.",
-                "\(count) of \(members.count) nodes answer. A majority of the voters must run and reach each other.")
+                "\(count) of \(members.count) nodes answer. A majority of the voters must run and reach each other. "
+                    + "If the others run, the node that you are asking is cut off from them.")
         }
         if best["status"]?["intakeStopped"]?.flag == true {
             raise(

@@ -133,6 +133,8 @@ private struct PartitionScan: Sendable {
 
     /// Least cost of a batch, in bytes, so that the budget also bounds the number of reads.
     private static let batchCost = 1024
+    /// Cost of a batch that cannot be decoded. It may have failed only after many megabytes.
+    private static let failureCost = 8 << 20
 
     let query: MessageQuery
     let key: PartitionKey
@@ -170,7 +172,7 @@ private struct PartitionScan: Sendable {
                 if !header.isControl { try scan.take(bytes, header, transactions, settled) }
             } catch {
                 scan.unreadable += 1
-                if case CompressionError.tooLarge = error { scan.budget = 0 }
+                scan.budget -= Self.failureCost
             }
             scan.budget -= Self.batchCost
             if !scan.isOver { scan.pass(offsets) }
