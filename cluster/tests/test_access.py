@@ -5,6 +5,7 @@ import json
 import socket
 import ssl
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import aiokafka
 import confluent_kafka
@@ -70,7 +71,7 @@ def client_certificate(folder):
 def write(settings, topic, values):
     """Writes to partition 0. Returns the first error, or None."""
     errors = []
-    producer = confluent_kafka.Producer({**settings, "acks": "all", "message.timeout.ms": 20_000})
+    producer = confluent_kafka.Producer({"message.timeout.ms": 20_000, **settings, "acks": "all"})
     for value in values:
         producer.produce(topic, value, partition=0, on_delivery=lambda error, _: error and errors.append(error))
     assert producer.flush(SECONDS) == 0
@@ -149,37 +150,46 @@ def test_commands_connect_through_every_listener(secure, certificates, scratch):
         assert code == 0 and out.split() == [str(each) for each in range(number + 1)], err
     # Common mistakes get an error that names the cause.
     tls, sasl, plain = (addresses(secure, door) for door in (SSL, SASL, 0))
-    for flags, variables, expected in (
-            (("--bootstrap", tls), {}, ("may want TLS",)),
-            (("--bootstrap", plain, "--tls"), {}, ("may have no TLS",)),
-            (("--bootstrap", tls, "--tls"), {}, ("is not trusted", "--tls-ca FILE")),
-            (("--bootstrap", tls.replace("127.0.0.1", "127.1"), *trusting), {}, ("is not trusted", "mismatch")),
-            (("--bootstrap", tls, "--tls-ca", certificates / "ca.crt"), {}, ("certificate required",)),
-            (("--bootstrap", tls, "--tls-ca", certificates / "ca.key"), {}, ("ca.key holds no usable certificate",)),
-            (("--bootstrap", tls, "--tls-ca", certificates / "gone"), {}, ("gone does not exist",)),
-            (("--bootstrap", sasl), {}, ("may want a login",)),
-            (("--bootstrap", plain, "--login", "alice"), {"HOLDFAST_PASSWORD": "x"}, ("takes no logins",)),
-            (("--bootstrap", sasl, "--login", "alice"), {"HOLDFAST_PASSWORD": "x"}, ("'alice'", "password is wrong"))):
-        code, _, err = run("topic", "list", *flags, seconds=20, **variables)
+    mistakes = (
+        (("--bootstrap", tls), {}, ("may want TLS",)),
+        (("--bootstrap", plain, "--tls"), {}, ("may have no TLS",)),
+        (("--bootstrap", tls, "--tls"), {}, ("is not trusted", "--tls-ca FILE")),
+        (("--bootstrap", tls.replace("127.0.0.1", "127.1"), *trusting), {}, ("is not trusted", "mismatch")),
+        (("--bootstrap", tls, "--tls-ca", certificates / "ca.crt"), {}, ("certificate required",)),
+        (("--bootstrap", tls, "--tls-ca", certificates / "ca.key"), {}, ("ca.key holds no usable certificate",)),
+        (("--bootstrap", tls, "--tls-ca", certificates / "gone"), {}, ("gone does not exist",)),
+        (("--bootstrap", sasl), {}, ("may want a login",)),
+        (("--bootstrap", plain, "--login", "alice"), {"HOLDFAST_PASSWORD": "x"}, ("takes no logins",)),
+        (("--bootstrap", sasl, "--login", "alice"), {"HOLDFAST_PASSWORD": "x"}, ("'alice'", "password is wrong")))
+    # Some of the commands try for 5 s, so they run side by side.
+    with ThreadPoolExecutor(len(mistakes)) as pool:
+        results = pool.map(lambda mistake: run("topic", "list", *mistake[0], seconds=20, **mistake[1]), mistakes)
+    for (flags, _, expected), (code, _, err) in zip(mistakes, results):
         assert code == 1 and all(words in err for words in expected), (flags, err)
     insecure = ("--bootstrap", tls, "--tls-insecure", *shown)
     assert run("topic", "list", *insecure)[0] == 0
 
 
+def assert_login_is_refused(settings):
+    errors = []
+    client = confluent_kafka.Producer({**settings, "error_cb": errors.append})
+    wait_until(lambda: client.poll(0.1) or errors, SECONDS, "an error")
+    assert errors[0].code() == confluent_kafka.KafkaError._AUTHENTICATION, errors[0]
+
+
 def test_wrong_passwords_and_unknown_users_are_refused(secure, certificates):
     for mechanism in MECHANISMS:
         for user, password in (("alice", "wrong"), ("nobody", "nobody-secret")):
-            errors = []
-            settings = login(secure, certificates, user, mechanism, password=password)
-            client = confluent_kafka.Producer({**settings, "error_cb": errors.append})
-            wait_until(lambda: client.poll(0.1) or errors, SECONDS, "an error")
-            assert errors[0].code() == confluent_kafka.KafkaError._AUTHENTICATION, errors[0]
+            assert_login_is_refused(login(secure, certificates, user, mechanism, password=password))
     assert metric(secure, "holdfast_kafka_refused_logins_total") >= 6
     # A deleted user cannot log in.
     tool(secure, "user", "delete", "bob")
     assert tool(secure, "user", "list").split() == ["alice"]
-    error = write(login(secure, certificates, "bob"), "any", [b"x"])
-    assert error is not None
+    bob, deleted = login(secure, certificates, "bob"), max(node.status()["applied"] for node in secure.nodes)
+    for node in secure.nodes:
+        wait_until(lambda: node.status()["applied"] >= deleted, SECONDS, "every node to know of the deletion")
+    assert_login_is_refused(bob)
+    assert write({**bob, "message.timeout.ms": 2000}, "any", [b"x"]) is not None
     assert "RESOURCE_NOT_FOUND" in tool(secure, "user", "delete", "bob", code=1)
 
 

@@ -5,6 +5,7 @@ import pty
 import shutil
 import socket
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -13,26 +14,44 @@ from test_commands import run
 
 # Seconds within which a command must give up. It tries for 5 s, but the machine may be busy.
 SOON = 20
+KAFKA_COMMANDS = ["topic list", "topic create t", "produce t", "consume t", "group list", "user list", "acl list",
+                  "quota list", "bench t"]
+ADMIN_COMMANDS = ["status", "health", "cluster transfer --to 2", "cluster remove --node 2",
+                  "outcome --producer-id 1 --epoch 0 --sequence 0 --topic t --partition 0"]
 
 
-@pytest.fixture
-def closed():
+def closed_address():
     """An address at which nothing listens."""
     return f"127.0.0.1:{free_ports(1, 6000).of('kafka', 1)}"
 
 
-@pytest.mark.parametrize("command", ["topic list", "topic create t", "produce t", "consume t", "group list",
-                                     "user list", "acl list", "quota list", "bench t"])
-def test_a_closed_kafka_port_is_named_soon(command, closed):
-    code, _, err = run(*command.split(), "--bootstrap", closed, stdin="x\n", seconds=SOON)
-    assert code == 1 and closed in err and "refused" in err, err
+@pytest.fixture
+def closed():
+    return closed_address()
 
 
-@pytest.mark.parametrize("command", ["status", "health", "cluster transfer --to 2", "cluster remove --node 2",
-                                     "outcome --producer-id 1 --epoch 0 --sequence 0 --topic t --partition 0"])
-def test_a_closed_admin_port_is_named_soon(command, closed):
-    code, out, err = run(*command.split(), "--admin", closed, seconds=SOON)
-    assert code == 1 and closed in out + err and "refused" in out + err, out + err
+@pytest.fixture(scope="module")
+def attempts():
+    """A closed address, and the future result of each command there. The commands wait side by side."""
+    address = closed_address()
+    flags = dict.fromkeys(KAFKA_COMMANDS, "--bootstrap") | dict.fromkeys(ADMIN_COMMANDS, "--admin")
+    with ThreadPoolExecutor(len(flags)) as pool:
+        return address, {command: pool.submit(run, *command.split(), flag, address, stdin="x\n", seconds=SOON)
+                         for command, flag in flags.items()}
+
+
+@pytest.mark.parametrize("command", KAFKA_COMMANDS)
+def test_a_closed_kafka_port_is_named_soon(command, attempts):
+    address, results = attempts
+    code, _, err = results[command].result()
+    assert code == 1 and address in err and "refused" in err, err
+
+
+@pytest.mark.parametrize("command", ADMIN_COMMANDS)
+def test_a_closed_admin_port_is_named_soon(command, attempts):
+    address, results = attempts
+    code, out, err = results[command].result()
+    assert code == 1 and address in out + err and "refused" in out + err, out + err
 
 
 def test_addresses_of_other_services_are_reported(cluster):
