@@ -100,6 +100,13 @@ def test_all_nodes_serve_the_same_buckets(cluster):
     assert buckets[0] == buckets[1] == buckets[2]
 
 
+def test_the_scrape_configuration_fits_the_rules():
+    configuration = yaml.safe_load((MONITORING / "prometheus.yml").read_text())
+    assert configuration["rule_files"] == [RULES.name]
+    [pattern] = set(re.findall(r'job=~"(.*?)"', RULES.read_text()))
+    assert re.fullmatch(pattern, configuration["scrape_configs"][0]["job_name"])
+
+
 def promtool(prometheus, *words):
     done = subprocess.run([prometheus / "promtool", *words], capture_output=True, text=True, timeout=100)
     assert done.returncode == 0, done.stdout + done.stderr
