@@ -3,18 +3,106 @@
 // #embed is from C23. Clang offers it in every version of the language.
 #pragma clang diagnostic ignored "-Wc23-extensions"
 
+static const unsigned char actions_js[] = {
+#embed "files/actions.js"
+};
+static const unsigned char api_js[] = {
+#embed "files/api.js"
+};
+static const unsigned char app_js[] = {
+#embed "files/app.js"
+};
+static const unsigned char base_css[] = {
+#embed "files/base.css"
+};
+static const unsigned char chart_js[] = {
+#embed "files/chart.js"
+};
+static const unsigned char connections_js[] = {
+#embed "files/connections.js"
+};
+static const unsigned char dom_js[] = {
+#embed "files/dom.js"
+};
+static const unsigned char format_js[] = {
+#embed "files/format.js"
+};
+static const unsigned char groups_js[] = {
+#embed "files/groups.js"
+};
+static const unsigned char icon_svg[] = {
+#embed "files/icon.svg"
+};
+static const unsigned char icons_js[] = {
+#embed "files/icons.js"
+};
 static const unsigned char index_html[] = {
 #embed "files/index.html"
 };
+static const unsigned char message_js[] = {
+#embed "files/message.js"
+};
+static const unsigned char messages_js[] = {
+#embed "files/messages.js"
+};
 static const unsigned char openapi_json[] = {
 #embed "files/openapi.json"
+};
+static const unsigned char overview_js[] = {
+#embed "files/overview.js"
+};
+static const unsigned char parts_css[] = {
+#embed "files/parts.css"
+};
+static const unsigned char parts_js[] = {
+#embed "files/parts.js"
+};
+static const unsigned char payload_js[] = {
+#embed "files/payload.js"
+};
+static const unsigned char question_js[] = {
+#embed "files/question.js"
+};
+static const unsigned char queues_js[] = {
+#embed "files/queues.js"
+};
+static const unsigned char route_js[] = {
+#embed "files/route.js"
+};
+static const unsigned char topics_js[] = {
+#embed "files/topics.js"
+};
+static const unsigned char trace_js[] = {
+#embed "files/trace.js"
 };
 
 #define FILE_OF(name, bytes) {name, bytes, sizeof bytes}
 
 static const holdfast_page_file files[] = {
+    FILE_OF("actions.js", actions_js),
+    FILE_OF("api.js", api_js),
+    FILE_OF("app.js", app_js),
+    FILE_OF("base.css", base_css),
+    FILE_OF("chart.js", chart_js),
+    FILE_OF("connections.js", connections_js),
+    FILE_OF("dom.js", dom_js),
+    FILE_OF("format.js", format_js),
+    FILE_OF("groups.js", groups_js),
+    FILE_OF("icon.svg", icon_svg),
+    FILE_OF("icons.js", icons_js),
     FILE_OF("index.html", index_html),
+    FILE_OF("message.js", message_js),
+    FILE_OF("messages.js", messages_js),
     FILE_OF("openapi.json", openapi_json),
+    FILE_OF("overview.js", overview_js),
+    FILE_OF("parts.css", parts_css),
+    FILE_OF("parts.js", parts_js),
+    FILE_OF("payload.js", payload_js),
+    FILE_OF("question.js", question_js),
+    FILE_OF("queues.js", queues_js),
+    FILE_OF("route.js", route_js),
+    FILE_OF("topics.js", topics_js),
+    FILE_OF("trace.js", trace_js),
 };
 
 const holdfast_page_file *holdfast_page_file_at(size_t position) {

@@ -1,0 +1,210 @@
+// Everything that the page can change. Each function opens a question; nothing happens before the user confirms.
+
+import { post } from "./api.js";
+import { h } from "./dom.js";
+import { count, plural } from "./format.js";
+import { field, table } from "./parts.js";
+import { ask } from "./question.js";
+import { go, link, queueLink } from "./route.js";
+
+const HOUR = 3_600_000;
+const MOST_REDRIVEN = 1000;
+
+const optionalNumber = (text) => (text ? Number(text) : undefined);
+
+/** An object from lines of the form name=value. */
+function pairs(text, convert = (value) => value) {
+  return Object.fromEntries(text.split("\n").filter((line) => line.trim()).map((line) => {
+    const [, name, value] = line.match(/^([^=]+)=(.*)$/) ?? [];
+    if (!name) throw new Error(`“${line}” does not have the form name=value.`);
+    return [name.trim(), convert(value.trim())];
+  }));
+}
+
+/** Asks before something is destroyed. The user must type its name. */
+function askToDestroy(name, question) {
+  ask({
+    ...question, isDangerous: true, fields: () => field("Type its name to confirm", "name", { required: true }),
+    run(values) {
+      if (values.name !== name) throw new Error(`The name is “${name}”.`);
+      return question.run();
+    },
+  });
+}
+
+export const createTopic = () => ask({
+  title: "Create a topic?", text: "Every node keeps a copy of it.", confirm: "Create topic",
+  fields: () => [
+    field("Name", "name", { required: true }),
+    h("div.pair",
+      field("Partitions", "partitions", { type: "number", min: 1, value: 1, required: true }),
+      field("Keep messages for", "retention", {
+        options: [["", "the default time"], [HOUR, "1 hour"], [24 * HOUR, "1 day"], [168 * HOUR, "7 days"],
+          [720 * HOUR, "30 days"], [-1, "ever"]],
+      })),
+    field("Other settings", "settings", { rows: 2, placeholder: "cleanup.policy=compact", hint: "One on each line." }),
+  ],
+  async run({ name, partitions, retention, settings }) {
+    const all = { ...(retention && { "retention.ms": retention }), ...pairs(settings) };
+    await post("topic/create", { name, partitions: Number(partitions), settings: all });
+    go(link("topic", { name }));
+    return `Topic ${name} is created.`;
+  },
+});
+
+export const changeSetting = (topic, setting) => ask({
+  title: `Change ${setting.name} of ${topic.name}?`, text: setting.help, confirm: "Change setting",
+  fields: () => field("Value", "value", {
+    value: topic.settings[setting.name], placeholder: setting.default,
+    hint: `Leave it empty for the default, ${setting.default}. The change applies at once, also to stored messages.`,
+  }),
+  async run({ value }) {
+    await post("topic/configure", { name: topic.name, settings: { [setting.name]: value.trim() || null } });
+    return `${setting.name} is now ${value.trim() || setting.default}.`;
+  },
+});
+
+export const growTopic = ({ name, total }) => ask({
+  title: `Add partitions to ${name}?`, confirm: "Add partitions",
+  text: `It has ${plural(total, "partition")}. Afterwards, producers may send a key to another partition than before. `
+    + "Partitions cannot be removed.",
+  fields: () =>
+    field("Partitions in all", "partitions", { type: "number", min: total + 1, value: total + 1, required: true }),
+  async run({ partitions }) {
+    await post("topic/grow", { name, partitions: Number(partitions) });
+    return `${name} has ${partitions} partitions.`;
+  },
+});
+
+export const deleteTopic = ({ name, records }) => askToDestroy(name, {
+  title: `Delete topic ${name}?`, confirm: "Delete topic",
+  text: `This deletes ${plural(records, "message")} on all nodes. It cannot be undone.`,
+  async run() {
+    await post("topic/delete", { name });
+    go(link("topics"));
+    return `Topic ${name} is deleted.`;
+  },
+});
+
+/** `source` is a topic or queue, as messages.js describes it. */
+export const sendMessage = ({ name, topic, partitions, queue }) => ask({
+  title: `Send a message to ${name}?`, text: "Consumers get it like any other message.", confirm: "Send message",
+  fields: () => [
+    !queue && h("div.pair", field("Key", "key", { placeholder: "none" }),
+      field("Partition", "partition", { type: "number", min: 0, max: partitions - 1, placeholder: "by the key" })),
+    field("Value", "value", { rows: 6, placeholder: '{"hello": "world"}' }),
+    field("Headers", "headers", { rows: 2, placeholder: "name=value", hint: "One on each line." }),
+  ],
+  async run({ key, partition, value, headers }) {
+    const message = { topic, key: key || null, partition: optionalNumber(partition), value, headers: pairs(headers) };
+    const sent = await post("message/send", message);
+    go(`${queue ? queueLink(queue) : link("topic", { name })}&open=${sent.partition}-${sent.offset}`);
+    return `The message is stored at offset ${sent.offset}${queue ? "" : ` of partition ${sent.partition}`}.`;
+  },
+});
+
+export const createQueue = () => ask({
+  title: "Create a queue?", text: "It is durable, and every node keeps a copy of it.", confirm: "Create queue",
+  fields: () => [
+    h("div.pair", field("Name", "name", { required: true }),
+      field("Virtual host", "vhost", { value: "/", required: true })),
+    field("Arguments", "rules", { rows: 2, placeholder: "x-message-ttl=60000", hint: "One on each line." }),
+  ],
+  async run({ name, vhost, rules }) {
+    const typed = (value) => (/^(0|-?[1-9]\d*|true|false)$/.test(value) ? JSON.parse(value) : value);
+    await post("queue/declare", { name, vhost, arguments: pairs(rules, typed) });
+    go(queueLink({ name, vhost }));
+    return `Queue ${name} exists now.`;
+  },
+});
+
+export const redrive = ({ name, vhost, ready }) => ask({
+  title: `Move the dead letters in ${name} back?`, confirm: "Move them back",
+  text: "Each returns to the queue in which it died, the oldest first. Its consumers get it again.",
+  fields: () => field("At most this many", "limit", {
+    type: "number", min: 1, max: MOST_REDRIVEN, value: Math.min(ready || 1, MOST_REDRIVEN), required: true,
+  }),
+  async run({ limit }) {
+    const { moved, left } = await post("queue/redrive", { name, vhost, limit: Number(limit) });
+    return `${plural(moved, "message")} moved back.${left ? ` ${count(left)} could not be moved.` : ""}`;
+  },
+});
+
+export const purgeQueue = ({ name, vhost, ready }) => askToDestroy(name, {
+  title: `Purge queue ${name}?`, confirm: "Purge queue",
+  text: `This deletes all ready messages, ${count(ready)} at present. It cannot be undone.`,
+  run: async () => `${plural((await post("queue/purge", { name, vhost })).messages, "message")} deleted.`,
+});
+
+export const deleteQueue = ({ name, vhost, ready, unacked }) => askToDestroy(name, {
+  title: `Delete queue ${name}?`, confirm: "Delete queue",
+  text: `This deletes its bindings and ${plural(ready + unacked, "message")}. It cannot be undone.`,
+  async run() {
+    await post("queue/delete", { name, vhost });
+    go(link("queues"));
+    return `Queue ${name} is deleted.`;
+  },
+});
+
+export const resetOffsets = (group) => ask({
+  title: `Reset the offsets of ${group.name}?`, confirm: "Show new offsets",
+  text: "The group must have no consumers. You see the new offsets before anything changes.",
+  fields: ({ to }) => [
+    h("div.pair",
+      field("Topic", "topic", { options: [...new Set(group.progress.map((row) => row.topic))].map((t) => [t, t]) }),
+      field("Partition", "partition", { type: "number", min: 0, placeholder: "all" })),
+    h("div.pair",
+      field("Go on from", "to", {
+        options: [["earliest", "the oldest message"], ["latest", "the end"], ["time", "a time"],
+          ["offset", "an offset"]],
+      }),
+      to === "time" && field("Local time", "time", { type: "datetime-local", step: 1, required: true }),
+      to === "offset" && field("Offset", "offset", { type: "number", min: 0, required: true })),
+  ],
+  async run({ topic, partition, to, time, offset }) {
+    const target = time ? { time: new Date(time).getTime() } : { to: optionalNumber(offset) ?? to };
+    const request = { name: group.name, topic, partition: optionalNumber(partition), ...target };
+    return confirmReset(group, request, (await post("group/reset-offsets", { ...request, dryRun: true })).offsets);
+  },
+});
+
+function confirmReset(group, request, offsets) {
+  const present = ({ topic, partition }) =>
+    group.progress.find((row) => row.topic === topic && row.partition === partition)?.committed;
+  const effect = (row) => {
+    const distance = row.nextOffset - (present(row) ?? NaN);
+    if (!distance) return distance === 0 ? "no change" : "";
+    return distance > 0 ? `skips ${count(distance)}` : `reads ${count(-distance)} again`;
+  };
+  return {
+    title: `Move ${group.name} to these offsets?`, text: `They are offsets of ${request.topic}.`,
+    confirm: "Reset offsets", isDangerous: true,
+    fields: () => h("div.card", table([
+      { title: "Partition", cell: (row) => row.partition },
+      { title: "Now", look: "number", cell: (row) => count(present(row)) },
+      { title: "New", look: "number", cell: (row) => count(row.nextOffset) },
+      { title: "Effect", cell: effect },
+    ], offsets)),
+    run: async () => `${plural((await post("group/reset-offsets", request)).offsets.length, "offset")} reset.`,
+  };
+}
+
+export const deleteGroup = ({ name }) => askToDestroy(name, {
+  title: `Delete group ${name}?`, confirm: "Delete group",
+  text: "This deletes its committed offsets. The messages stay. The group must have no consumers.",
+  async run() {
+    await post("group/delete", { name });
+    go(link("groups"));
+    return `Group ${name} is deleted.`;
+  },
+});
+
+export const handOver = (leader, node) => ask({
+  title: `Hand leadership to node ${node}?`, confirm: "Hand over",
+  text: `Node ${leader} leads now. Writes pause for a moment, and AMQP clients must connect again. `
+    + "No acknowledged message is lost.",
+  async run() {
+    await post("cluster/transfer", { node });
+    return `Node ${leader} hands leadership to node ${node}.`;
+  },
+});

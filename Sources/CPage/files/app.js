@@ -1,0 +1,134 @@
+// The frame around all views: navigation, the state of the cluster, token, colours and keys.
+
+import { poll, redraw, setToken, start, token } from "./api.js";
+import { connectionsView } from "./connections.js";
+import { h, patch } from "./dom.js";
+import { brief, clock, sentence } from "./format.js";
+import { groupsView, groupView } from "./groups.js";
+import { icon } from "./icons.js";
+import { overviewView, TONES, trafficOf } from "./overview.js";
+import { button, empty, loaded, notice } from "./parts.js";
+import { askForToken, hasAdminToken, toast } from "./question.js";
+import { queuesView, queueView } from "./queues.js";
+import { link, route } from "./route.js";
+import { topicsView, topicView } from "./topics.js";
+import { traceView } from "./trace.js";
+
+// Entries of the navigation, each with its views.
+const SECTIONS = [
+  { id: "overview", label: "Overview", views: { overview: overviewView } },
+  { id: "topics", label: "Topics", views: { topics: topicsView, topic: topicView } },
+  { id: "queues", label: "Queues", views: { queues: queuesView, queue: queueView } },
+  { id: "groups", label: "Groups", views: { groups: groupsView, group: groupView } },
+  { id: "connections", label: "Connections", views: { connections: connectionsView } },
+  { id: "trace", label: "Trace", views: { trace: traceView } },
+];
+
+const root = document.documentElement;
+const focusMain = () => document.querySelector("main").focus({ preventScroll: true });
+let shownPlace = null;
+
+function draw() {
+  const { view, name, vhost } = route();
+  const section = SECTIONS.find(({ views }) => Object.hasOwn(views, view));
+  const overview = poll("overview");
+  const place = link(view, { name, vhost });
+  // The charts of the overview fill while other views are open.
+  if (overview.data) trafficOf(overview.data);
+  patch(document.getElementById("app"), [
+    button("Skip to the content", focusMain, { look: "skip" }),
+    side(section, overview.data),
+    h("main", { tabindex: "-1" },
+      h("div.view.banner", { role: "alert" }, banner(view, overview)),
+      h("div.view", { key: place, class: overview.problem && overview.data && "stale" },
+        content(section?.views[view], overview))),
+  ]);
+  const isWell = !overview.problem && (overview.data?.health ?? "green") === "green";
+  document.title = `${isWell ? "" : "⚠ "}${name ?? section?.label ?? "Not found"} · Holdfast`;
+  if (shownPlace !== null && place !== shownPlace) {
+    scrollTo(0, 0);
+    if (document.activeElement === document.body) focusMain();
+  }
+  shownPlace = place;
+}
+
+function content(view, overview) {
+  if (overview.problem?.status === 401) {
+    const text = token() ? "The node does not accept the token of this tab." : "A read-only token is enough.";
+    return h("div.card", empty("This cluster shows nothing without a token", text,
+      button("Enter a token", askForToken, { look: "primary" })));
+  }
+  if (!view) return h("div.card", empty("There is no such view", h("a", { href: link("overview") }, "Overview")));
+  return overview.data ? view(overview.data, Boolean(overview.problem)) : loaded(overview);
+}
+
+/** Trouble that every view must tell. */
+function banner(view, { data, problem }) {
+  if (!data) return null;
+  if (problem) {
+    const title = problem.status ? sentence(problem.message)
+      : `Node ${data.servedBy}, which serves this page, does not answer.`;
+    return notice("critical", title, `You see the state of ${clock(data.time)}. The page keeps trying. `
+      + "Every other node serves the same page on its admin port.");
+  }
+  if (data.health === "green" || view === "overview") return null;
+  const doubt = !data.fromLeader && `You see what node ${data.node} knows, which may be out of date.`;
+  return notice(TONES[data.health], data.summary, doubt, h("a", { href: link("overview") }, "Details"));
+}
+
+function side(section, overview) {
+  const tool = (symbol, label, onclick) =>
+    h("button.entry", { type: "button", onclick }, icon(symbol), h("span.label", label));
+  const forget = () => {
+    setToken(null);
+    toast("This tab has no token any more.");
+  };
+  return h("header.side",
+    h("a.brand", { href: link("overview") }, icon("anchor"),
+      h("span", h("strong", "Holdfast"), overview && h("small", `on node ${overview.servedBy}`))),
+    h("nav", { "aria-label": "Views" }, SECTIONS.map(({ id, label }) =>
+      h("a.entry", { href: link(id), "aria-current": id === section?.id && "page" }, icon(id), label,
+        overview?.counts[id] != null && h("span.tally", brief(overview.counts[id]))))),
+    h("div.tools",
+      token() ? tool("unlocked", `Forget ${hasAdminToken() ? "admin" : "read"} token`, forget)
+        : tool("locked", "Enter token", askForToken),
+      tool("theme", "Light or dark", switchTheme),
+      h("a.entry.wide-only", { href: "api/v1/openapi.json" }, icon("code"), "API")));
+}
+
+/** Switches between the system's colours and the opposite ones. */
+function switchTheme() {
+  if (localStorage.getItem("theme")) localStorage.removeItem("theme");
+  else localStorage.setItem("theme", matchMedia("(prefers-color-scheme: dark)").matches ? "light" : "dark");
+  applyTheme();
+}
+
+function applyTheme() {
+  root.dataset.theme = localStorage.getItem("theme") ?? "system";
+}
+
+/** Moves the focus to another row. Returns false if there is none. */
+function moveInRows(distance) {
+  const rows = [...document.querySelectorAll("main tr.leads")];
+  const target = rows[rows.indexOf(document.activeElement.closest("tr")) + distance]?.querySelector("a");
+  target?.focus();
+  return Boolean(target);
+}
+
+function onKey(event) {
+  const { key, target } = event;
+  if (event.ctrlKey || event.metaKey || event.altKey || target.closest("dialog")) return;
+  const isTyping = target.matches("input, select, textarea");
+  const distance = { ArrowDown: 1, ArrowUp: -1 }[key];
+  if (distance && target.matches("tr.leads a, .search input") && moveInRows(distance)) event.preventDefault();
+  if (key === "Escape" && !isTyping) document.querySelector("main .closer")?.click();
+  if (key === "/" && !isTyping) {
+    document.querySelector("main .search input")?.focus();
+    event.preventDefault();
+  }
+}
+
+applyTheme();
+addEventListener("hashchange", redraw);
+addEventListener("keydown", onKey);
+start(draw);

@@ -1,0 +1,148 @@
+// The list of consumer groups, and one group.
+
+import { deleteGroup, resetOffsets } from "./actions.js";
+import { poll } from "./api.js";
+import { bar, chart, history } from "./chart.js";
+import { h } from "./dom.js";
+import { age, brief, count, plural, rate, roughly } from "./format.js";
+import {
+  amount, badge, button, card, counter, empty, flow, heading, listing, loaded, muted, notice, PAGE_ROWS, pageOfRows,
+  pager, parent, state, table, tabs,
+} from "./parts.js";
+import { link, route } from "./route.js";
+
+// Clients commit every five seconds by default. A group that is less than twice that behind is keeping up.
+const USUAL_DELAY_MILLISECONDS = 10_000;
+
+/** Rates at which the group's offsets and the ends of its partitions move. `topic` limits both. */
+function ratesOf(answer, group, topic = null) {
+  const name = `group ${JSON.stringify([group.name, topic, group.partitions ?? answer.total])}`;
+  return { read: counter(`${name} read`, answer, group.committed), written: counter(`${name} end`, answer, group.end) };
+}
+
+/** Whether the group catches up, and when: [text, tone]. */
+function outlookOf(answer, group, topic) {
+  const { lag, lagMilliseconds } = group;
+  const { read, written } = ratesOf(answer, group, topic);
+  // A list has the number of members, and the description of one group has the members.
+  const members = group.members.length ?? group.members;
+  if (!answer.fromLeader) return ["Not known", "neutral"];
+  if (lag === 0) return ["Caught up", "ok"];
+  if (members === 0 && !read.mean) return ["No consumers", "warning"];
+  if ((lagMilliseconds ?? Infinity) < USUAL_DELAY_MILLISECONDS) return ["Keeping up", "ok"];
+  const gain = read.mean - written.mean;
+  if (gain > 0) return [`Catches up in ${roughly((1000 * lag) / gain)}`, "blue"];
+  if (read.mean === null || read.span < USUAL_DELAY_MILLISECONDS) return ["Measuring…", "neutral"];
+  if (read.mean > 0) return ["Falling behind", "critical"];
+  return ["Not moving", written.mean > 0 ? "critical" : "warning"];
+}
+
+/** Those of `answer`'s groups whose lag grows although they have consumers. */
+export const strugglers = (answer) =>
+  answer.groups.filter((group) => outlookOf(answer, group)[1] === "critical");
+
+const behind = (row) => amount(row.lag ? row.lagMilliseconds : null, age);
+
+function lagColumn(rows) {
+  const most = Math.max(100, ...rows.map((row) => row.lag));
+  return { title: "Lag", look: "number flow", cell: ({ lag }) => h("span.measure", amount(lag), bar(lag / most)) };
+}
+
+const topicLink = (name) => h("a", { href: link("topic", { name }) }, name);
+
+/** Columns for `groups` of `answer`, by name. */
+export function groupColumns(answer, groups, topic) {
+  const rates = (group) => ratesOf(answer, group, topic);
+  return {
+    name: { title: "Group", look: "name", cell: ({ name }) => h("a", { href: link("group", { name }) }, name) },
+    topics: { title: "Topics", look: "name", wide: true, cell: (group) => muted(group.topics.join(", ")) },
+    members: { title: "Consumers", look: "number", wide: true, cell: (group) => amount(group.members) },
+    lag: lagColumn(groups),
+    behind: { title: "Behind", look: "number", cell: behind },
+    reads: { title: "Reads", look: "number flow", wide: true, cell: (group) => flow(rates(group).read, "teal") },
+    outlook: { title: "Outlook", look: "wraps", cell: (row) => state(...outlookOf(answer, row, topic)) },
+  };
+}
+
+export function groupsView() {
+  const answer = poll("groups", pageOfRows());
+  const below = answer.data && `${plural(answer.data.total, "group")} · lag is what a group has not committed yet`;
+  return [
+    heading({ title: "Consumer groups", below }),
+    loaded(answer, (data) => {
+      const { name, topics, members, lag, ...others } = groupColumns(data, data.groups);
+      return listing({
+        what: "groups", total: data.total, rows: data.groups, key: (group) => group.name, leads: true,
+        none: empty("No consumer groups yet", "A group appears when a Kafka consumer joins it or commits an offset."),
+        columns: [{ ...name, sort: "name" }, topics, members, { ...lag, sort: "lag" }, ...Object.values(others)],
+      });
+    }),
+  ];
+}
+
+export function groupView() {
+  const { name, start } = route();
+  const answer = poll("group", { name, start, limit: PAGE_ROWS });
+  const { data } = answer;
+  const badges = data && badge(data.state, { Stable: "ok", Empty: "neutral" }[data.state] ?? "warning");
+  return [
+    heading({ title: name, above: parent("groups", "Consumer groups"), badges }, data && [
+      data.total > 0 && button("Reset offsets", () => resetOffsets(data), { symbol: "back" }),
+      button("Delete", () => deleteGroup(data), { look: "critical" }),
+    ]),
+    loaded(answer, (group) => [
+      summary(group),
+      tabs(
+        { id: "partitions", label: "Partitions", tally: group.total, content: () => partitions(group) },
+        { id: "consumers", label: "Consumers", tally: group.members.length, content: () => members(group) }),
+    ]),
+  ];
+}
+
+function summary(group) {
+  const rates = ratesOf(group, group);
+  const lag = history(`lag of ${group.name}`);
+  lag.add(group.time, group.lag);
+  const [outlook, tone] = outlookOf(group, group);
+  const oldest = group.lagMilliseconds === null ? "" : `, the oldest for ${age(group.lagMilliseconds)}`;
+  return [
+    notice(tone, outlook.replace(/[^…]$/, "$&."),
+      group.lag > 0 && `${plural(group.lag, "message waits", "messages wait")}${oldest}.`),
+    h("div.charts",
+      chart({ title: "Written", series: rates.written, format: rate }),
+      chart({ title: "Read and committed", series: rates.read, format: rate, tone: "teal" }),
+      chart({ title: "Lag", series: lag, format: brief, note: "messages", tone: "violet" })),
+  ];
+}
+
+function partitions(group) {
+  const clients = new Map(group.members.map((member) => [member.id, member.client]));
+  const next = ({ topic, partition, committed }) => (committed === null ? amount(null)
+    : h("a", { href: link("topic", { name: topic, partition, by: "offset", find: committed }) }, count(committed)));
+  return h("section.card", group.total ? table([
+    { title: "Topic", look: "name", cell: (row) => topicLink(row.topic) },
+    { title: "Partition", look: "number", cell: (row) => row.partition },
+    { title: "Committed", look: "number", wide: true, cell: next },
+    { title: "End", look: "number", wide: true, cell: (row) => count(row.end) },
+    lagColumn(group.progress),
+    { title: "Behind", look: "number", cell: behind },
+    { title: "Consumer", look: "name", wide: true, cell: (row) => clients.get(row.member) ?? muted("none") },
+  ], group.progress, { key: (row) => `${row.topic} ${row.partition}` }) : empty("The group has no offsets"),
+  pager(group.total) && h("footer", pager(group.total)));
+}
+
+function assignment({ partitions }) {
+  const topics = [...new Set(partitions.map((place) => place.topic))];
+  const numbers = (topic) => partitions.filter((place) => place.topic === topic).map((place) => place.partition);
+  if (!topics.length) return muted("none");
+  return topics.map((topic) => h("p", topicLink(topic), " ", muted(numbers(topic).join(", "))));
+}
+
+function members(group) {
+  return h("section.card", group.members.length ? table([
+    { title: "Client", look: "name", cell: (member) => h("strong", member.client) },
+    { title: "Host", cell: (member) => member.host },
+    { title: "Partitions", look: "name", cell: assignment },
+    { title: "Member id", look: "name", wide: true, cell: (member) => h("code.muted", member.instance ?? member.id) },
+  ], group.members, { key: (member) => member.id }) : empty("No consumer is connected"));
+}

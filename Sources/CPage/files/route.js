@@ -1,0 +1,25 @@
+// The address says what the page shows, as in #/topic?name=orders&tab=settings. So every view can be linked.
+
+/** The view and its parameters. */
+export function route() {
+  const [, view, query] = location.hash.match(/^#?\/?([^?]*)\??(.*)$/s);
+  return { ...Object.fromEntries(new URLSearchParams(query)), view: view || "overview" };
+}
+
+/** A query without the parameters that are null, undefined or empty. */
+export function query(parameters = {}) {
+  const text = new URLSearchParams(Object.entries(parameters).filter(([, value]) => (value ?? "") !== "")).toString();
+  return text && `?${text}`;
+}
+
+export const link = (view, parameters) => `#/${view}${query(parameters)}`;
+
+export const queueLink = ({ name, vhost }) => link("queue", { name, vhost: vhost === "/" ? null : vhost });
+
+/** Link to the present view with some parameters changed. */
+export function changed(changes) {
+  const { view, ...parameters } = route();
+  return link(view, { ...parameters, ...changes });
+}
+
+export const go = (address) => location.assign(address);

@@ -1,0 +1,120 @@
+// The list of topics, and one topic.
+
+import { changeSetting, createTopic, deleteTopic, growTopic, sendMessage } from "./actions.js";
+import { poll } from "./api.js";
+import { bar } from "./chart.js";
+import { h } from "./dom.js";
+import { bytes, count, duration, plural } from "./format.js";
+import { groupColumns } from "./groups.js";
+import { messagesPanel } from "./messages.js";
+import {
+  amount, badge, button, card, counter, empty, figures, flow, heading, listing, loaded, muted, PAGE_ROWS, pageOfRows,
+  pager, parent, table, tabs,
+} from "./parts.js";
+import { link, route } from "./route.js";
+
+// Settings that people change most often. They come first.
+const MAIN_SETTINGS = ["cleanup.policy", "max.message.bytes", "min.insync.replicas", "retention.bytes", "retention.ms"];
+
+const retention = ({ retentionMilliseconds: time }) => (time < 0 ? "no limit" : duration(time));
+const flowIn = (answer, topic) => flow(counter(`topic ${topic.id} in`, answer, topic.traffic.messagesIn), "blue");
+const flowOut = (answer, topic) => flow(counter(`topic ${topic.id} out`, answer, topic.traffic.messagesOut), "teal");
+const badges = (topic) => [topic.internal && badge("internal"), topic.compacted && badge("compacted", "violet")];
+
+export function topicsView() {
+  const answer = poll("topics", pageOfRows());
+  const { data } = answer;
+  const below = data && `${plural(data.total, "topic")} · ${plural(data.records, "message")} · ${bytes(data.bytes)}`;
+  return [
+    heading({ title: "Topics", below }, button("Create topic", createTopic, { look: "primary", symbol: "plus" })),
+    loaded(answer, () => listing({
+      what: "topics", total: data.total, rows: data.topics, key: (topic) => topic.id, leads: true,
+      none: empty("No topics yet", "Create one here, or let a Kafka producer write to one."),
+      columns: [
+        {
+          title: "Name", sort: "name", look: "name",
+          cell: (topic) => [h("a", { href: link("topic", { name: topic.name }) }, topic.name), badges(topic)],
+        },
+        { title: "Partitions", look: "number", wide: true, cell: (topic) => count(topic.partitions) },
+        { title: "Messages", sort: "records", look: "number", cell: (topic) => amount(topic.records) },
+        { title: "Size", sort: "bytes", look: "number", cell: (topic) => amount(topic.bytes, bytes) },
+        { title: "In", look: "number flow", cell: (topic) => flowIn(data, topic) },
+        { title: "Out", look: "number flow", wide: true, cell: (topic) => flowOut(data, topic) },
+        { title: "Retention", look: "number", wide: true, cell: (topic) => muted(retention(topic)) },
+      ],
+    })),
+  ];
+}
+
+export function topicView() {
+  const { name, tab, start } = route();
+  const answer = poll("topic", { name, start: tab === "partitions" ? start : null, limit: PAGE_ROWS });
+  const { data } = answer;
+  const source = data && { name, topic: name, partitions: data.total };
+  return [
+    heading({ title: name, above: parent("topics", "Topics"), badges: data && badges(data) }, data && [
+      button("Send message", () => sendMessage(source), { look: "primary", symbol: "send" }),
+      button("Delete", () => deleteTopic(data), { look: "critical" }),
+    ]),
+    loaded(answer, (topic) => [
+      figures(["Messages", count(topic.records)], ["Size", bytes(topic.bytes)], ["Retention", retention(topic)],
+        ["Ack needs", plural(topic.copies, "copy", "copies")], ["In", flowIn(topic, topic)],
+        ["Out", flowOut(topic, topic)]),
+      tabs(
+        { id: "messages", label: "Messages", content: () => messagesPanel(source) },
+        { id: "partitions", label: "Partitions", tally: topic.total, content: () => partitions(topic) },
+        { id: "groups", label: "Groups", content: () => readers(topic) },
+        { id: "settings", label: "Settings", content: () => settings(topic) }),
+    ]),
+  ];
+}
+
+function partitions(topic) {
+  const largest = Math.max(1, ...topic.partitions.map((row) => row.bytes));
+  const size = (row) => h("span.measure", bytes(row.bytes), bar(row.bytes / largest));
+  const messages = ({ partition }) => link("topic", { name: topic.name, partition });
+  return card("Partitions",
+    h("div.row", pager(topic.total), button("Add partitions", () => growTopic(topic), { look: "small" })),
+    table([
+      { title: "Partition", look: "name", cell: (row) => h("a", { href: messages(row) }, row.partition) },
+      { title: "First offset", look: "number", wide: true, cell: (row) => count(row.start) },
+      { title: "Next offset", look: "number", cell: (row) => count(row.end) },
+      { title: "Messages", look: "number", cell: (row) => amount(row.end - row.start) },
+      { title: "Size", look: "number flow", cell: size },
+      { title: "In sync", look: "number", wide: true, cell: (row) => `${row.inSync.length} of ${row.replicas.length}` },
+    ], topic.partitions, { key: (row) => row.partition, leads: true }));
+}
+
+function readers(topic) {
+  return loaded(poll("groups", { topic: topic.name, start: route().start, limit: PAGE_ROWS }), (data) => {
+    const { name, members, lag, behind, reads, outlook } = groupColumns(data, data.groups, topic.name);
+    return card("Groups that read this topic", pager(data.total), data.total
+      ? table([name, members, lag, behind, reads, outlook], data.groups, { key: (group) => group.name, leads: true })
+      : empty("No group has committed an offset here"));
+  });
+}
+
+/** A setting's value in other units, if that is easier to read. */
+function meaning({ name, value }) {
+  if (name.startsWith("retention.") && value === "-1") return "no limit";
+  if (!(Number(value) >= 1000)) return null;
+  if (!Number.isSafeInteger(Number(value))) return "no limit";
+  const format = { ms: duration, bytes }[name.split(".").at(-1)];
+  return format?.(Number(value));
+}
+
+function settings(topic) {
+  const isSet = (row) => row.name in topic.settings;
+  const change = (row) =>
+    button("Change", () => changeSetting(topic, row), { look: "small", "aria-label": `Change ${row.name}` });
+  const value = (row) => (meaning(row) ? [meaning(row), " ", h("code.muted.wide-only", row.value)] : row.value);
+  const weight = (row) => 2 * isSet(row) + MAIN_SETTINGS.includes(row.name);
+  const rows = (some) => table([
+    { title: "Setting", look: "name", cell: (row) => [h("strong", row.name), h("p.muted.wide-only", row.help)] },
+    { title: "Value", look: "name setting", cell: (row) => [value(row), isSet(row) && badge("changed", "blue")] },
+    { title: "Action", isUntitled: true, look: "number", cell: change },
+  ], some.toSorted((one, other) => weight(other) - weight(one)), { key: (row) => row.name });
+  const idle = topic.allSettings.filter((row) => row.help.startsWith("Kept for tools") && !isSet(row));
+  return h("section.card", rows(topic.allSettings.filter((row) => !idle.includes(row))),
+    h("details", h("summary", `${plural(idle.length, "setting")} of Kafka that have no effect here`), rows(idle)));
+}

@@ -1,0 +1,81 @@
+// Follows one message: where it is in the log, which nodes have it on disk, and whether it has committed.
+
+import { poll } from "./api.js";
+import { h } from "./dom.js";
+import { count, plural, sentence } from "./format.js";
+import { icon } from "./icons.js";
+import { messageParts, oneMessage } from "./message.js";
+import { card, empty, field, heading, loaded, muted, notice, submitted } from "./parts.js";
+import { go, link, route } from "./route.js";
+
+export function traceView() {
+  const { topic, partition = 0, offset, producer, epoch, sequence, vhost } = route();
+  const number = (label, name, value) => field(label, name, { type: "number", min: 0, value, required: true });
+  const form = (...fields) => h("form.inline", { onsubmit: submitted((values) => go(link("trace", values))) },
+    field("Topic", "topic", { value: topic, required: true }), number("Partition", "partition", partition), fields,
+    h("button.button.primary", "Trace"));
+  const record = { topic, partition, "producer-id": producer, epoch, sequence };
+  return [
+    heading({ title: "Trace a message", below: "Did it commit, and which nodes have it on disk?" }),
+    h("section.card", form(number("Offset", "offset", offset)),
+      h("details", { open: Boolean(producer) },
+        h("summary", "No offset, because an idempotent producer got no answer? Ask by its sequence number."),
+        form(number("Producer id", "producer", producer), number("Epoch", "epoch", epoch ?? 0),
+          number("Sequence", "sequence", sequence)))),
+    !topic && empty("Name a message here", "Or open one in a topic or queue, and choose Trace."),
+    topic && offset && loaded(poll("trace", { topic, partition, offset }), (trace) => result(trace, vhost)),
+    topic && producer && loaded(poll("outcome", record), (answer) => outcome(answer, topic, partition)),
+  ];
+}
+
+function outcome({ outcome, offset, reason }, topic, partition) {
+  const trace = h("a", { href: link("trace", { topic, partition, offset }) }, `Trace offset ${offset}`);
+  switch (outcome) {
+    case "committed": return notice("ok", "Yes, it has committed.", "Do not send it again.", trace);
+    case "pending": return notice("warning", "Not yet.", "It has not committed, but it still can.");
+    case "never": return notice("critical", "No.", "It has not committed, and late copies will be refused.");
+    default: return notice("warning", "That is not known.", reason && sentence(reason));
+  }
+}
+
+function verdict({ state, nodes, fromLeader, node }) {
+  const copies = nodes.filter((one) => one.onDisk).length;
+  if (state === "committed") {
+    return ["ok", "Yes, it has committed.", `${copies} of ${plural(nodes.length, "node")} confirm it is on disk.`];
+  }
+  if (state === "deleted") return ["warning", "It has committed, and was deleted since.", "The log does not have it."];
+  if (fromLeader) return ["critical", "No committed message has this offset.", "It may still be written."];
+  return ["warning", "That is not known without a leader.", `Node ${node} knows of no commit at this offset.`];
+}
+
+function result(trace, vhost) {
+  const { topic, partition, offset, state } = trace;
+  const [tone, answer, text] = verdict(trace);
+  return [
+    h("section.notice.verdict", { class: tone }, h("header", icon(tone),
+      h("div", h("h2", answer), h("p.muted", `${topic}, partition ${partition}, offset ${offset} · ${text}`)))),
+    state === "committed" && h("div.columns",
+      card("Its way through the cluster", null, steps(trace)),
+      card("The message", null, messageParts(oneMessage(topic, partition, offset), vhost))),
+  ];
+}
+
+function copy({ id, onDisk, voter }) {
+  const [tone, words] = { true: ["ok", "on disk"], false: ["warning", "not yet"] }[onDisk] ?? ["neutral", "no answer"];
+  return h("li", { key: id, class: tone }, h("span.state", h("span.dot"), h("strong", `Node ${id}`)),
+    !voter && muted("learner"), h("span.toned", words));
+}
+
+function steps({ index, entryTerm, commit, majority, nodes, settled }) {
+  const step = (isDone, title, text, more) => h("li", { class: isDone ? "ok" : "neutral" },
+    icon(isDone ? "ok" : "waiting"), h("h3", title), h("p.muted", text), more);
+  const applied = nodes.filter((node) => node.applied);
+  return h("ol.steps",
+    step(true, "Appended to the log", index === null ? "Its log entry is not known."
+      : `It is in log entry ${count(index)}, written in term ${entryTerm}.`),
+    step(true, "Written to disk", `A commit needs ${plural(majority, "node")}.`, h("ul.copies", nodes.map(copy))),
+    step(true, "Committed", `The log is committed up to entry ${count(commit)}.`),
+    step(applied.length > 0, "Visible to consumers", `It is applied on ${plural(applied.length, "node")}.`),
+    settled !== null && step(settled, settled ? "Left its queue" : "Still in its queue",
+      settled ? "It was acked, dead-lettered or dropped." : "No consumer has acked it yet."));
+}
