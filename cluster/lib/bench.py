@@ -19,6 +19,7 @@ from arguments import positive as at_least_one, whole  # noqa: E402
 from comparison import FIGURES, compare  # noqa: E402
 from costs import Costs  # noqa: E402
 from neighbours import Neighbours  # noqa: E402
+from open_pages import OpenPages  # noqa: E402
 from long_log import ENTRY_BYTES, LongLog  # noqa: E402
 from nodes import (REPOSITORY, ClusterError, default_root, ephemeral_cluster, lock, require_binary,  # noqa: E402
                    running_as, wait_until)
@@ -38,6 +39,7 @@ SECTIONS = {
     "g": "committed offsets of 1,000 groups on 100 partitions each: memory and restart",
     "p": "1,000 to 100,000 partitions: memory, idle processor time, creation and restart",
     "n": "a producer beside 1,000 silent connections, 1,000 idle consumers, a slow leader disk: latency and memory",
+    "o": "open pages of the browser: processor time of one, and a producer's latency beside 50",
     "m": "one node with 100 million small entries in its log: restart and memory",
 }
 
@@ -68,7 +70,7 @@ def compile_programs(directory):
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
 
 
-class Bench(Costs, LongLog, Neighbours):
+class Bench(Costs, LongLog, Neighbours, OpenPages):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"
@@ -313,8 +315,8 @@ class Bench(Costs, LongLog, Neighbours):
     def measure(self):
         if set(self.arguments.sections) & set("acftbrde"):
             self.measure_speed()
-        self.play("gpnm")
-        for section in [s for s in "abcftdergpnm" if s in self.arguments.sections]:
+        self.play("gpnom")
+        for section in [s for s in "abcftdergpnom" if s in self.arguments.sections]:
             getattr(self, f"row_{section}")()
 
     def print_table(self):

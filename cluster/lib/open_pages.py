@@ -1,0 +1,163 @@
+"""Section o of cluster/bench: what open pages cost a node, and what a producer notices of them.
+
+The pages are replayed, because 50 browsers would only measure this machine. A browser test checks that a real page
+makes the requests in `POLLS`.
+"""
+
+import http.client
+import json
+import multiprocessing
+import statistics
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+
+from costs import commit, create_topics
+from keys import admin_token
+from neighbours import TOPIC, leader_of, produce_for
+from nodes import ClusterError
+from wire import Connection, batch, create_topic, produce_to_leader
+
+POLL_SECONDS = 2
+PAGES = 50
+# Requests that each view repeats, by the view's address. {topic} is a topic; {end} is where its last answer ended.
+POLLS = {
+    "overview": ("overview", "groups?sort=lag&limit=4", "queues?sort=messages&limit=4"),
+    "topics?sort=bytes": ("overview", "topics?sort=bytes&limit=50"),
+    "queues": ("overview", "queues?limit=50"),
+    "groups": ("overview", "groups?limit=50"),
+    "connections": ("overview", "connections?limit=50"),
+    "topic?name={topic}&live=1": ("overview", "topic?name={topic}&limit=50",
+                                  "messages?topic={topic}&maxBytes=512&from={end}&limit=50"),
+}
+
+
+class Page:
+    """An open page. Like a browser, it keeps a connection for each request that it makes at the same time."""
+
+    def __init__(self, node, view):
+        self.requests = {path: http.client.HTTPConnection(node.admin, timeout=30) for path in POLLS[view]}
+        self.end = "0"
+
+    def poll(self):
+        for path, connection in self.requests.items():
+            connection.request("GET", "/api/v1/" + path.format(topic=TOPIC, end=self.end))
+        for path, connection in self.requests.items():
+            response = connection.getresponse()
+            body = response.read()
+            if response.status != 200:
+                raise ClusterError(f"{path} was answered with status {response.status}: {body[:200]!r}")
+            if path.startswith("messages"):
+                self.end = json.loads(body)["before"]
+
+    def close(self):
+        for connection in self.requests.values():
+            connection.close()
+
+
+def processor_nanoseconds(node):
+    """Processor time of a node's threads. /proc/PID/stat counts in steps of 10 ms, which is too coarse for one page."""
+    return sum(int(path.read_text().split()[0]) for path in Path(f"/proc/{node.pid}/task").glob("*/schedstat"))
+
+
+def percent_of_a_core(cluster, page, rounds):
+    """Load of each node while `page` is open, if it is not None. New records arrive before each poll."""
+    ports, records = [node.kafka_port for node in cluster.nodes], batch([bytes(200)] * 50)
+    before, began = list(map(processor_nanoseconds, cluster.nodes)), time.monotonic()
+    for number in range(rounds):
+        produce_to_leader(ports, TOPIC, 0, records)
+        if page is not None:
+            page.poll()
+        time.sleep(max(0, began + (number + 1) * POLL_SECONDS - time.monotonic()))
+    seconds = time.monotonic() - began
+    return [(processor_nanoseconds(node) - used) / seconds / 1e7 for node, used in zip(cluster.nodes, before)]
+
+
+def replay(node, closing):
+    views = list(POLLS)
+
+    def keep_open(number):
+        page, due = Page(node, views[number % len(views)]), time.monotonic() + POLL_SECONDS * number / PAGES
+        while not closing.wait(max(0, due - time.monotonic())):
+            page.poll()
+            due += POLL_SECONDS
+
+    with ThreadPoolExecutor(PAGES) as pool:
+        list(pool.map(keep_open, range(PAGES)))
+
+
+@contextmanager
+def many_pages(node):
+    """Keeps pages open in another process, so that they do not share the producer's interpreter."""
+    closing = multiprocessing.Event()
+    process = multiprocessing.Process(target=replay, args=(node, closing), daemon=True)
+    process.start()
+    try:
+        time.sleep(POLL_SECONDS)
+        yield
+    finally:
+        closing.set()
+        process.join()
+    if process.exitcode != 0:
+        raise ClusterError("a replayed page has failed")
+
+
+def fill(cluster, topics):
+    """Creates `topics` topics, and a tenth as many groups and queues."""
+    ports, leader = [node.kafka_port for node in cluster.nodes], leader_of(cluster)
+    create_topic(ports, TOPIC, 1)
+    for first in range(0, topics, 500):
+        create_topics(ports, [f"topic-{number}" for number in range(first, first + 500)], 1)
+    admin = http.client.HTTPConnection(leader.admin, timeout=30)
+    headers = {"Authorization": f"Bearer {admin_token(cluster)}", "Content-Type": "application/json"}
+    with Connection(leader.kafka_port) as connection:
+        for number in range(topics // 10):
+            commit(connection, f"group-{number}", TOPIC, 1, 0)
+            admin.request("POST", "/api/v1/queue/declare", json.dumps({"name": f"queue-{number}"}), headers)
+            response = admin.getresponse()
+            if (body := response.read()) and response.status != 200:
+                raise ClusterError(f"declaring a queue was answered with status {response.status}: {body[:200]!r}")
+    admin.close()
+
+
+class OpenPages:
+    """Part of `Bench`."""
+
+    def section_o(self):
+        cluster, topics = self.own_cluster("pages"), self.scaled(10_000, 500)
+        try:
+            fill(cluster, topics)
+            self.raw["o"] = {"topics": topics, "load": self.load_of_one_page(cluster), "with": [], "without": []}
+            for _ in range(self.arguments.runs):
+                self.raw["o"]["without"].append(produce_for(cluster, self.scaled(6, 1)))
+                with many_pages(leader_of(cluster)):
+                    self.raw["o"]["with"].append(produce_for(cluster, self.scaled(6, 2)))
+            self.raw["o"]["without"].append(produce_for(cluster, self.scaled(6, 1)))
+            self.note(f"  {json.dumps(self.raw['o'])}")
+        finally:
+            self.discard(cluster)
+
+    def load_of_one_page(self, cluster):
+        """Load of each node, by view. The page is open on a follower, so that questions to the leader count, too."""
+        rounds, leader = self.scaled(5, 1), leader_of(cluster)
+        follower = next(node for node in cluster.nodes if node is not leader)
+        # The nodes first finish what the new topics have started, such as a snapshot.
+        percent_of_a_core(cluster, None, rounds)
+        load = {"": percent_of_a_core(cluster, None, rounds)}
+        for view in POLLS:
+            page = Page(follower, view)
+            load[view] = percent_of_a_core(cluster, page, rounds)
+            page.close()
+        return load
+
+    def row_o(self):
+        seen = self.raw["o"]
+        for view in POLLS:
+            ours, calm = max(zip(seen["load"][view], seen["load"][""]), key=lambda pair: pair[0] - pair[1])
+            self.row(f"(o) {seen['topics']:,} topics, one page on {view.partition('?')[0]}: load added",
+                     f"{ours - calm:.2f} % of a core", "< 1 %", ours - calm < 1, f"{calm:.2f} %", ours / calm)
+        for label, key, most in (("median", "median_us", 1.1), ("99th percentile", "p99_us", 1.25)):
+            ours, calm = (statistics.median(result[key] for result in seen[name]) for name in ("with", "without"))
+            self.row(f"(o) producer beside {PAGES} pages: {label}", f"{ours:.0f} µs", f"≤ {most} × without",
+                     ours <= most * calm, f"{calm:.0f} µs", ours / calm)
