@@ -255,7 +255,7 @@ def test_histograms_have_the_same_buckets_on_all_nodes(cluster, topic):
 
 
 def test_scripts_refuse_wrong_arguments_by_name():
-    for script in ("up", "down", "status", "kill", "start", "demo", "bench", "test"):
+    for script in ("up", "down", "status", "kill", "start", "demo", "bench", "screenshots", "test"):
         command = str(REPOSITORY / "cluster" / script)
         node = ["1"] if script in ("kill", "start") else []
         done = subprocess.run([command, *node, "--no-such-flag"], capture_output=True, text=True, timeout=60)
