@@ -10,6 +10,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent))
 from arguments import whole  # noqa: E402
+from keys import key_file  # noqa: E402
 from nodes import (Cluster, ClusterError, Ports, Shape, default_root, lock, name_flag,  # noqa: E402
                    port_is_free, require_binary, wait_until)
 
@@ -163,7 +164,9 @@ def print_endpoints(cluster, leader):
         print(f"{node.number:<6}{node.bootstrap:<18}{node.amqp:<18}{'127.0.0.1:' + str(node.peer_port):<18}"
               f"{'http://' + node.admin:<28}{node.pid}{mark}")
     name = name_flag(cluster.directory)
-    print(f"\nLogs and data: {cluster.directory}\n\nTry next:\n"
+    print(f"\nPage for the browser: http://{cluster.nodes[0].admin}/ (every node serves it)\n"
+          f"Token for changes:    {cluster.binary} token --key-file {key_file(cluster)}\n"
+          f"Logs and data:        {cluster.directory}\n\nTry next:\n"
           f"  echo hello | kcat -P -b {cluster.nodes[0].bootstrap} -t greetings -X acks=all\n"
           f"  kcat -C -b {cluster.nodes[0].bootstrap} -t greetings -o beginning -e\n"
           f"  cluster/kill{name} leader; cluster/status{name}\n"
