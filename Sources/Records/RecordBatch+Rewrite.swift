@@ -22,6 +22,17 @@ extension RecordBatch {
         updateChecksum(in: batch)
     }
 
+    /// Sets the producer of the batch, and the sequence number of its first record (KIP-98).
+    package static func stamp(
+        producer id: Int64, epoch: Int16, baseSequence: Int32, isTransactional: Bool = false, in batch: ByteSlice
+    ) {
+        store(id, at: 43, in: batch)
+        store(epoch, at: 51, in: batch)
+        store(baseSequence, at: 53, in: batch)
+        if isTransactional { store(batch.int16(at: 21) | transactionalBit, at: 21, in: batch) }
+        updateChecksum(in: batch)
+    }
+
     private static func updateChecksum(in batch: ByteSlice) {
         store(CRC32C.checksum(batch.dropFirst(RecordBatchHeader.checksummedFrom)), at: 17, in: batch)
     }

@@ -154,9 +154,16 @@ final class BrokerConnection {
         _ request: Request, _ type: Response.Type, timeoutMilliseconds: Int
     ) throws(ExchangeFailure) -> Response {
         try enqueue(request)
+        return try awaitAnswer(type, timeoutMilliseconds: timeoutMilliseconds)
+    }
+
+    /// Sends the collected requests, and returns the answer to the oldest unanswered one. Throws if it is late.
+    func awaitAnswer<Response: KafkaResponseBody>(
+        _ type: Response.Type, timeoutMilliseconds: Int
+    ) throws(ExchangeFailure) -> Response {
         try flush()
         if let answer = try receive(type, timeoutMilliseconds: timeoutMilliseconds) { return answer }
-        throw .lost(ConnectionLost("\(address) has not answered \(Request.apiKey) within \(timeoutMilliseconds) ms"))
+        throw .lost(ConnectionLost("\(address) has not answered \(Response.apiKey) within \(timeoutMilliseconds) ms"))
     }
 
     private func version(of key: ApiKey) throws(ExchangeFailure) -> Int16 {

@@ -185,14 +185,16 @@ final class ClusterClient {
         return try naming(node) { () throws(ExchangeFailure) in try open(address, sharedBy: 1) }
     }
 
+    /// Broker id of the cluster's leader, as far as `metadata` knows.
+    func controller() throws(ExchangeFailure) -> Int32 {
+        if let controller = metadata.controller { return controller }
+        throw .retriable("no leader is known; more than half of the nodes must run and reach each other")
+    }
+
     private func connection(for target: Target) throws(ExchangeFailure) -> BrokerConnection {
         switch target {
         case .any: return try anyConnection()
-        case .controller:
-            guard let controller = metadata.controller else {
-                throw .retriable("no leader is known; more than half of the nodes must run and reach each other")
-            }
-            return try connection(toLeader: controller)
+        case .controller: return try connection(toLeader: controller())
         case .leader(let topic, let partition):
             guard let leader = metadata.leader(of: topic, partition) else {
                 throw .retriable("no leader is known for \(topic)-\(partition)")

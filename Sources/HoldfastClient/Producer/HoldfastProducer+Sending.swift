@@ -63,7 +63,7 @@ extension HoldfastProducer {
             let sequence = partitions[position].nextSequence
             batch.baseSequence = sequence
             partitions[position].nextSequence = ProducerPartition.sequence(sequence, after: batch.tickets.count)
-            RecordBatch.stamp(producer: identity, baseSequence: sequence, in: batch.bytes)
+            RecordBatch.stamp(producer: identity.id, epoch: identity.epoch, baseSequence: sequence, in: batch.bytes)
         }
         let isConfirmed = settings.acknowledgement != .none
         var request = ProduceRequest(

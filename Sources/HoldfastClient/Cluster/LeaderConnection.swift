@@ -1,0 +1,64 @@
+import KafkaWire
+
+/// One connection to the leader of a Holdfast cluster, without retries. The caller knows that all answers between two
+/// calls of `open` come from the same node. Every call blocks. After an error, call `open` again.
+package final class LeaderConnection {
+    /// Reason why a request got no answer. It may have been executed.
+    package struct Failure: Error, CustomStringConvertible {
+        package let description: String
+    }
+
+    private let cluster: ClusterClient
+    private var connection: BrokerConnection?
+
+    /// Reads the files that `settings.tls` names, but does not connect yet.
+    package init(bootstrap: [BrokerAddress], settings: ClientSettings) throws(HoldfastError) {
+        cluster = try ClusterClient(bootstrap: bootstrap, settings: settings, network: SystemNetwork(settings))
+    }
+
+    /// Closes the connection, asks a node who leads, and connects to the leader.
+    package func open() throws(Failure) {
+        connection = nil
+        do throws(ExchangeFailure) {
+            try cluster.refresh(topics: [], rotating: true)
+            connection = try cluster.connect(to: cluster.controller())
+        } catch {
+            throw Failure(description: error.reason)
+        }
+    }
+
+    /// Sends a request and waits for its answer. No other request may be waiting for an answer.
+    package func ask<Response: KafkaResponseBody>(
+        _ request: some KafkaRequestBody, _ type: Response.Type
+    ) throws(Failure) -> Response {
+        try send(request)
+        return try receive(type)
+    }
+
+    /// Sends a request without waiting for its answer. Small requests are collected until the next `receive`.
+    package func send(_ request: some KafkaRequestBody) throws(Failure) {
+        try using { connection throws(ExchangeFailure) in
+            try connection.enqueue(request)
+            if connection.outputBytes >= 256 << 10 { try connection.flush() }
+        }
+    }
+
+    /// Waits for the answer to the oldest unanswered request.
+    package func receive<Response: KafkaResponseBody>(_ type: Response.Type) throws(Failure) -> Response {
+        try using { connection throws(ExchangeFailure) in
+            try connection.awaitAnswer(type, timeoutMilliseconds: cluster.settings.requestTimeoutMilliseconds)
+        }
+    }
+
+    private func using<Result>(
+        _ body: (BrokerConnection) throws(ExchangeFailure) -> Result
+    ) throws(Failure) -> Result {
+        guard let connection else { throw Failure(description: "the connection is not open") }
+        do {
+            return try body(connection)
+        } catch {
+            self.connection = nil
+            throw Failure(description: error.reason)
+        }
+    }
+}
