@@ -13,6 +13,8 @@ package struct AMQPSettings: Sendable {
     package var allowsRemoteGuests = false
     /// Virtual hosts that clients may open; nil for all. With a list, a typing error cannot lead to empty queues.
     package var virtualHosts: Set<ByteString>?
+    /// Whether this node is a spool. It then keeps all that clients send in an `Outbox`, and serves no consumers.
+    package var isSpool = false
     /// Memory for unfinished messages, open transactions, channels, consumers and unacked deliveries, in bytes: of one
     /// connection, and of all together.
     package var maximumHeldBytesPerConnection = 64 << 20

@@ -40,6 +40,8 @@ package final class GatewayHub {
     package var stopwatch: (() -> UInt64)?
     /// Makes the event loop take another turn soon, for work that no event would start. If nil, the next tick does it.
     package var requestTurn: (() -> Void)?
+    /// Set only by a spool that acknowledges records when the cluster has them.
+    package var hold: AcknowledgementHold?
     private(set) lazy var relay = Relay(self)
     private(set) lazy var quotas = ClientQuotas(self)
     /// Queue of password comparisons. Each takes milliseconds on purpose, so that guessing is slow.

@@ -25,6 +25,10 @@ package final class KafkaGateway: Gateway {
     /// Lookups of records by timestamp. They run one at a time, because each may decompress much data.
     let lookups = ClientTurns()
 
+    /// Called with the names of topics that are about to be created automatically. The creation waits for `proceed`.
+    /// A spool uses this time to copy the cluster's topics of these names.
+    package var beforeCreating: (_ names: [String], _ proceed: @escaping () -> Void) -> Void = { $1() }
+
     package internal(set) var metrics = KafkaMetrics()
     package let traffic = TopicTraffic()
 

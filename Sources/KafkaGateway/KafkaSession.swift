@@ -15,6 +15,8 @@ package final class KafkaSession: ClientSession {
     var appliedIndex: UInt64 = 0
     /// Last log index for which the replica calls `proposalEnded`, or has already called it; 0 if there is none.
     var awaitedIndex: UInt64 = 0
+    /// Whether the latest produce request had a transactional id.
+    var isTransactional = false
     /// Topic of the latest produce request. To compare its name is cheaper than a lookup.
     var topicCache: (name: ByteSlice, number: UInt32)?
     var gaps = ProduceGaps()

@@ -43,6 +43,11 @@ package struct NodeSettings: Sendable {
     package var spaceMilliseconds = 250
     /// While less disk space than this is free, records are refused. With 0, a full disk stops the node instead.
     package var minimumFreeBytes: UInt64 = 0
+    /// The node behaves as if its disk had only this size for the log's files. With 0, the real size counts alone.
+    package var maximumLogBytes: UInt64 = 0
+    /// Whether this node is the store of a spool. It then never has peers. It fsyncs every record and keeps it until a
+    /// command deletes it, whatever its topic's settings say about flushing, retention and compaction.
+    package var isSpool = false
     /// Maximum size of one answer with copies of damaged entries.
     package var maximumRepairBytes = 32 << 20
     /// How often the leader looks for old segments with few needed batches, and for partitions to compact.

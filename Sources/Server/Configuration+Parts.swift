@@ -14,6 +14,8 @@ extension Configuration {
         settings.raft.heartbeatTicks = max(heartbeatMilliseconds / settings.tickMilliseconds, 1)
         settings.log = LogStoreSettings(segmentBytes: UInt64(segmentBytes))
         settings.minimumFreeBytes = UInt64(minimumFreeBytes)
+        settings.maximumLogBytes = UInt64(spoolBytes ?? 0)
+        settings.isSpool = spoolBytes != nil
         settings.maximumQueueMessageBytes = maximumQueueMessageBytes
         let queueEntryBytes = max(settings.maximumQueueEntryBytes, 2 * maximumQueueMessageBytes)
         settings.maximumQueueEntryBytes = min(queueEntryBytes, maximumRequestBytes)
@@ -63,6 +65,7 @@ extension Configuration {
         var settings = AMQPSettings()
         settings.allowsRemoteGuests = access.amqp.allowsRemoteGuests
         settings.virtualHosts = access.amqp.virtualHosts
+        settings.isSpool = spoolBytes != nil
         return settings
     }
 

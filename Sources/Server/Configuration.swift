@@ -51,6 +51,8 @@ package struct Configuration: Sendable {
     package var heartbeatMilliseconds: Int
     package var logLevel: LogLevel
     package var firstBrokerID: Int
+    /// Largest size of the log in bytes, if this node is the store of a spool; otherwise nil.
+    var spoolBytes: Int?
     package var access: AccessConfiguration
 
     package init(_ values: SettingValues) throws(ConfigurationError) {

@@ -126,7 +126,7 @@ extension HoldfastServer {
             "snapshot": status.snapshotIndex, "lastTerm": node.replica.log.lastTerm, "voters": status.voters,
             "learners": status.learners, "configuration": status.configurationIndex, "member": status.isMember,
             "inTouch": node.replica.votersInTouch, "followers": followersDocument, "topics": topics,
-            "groups": groupsDocument, "queues": queuesDocument(queues),
+            "groups": groupsDocument, "queues": queuesDocument(queues), "spool": spool?.document,
         ]
         return (identity + nodeDocument + rest).jsonValue
     }

@@ -45,6 +45,7 @@ extension HoldfastServer {
         groupMetrics(into: &page)
         amqpMetrics(into: &page)
         queueMetrics(queues, into: &page)
+        spool?.addMetrics(to: &page)
         page.histogram(
             "holdfast_loop_turn_seconds", "duration of one turn of the event loop", loop.turnNanoseconds.snapshot(),
             .seconds)
@@ -243,15 +244,15 @@ enum HistogramScale {
 }
 
 /// Builds the metrics page for Prometheus. The lines HELP and TYPE appear once for each metric, before its values.
-struct MetricsPage {
+package struct MetricsPage {
     private(set) var text = ""
     private var described = ""
 
-    mutating func gauge(_ name: String, _ help: String, _ value: some BinaryInteger, labels: String = "") {
+    package mutating func gauge(_ name: String, _ help: String, _ value: some BinaryInteger, labels: String = "") {
         line(name, "gauge", help, "\(value)", labels)
     }
 
-    mutating func counter(_ name: String, _ help: String, _ value: UInt64, labels: String = "") {
+    package mutating func counter(_ name: String, _ help: String, _ value: UInt64, labels: String = "") {
         line(name, "counter", help, "\(value)", labels)
     }
 

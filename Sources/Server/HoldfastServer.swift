@@ -11,16 +11,19 @@ import SystemIO
 /// Running node: event loop, disk, links to the other nodes, client ports and admin port.
 package final class HoldfastServer {
     let configuration: Configuration
-    let logger: LineLogger
-    let loop: EventLoop
+    package let logger: LineLogger
+    package let loop: EventLoop
     let queue: SystemDiskQueue
+    package let disk: SystemDisk
     let links: PeerLinks
     let node: Node
-    let gateways: GatewayHub
-    let kafka: KafkaGateway
+    package let gateways: GatewayHub
+    package let kafka: KafkaGateway
     let amqp: AMQPGateway
     let commitNanoseconds = LogLinearHistogram()
     private(set) var clientListeners: ClientListeners?
+    /// Set if this node is the store of a spool.
+    package var spool: (any SpoolReporter)?
     private var adminServer: HTTPServer?
     let adminGuard: AdminGuard
     private(set) lazy var api = AdminAPI(self)
@@ -58,6 +61,7 @@ package final class HoldfastServer {
             // A missing directory means a missing disk or a wrong path. Never create an empty one in its place.
             try SystemDisk(root: configuration.data, creating: false)
         }
+        self.disk = disk
         queue = try Self.system { () throws(SystemError) in try SystemDiskQueue(loop: parts, disk: disk) }
         queue.onDeletionFailed = { [logger] in logger.warning("a file stays until the next start", ["error": "\($0)"]) }
         let identity = try Self.identity(disk, configuration, logger)
@@ -338,6 +342,8 @@ extension HoldfastServer {
                 "log differs from a peer's; stop both nodes and compare them with 'holdfast verify'",
                 ["peer": peer, "index": index])
         case .unreadable(let first): logger.error("entry cannot be read for a peer", ["index": first])
+        case .diskLow(let space) where spool != nil:
+            logger.error("the spool is full; raise --max-bytes, or free disk space", ["free": space.free])
         case .diskLow(let space):
             logger.error("disk is low on space; free some, or lower min-free-bytes", [
                 "free": space.free, "total": space.total, "minimum": configuration.minimumFreeBytes,

@@ -113,7 +113,7 @@ extension Channel {
 
     private func named(_ name: ByteString) -> QueueName { QueueName(host: host, name: name) }
 
-    private func queueName(_ given: ByteString) throws(AMQPError) -> ByteString {
+    func queueName(_ given: ByteString) throws(AMQPError) -> ByteString {
         guard given.isEmpty else { return given }
         guard let lastQueue else { throw AMQPError(.notFound, "no previously declared queue") }
         return lastQueue

@@ -99,7 +99,7 @@ extension Channel {
         _ = session.link.chargeProduce(body.count + bytes.count, isAnswered: false)
         if transaction != nil { return try keep(message, isMandatory: head.isMandatory) }
         var isTaken = true
-        if let publication = try route(message, properties) {
+        if let publication = try route(message, properties, isMandatory: head.isMandatory) {
             isTaken = desk.publish(publication)
         } else {
             replyOrReturn(message, isMandatory: head.isMandatory)
@@ -130,7 +130,10 @@ extension Channel {
     }
 
     /// Nil if no queue gets the message.
-    func route(_ message: QueueMessage, _ properties: MessageProperties) throws(AMQPError) -> Publication? {
+    func route(
+        _ message: QueueMessage, _ properties: MessageProperties, isMandatory: Bool
+    ) throws(AMQPError) -> Publication? {
+        if gateway.settings.isSpool { return try publication(of: message, isMandatory ? .mandatory : .publish) }
         if Self.isReply(message) { return nil }
         do {
             let publication = try desk.route(message, properties, host: host)
@@ -162,7 +165,7 @@ extension Channel {
     /// Confirms the publishes since the last call when they are committed.
     func askForConfirms() {
         guard let answers = confirms?.takeAnswers() else { return }
-        desk.whenStored { [self] isStored in
+        whenAcknowledged { [self] isStored in
             guard isStored, state != .closed else { return }
             for answer in answers { send(answer) }
         }

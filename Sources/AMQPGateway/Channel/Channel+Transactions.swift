@@ -52,7 +52,8 @@ extension Channel {
         // Twice the limit leaves room for the records' own bytes. The desk checks the exact size of the entry.
         var room = 2 * gateway.settings.maximumTransactionBytes
         for publish in open.publishes {
-            guard let publication = try route(publish.message, Self.decode(publish.message.properties)) else {
+            let properties = try Self.decode(publish.message.properties)
+            guard let publication = try route(publish.message, properties, isMandatory: publish.isMandatory) else {
                 unrouted.append(publish)
                 continue
             }

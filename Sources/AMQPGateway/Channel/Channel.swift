@@ -76,7 +76,9 @@ final class Channel {
             try settle(tag, multiple: multiple, requeue ? .requeue : .reject)
         case .reject(let tag, let requeue): try settle(tag, multiple: false, requeue ? .fail : .reject)
         case .txCommit: try commit(frame)
-        default: try handleRare(method)
+        default:
+            if gateway.settings.isSpool, try handleInSpool(method, frame) { return }
+            try handleRare(method)
         }
     }
 
@@ -142,10 +144,17 @@ final class Channel {
     func whenStored(_ done: @escaping () -> Void) {
         session.askForConfirms()
         session.intake.isWaiting = true
-        desk.whenStored { [session] isStored in
+        whenAcknowledged { [session] isStored in
             session.answered()
             if !isStored { session.fail(.notLeading) } else if session.phase == .open { done() }
         }
+    }
+
+    /// Like the desk's `whenStored`, but a spool may also wait until the cluster has the messages.
+    func whenAcknowledged(_ done: @escaping (Bool) -> Void) {
+        let hub = gateway.hub
+        guard hub.hold != nil else { return desk.whenStored(done) }
+        desk.whenStored { isStored in hub.whenReleased(hub.replica.appliedIndex) { done(isStored) } }
     }
 
     // MARK: The end

@@ -35,6 +35,7 @@ extension AMQPSession {
         let properties: FieldTable = [
             "capabilities": .table(capabilities), "product": .text("Holdfast"), "platform": .text("Swift"),
             "version": .text(ByteString(gateway.settings.productVersion)),
+            "cluster_name": .text(ByteString("\(gateway.hub.node.identity.cluster)")),
         ]
         phase = .awaitsStartOk
         // py-amqp chooses EXTERNAL whenever it is offered, even if it has a password and no certificate.
@@ -173,6 +174,10 @@ extension AMQPSession {
             }
             guard gateway.replica.isLeader else { throw .notLeading }
             // A new leader has no desk until the first entry of its term is applied.
+            return postpone(frame)
+        }
+        // A new spool creates its outboxes in its first moments.
+        if gateway.settings.isSpool, gateway.hub.broker.topicNumber(named: Outbox.name(of: host).topicName) == nil {
             return postpone(frame)
         }
         seat = Seat(desk: desk, client: desk.newClient(), host: host)

@@ -19,7 +19,7 @@ extension KafkaSession {
             header, frame: frame, timeoutMs: nil,
             execute: { [unowned self] call in
                 if missing.isEmpty { return call.answer(describer.response(errors: refused, isCertain: true)) }
-                self.createMissing(missing, refused, for: call, describer)
+                gateway.beforeCreating(missing) { call.session.createMissing(missing, refused, for: call, describer) }
             },
             refusal: { $0.answer(describer.response(errors: refused, isCertain: false)) })
     }

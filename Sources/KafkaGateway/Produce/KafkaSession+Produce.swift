@@ -13,6 +13,7 @@ extension KafkaSession {
             return respond(header, failing(request, code))
         }
         let throttle = link.chargeProduce(frame.count, isAnswered: request.acks != 0)
+        isTransactional = request.transactionalId != nil
         var task = ProduceTask(request, self)
         let answer = task.run(header, frame: frame, throttleTimeMs: throttle)
         var gate = task.gate
@@ -42,14 +43,22 @@ extension KafkaSession {
     /// Waits for each of the log entries, because some of the batches can be refused when their entry is applied.
     private func wait(for entries: ClosedRange<UInt64>) {
         // If the entries are already applied, all batches are duplicates. The response only waits for more disks.
-        if entries.upperBound <= replica.appliedIndex {
-            return appliedIndex = max(appliedIndex, replica.appliedIndex)
-        }
+        if entries.upperBound <= replica.appliedIndex { return acknowledge(through: replica.appliedIndex) }
         let first = max(entries.lowerBound, replica.appliedIndex + 1, awaitedIndex + 1)
         guard first <= entries.upperBound else { return }
         for index in first...entries.upperBound {
             awaitedIndex = index
             replica.wait(for: index, waiter: self, ticket: index)
+        }
+    }
+
+    /// Lets the responses for the applied entries up to `index` go. A spool cannot deliver the records of an open
+    /// transaction, so it holds the answer to EndTxn instead of theirs.
+    private func acknowledge(through index: UInt64) {
+        if isTransactional || !gateway.hub.holdsAcknowledgements { return appliedIndex = max(appliedIndex, index) }
+        gateway.hub.whenReleased(index) { [self] in
+            appliedIndex = max(appliedIndex, index)
+            link.markDirty()
         }
     }
 
@@ -147,7 +156,7 @@ extension KafkaSession: ProposalWaiter {
         switch outcome {
         case .applied(let result):
             if case .produced(let rejected) = result, !rejected.isEmpty { correct(index: index, rejected) }
-            appliedIndex = max(appliedIndex, index)
+            acknowledge(through: index)
         case .unknown:
             fail { [appliedIndex] in $0.index > appliedIndex ? .notLeaderOrFollower : nil }
             awaitedIndex = 0

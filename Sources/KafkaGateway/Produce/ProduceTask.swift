@@ -25,7 +25,7 @@ struct ProduceTask {
         self.request = request
         self.session = session
         owner = request.transactionalId.map { session.gateway.broker.transaction(named: $0)?.producer.id ?? -1 }
-        gate.isLeaderEnough = request.acks == 1
+        gate.isLeaderEnough = request.acks == 1 && !session.gateway.hub.holdsAcknowledgements
     }
 
     private var replica: Replica { session.replica }
@@ -115,6 +115,8 @@ struct ProduceTask {
         if settings.compacts, let refusal = session.keyCheck?.refusals[position] {
             return .refused(session.failure(partition, refusal))
         }
+        // A batch that is already applied may still lack copies, or wait in a spool.
+        let duplicatesWait = copies > 0 || gateway.hub.holdsAcknowledgements
         switch replica.admit(records, to: key, earlier: session.earlierBatches(origin, topic, partition)) {
         case nil: return .refused(session.failure(partition, .notLeaderOrFollower))
         case .accepted(let baseOffset, let appendTime, let logStart):
@@ -124,14 +126,14 @@ struct ProduceTask {
             gateway.traffic.countIn(records, topic: key.topic)
             return .stored(.init(partition, baseOffset, appendTime, logStart))
         case .duplicate(let baseOffset, let appendTime, let logStart):
-            if copies > 0 { gate.index = max(gate.index, replica.appliedIndex) }
+            if duplicatesWait { gate.index = max(gate.index, replica.appliedIndex) }
             return .stored(.init(partition, baseOffset, appendTime, logStart))
         case .pendingDuplicate(let baseOffset, let appendTime, let logStart, _):
             gate.index = max(gate.index, replica.tailIndex)
             return .stored(.init(partition, baseOffset, appendTime, logStart))
         case .rejected(let error):
             // Clients take `duplicateSequence` for success, so `copies` nodes must have the batch before the answer.
-            if copies > 0, error == .duplicateSequence { gate.index = max(gate.index, replica.appliedIndex) }
+            if duplicatesWait, error == .duplicateSequence { gate.index = max(gate.index, replica.appliedIndex) }
             return .refused(session.failure(partition, error))
         }
     }

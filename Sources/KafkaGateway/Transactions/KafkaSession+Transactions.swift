@@ -85,8 +85,10 @@ extension KafkaSession {
         gateway.transactions.end(
             request.transactionalId, ProducerIdentity(id: request.producerId, epoch: request.producerEpoch),
             commits: request.committed
-        ) { [weak self] outcome in
-            self?.fill(ticket, header, EndTxnResponse(errorCode: outcome.transactionCode(fencedFrom: 2, header)))
+        ) { [weak self, hub = gateway.hub] outcome in
+            hub.whenReleased(hub.replica.appliedIndex) { [weak self] in
+                self?.fill(ticket, header, EndTxnResponse(errorCode: outcome.transactionCode(fencedFrom: 2, header)))
+            }
         }
     }
 

@@ -44,7 +44,7 @@ final class LeaderDuties: ProposalWaiter {
             clockCheck.isProposing = true
             propose([command], to: replica, .clockCheck)
         }
-        propose(retention.commands(replica, settings, now: now), to: replica)
+        if !replica.settings.isSpool { propose(retention.commands(replica, settings, now: now), to: replica) }
         for end in timeouts.due(replica, now: now) {
             _ = replica.endTransaction(end, waiter: self, ticket: Ticket.transactionEnd.rawValue)
         }

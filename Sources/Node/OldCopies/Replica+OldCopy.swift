@@ -74,7 +74,8 @@ extension Replica {
         guard startReports.durable == log.starts else { return }
         // A founder's directory that was formatted again knows no terms, either.
         var reports = startReports.received.filter { $0.value.term > 0 || !members.isStranger(NodeID($0.key)) }
-        guard !reports.isEmpty || ticks * settings.tickMilliseconds >= Self.aloneMilliseconds else { return }
+        let isAlone = settings.isSpool || ticks * settings.tickMilliseconds >= Self.aloneMilliseconds
+        guard !reports.isEmpty || isAlone else { return }
         reports[node.rawValue] = ownReport
         guard let term = StartReports.currentTerm(by: reports) else { return }
         raft.standDown(term: term)

@@ -38,6 +38,17 @@ extension QueueDesk {
         return publication
     }
 
+    /// Addresses a message to one queue, without routing it. Its properties have no effect there, and its record gets
+    /// the key `key`.
+    package func address(
+        _ message: QueueMessage, key: ByteSlice, to name: QueueName
+    ) throws(QueueRefusal) -> Publication {
+        guard isOpen else { throw .notLeading }
+        var publication = Publication(message, MessageProperties(), to: [try existing(queue: name, for: 0).id])
+        publication.key = key
+        return publication
+    }
+
     /// Further routing keys in the header CC or BCC.
     static func keys(in header: ByteString, of headers: FieldTable) throws(QueueRefusal) -> [ByteString] {
         guard let value = headers[header] else { return [] }

@@ -93,7 +93,7 @@ package struct Publication: Sendable {
     /// Empty if the message is unroutable.
     package var queues: [QueueID]
     let message: QueueMessage
-    let key: ByteSlice?
+    var key: ByteSlice?
     /// Value of the property `expiration`, in milliseconds.
     let lifetime: Int64?
     let priority: UInt8

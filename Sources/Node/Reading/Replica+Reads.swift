@@ -69,6 +69,15 @@ extension Replica {
         withSlots(of: uncached([range])) { replica, _ in replica.readLocated(range, answer) }
     }
 
+    /// Answers with the time at which the entry at `index` was made, in milliseconds since 1970; nil if it is gone.
+    package func readTime(ofEntry index: UInt64, _ answer: @escaping (Int64?) -> Void) {
+        if let entry = cache.entry(index) { return answer(entry.timestamp) }
+        withSlots(of: [index]) { replica, _ in
+            guard let location = replica.log.location(of: index) else { return answer(nil) }
+            replica.readEntry(location) { _, entry in answer(entry?.timestamp) }
+        }
+    }
+
     /// Like `read`, but takes only `range` from the disk, not its whole entry, which may have batches of many queues.
     /// The batches' own checksums then vouch for the records, though not for the leader epochs in their headers.
     func readRecords(_ range: StoredRange, _ answer: @escaping (ByteSlice?) -> Void) {

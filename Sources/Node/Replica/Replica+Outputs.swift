@@ -125,6 +125,7 @@ extension Replica {
         metrics.proposedBytes += UInt64(entry.payloadLength)
         proposals.add(position.index, bytes: entry.payloadLength, at: clock.monotonicNanoseconds)
         write([entry], through: position)
+        checkBound(afterAppending: entry.payloadLength)
     }
 
     private func readBecameReady(id: UInt64, index: UInt64) {

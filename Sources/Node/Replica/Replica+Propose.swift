@@ -97,7 +97,7 @@ extension Replica {
     package func sealTurn() {
         guard admission != nil, admission!.openBytes > 0 else { return }
         let index = openEntryIndex
-        let isRelaxed = isOpenRelaxed
+        let isRelaxed = isOpenRelaxed && !settings.isSpool
         guard let payload = admission!.seal(index: index) else { return }
         guard case .accepted(let position, _) = raft.propose(count: 1) else {
             fatalError("admission open in term \(raft.term) but Raft takes no proposal")

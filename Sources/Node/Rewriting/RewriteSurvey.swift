@@ -15,6 +15,7 @@ struct RewriteSurvey {
     private let topics: [UInt32]
     private var topic = 0
     private var partition = 0
+    /// Time for compaction, in milliseconds since 1970. If nil, nothing is compacted.
     private let time: Int64?
     private(set) var cleanings: [Broker.CleaningPlan] = []
     /// Partitions whose batches lie in too many separate parts of the log.
@@ -25,7 +26,7 @@ struct RewriteSurvey {
         lastIndexes = segments.map(\.last)
         liveBytes = Array(repeating: 0, count: segments.count)
         topics = replica.broker.topicNumbers
-        time = replica.agreedMilliseconds
+        time = replica.settings.isSpool ? nil : replica.agreedMilliseconds
     }
 
     /// Does the work of one tick. True when all partitions are done.

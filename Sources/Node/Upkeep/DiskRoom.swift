@@ -26,6 +26,10 @@ struct DiskRoom {
     /// Ticks from which leadership may be handed over again, and a snapshot taken again, while this disk is low.
     var nextHandOver = 0
     var nextSnapshot = 0
+    /// Size of the log's files at the last reading, in bytes; 0 unless `NodeSettings.maximumLogBytes` is set.
+    var logBytes: UInt64 = 0
+    /// Free space in bytes that the entries appended since the last reading began may have taken.
+    var takenBytes: UInt64 = 0
 
     init(of node: NodeID, minimumFreeBytes: UInt64) {
         self.node = node
@@ -39,6 +43,7 @@ struct DiskRoom {
     mutating func beginReading() -> Bool {
         if isReading { return false }
         isReading = true
+        takenBytes = 0
         return true
     }
 
@@ -47,6 +52,16 @@ struct DiskRoom {
     mutating func onRead(_ space: DiskSpace) -> ReplicaEvent? {
         isReading = false
         hasFailed = false
+        return judge(space.less(takenBytes))
+    }
+
+    /// Lowers the free space by `bytes` until the next reading.
+    mutating func take(_ bytes: UInt64) -> ReplicaEvent? {
+        takenBytes += bytes
+        return own.flatMap { judge($0.space.less(bytes)) }
+    }
+
+    private mutating func judge(_ space: DiskSpace) -> ReplicaEvent? {
         let wasLow = isLow(node)
         let enough = wasLow ? minimumFreeBytes + minimumFreeBytes / 4 : minimumFreeBytes
         let isLow = space.free < enough
@@ -111,4 +126,8 @@ struct DiskRoom {
         }
         return best?.voter
     }
+}
+
+extension DiskSpace {
+    fileprivate func less(_ bytes: UInt64) -> DiskSpace { DiskSpace(free: free - min(free, bytes), total: total) }
 }

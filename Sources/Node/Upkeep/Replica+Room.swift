@@ -28,11 +28,23 @@ extension Replica {
 
     func judgeIntake() { if let event = room.judgeIntake(raft) { onEvent?(event) } }
 
+    /// Size of the log's files at the last reading, in bytes; 0 unless `maximumLogBytes` is set.
+    package var logBytes: UInt64 { room.logBytes }
+
     private func readSpace() {
         guard room.beginReading() else { return }
-        lookUp({ (disk: any Disk) throws(DiskFailure) in try disk.space() }) { replica, result in
+        let limit = settings.maximumLogBytes
+        let reading = { @Sendable (disk: any Disk) throws(DiskFailure) -> (space: DiskSpace, logBytes: UInt64) in
+            let space = try disk.space()
+            guard limit > 0 else { return (space, 0) }
+            let used = try disk.list(Node.groupDirectory).reduce(0) { $0 + $1.size }
+            return (DiskSpace(free: min(space.free, limit - min(limit, used)), total: min(space.total, limit)), used)
+        }
+        lookUp(reading) { replica, result in
             switch result {
-            case .success(let space): replica.spaceRead(space)
+            case .success(let found):
+                replica.room.logBytes = found.logBytes
+                replica.spaceRead(found.space)
             case .failure(let failure):
                 if let event = replica.room.onReadFailed(failure) { replica.onEvent?(event) }
             }
@@ -45,6 +57,14 @@ extension Replica {
             perform(room.reports(to: otherMembers))
         }
         if room.isLow(node) { makeRoom() }
+    }
+
+    /// Keeps `maximumLogBytes` between two readings, in which fast producers fill several segments. An entry counts
+    /// twice, because it may leave as much unused at the end of the segment before it.
+    func checkBound(afterAppending bytes: Int) {
+        guard settings.maximumLogBytes > 0, let event = room.take(2 * UInt64(bytes)) else { return }
+        onEvent?(event)
+        judgeIntake()
     }
 
     /// Deletes the oldest segments if no partition needs them. If the newest snapshot does not cover the first segment

@@ -24,7 +24,7 @@ extension AdminAPI {
                     lag: leaderID == node.jsonValue ? 0 : follower?["lag"]?.int)
             }
             let best = leader ?? report.jsonValue
-            let health = ClusterHealth(members, leader: leaderID?.int, best: best)
+            let health = ClusterHealth(members, leader: leaderID?.int, best: best, spool: server.spool?.document)
             let connections = documents.reduce(0) { $0 + ($1?["status"]?["connections"]?.int ?? 0) }
             let rest: Document = [
                 "cluster": "\(server.node.identity.cluster)", "servedBy": own, "leader": leaderID,

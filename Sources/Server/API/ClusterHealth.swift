@@ -23,8 +23,8 @@ struct ClusterHealth {
     private var colour = "green"
     private var summary: String
 
-    /// `best` is the leader's report, or else that of this node.
-    init(_ members: [Member], leader: Int64?, best: JSONValue) {
+    /// `best` is the leader's report, or else that of this node. `spool` has the figures of a spool, if it is one.
+    init(_ members: [Member], leader: Int64?, best: JSONValue, spool: JSONValue?) {
         let nodes = members.count == 1 ? "the only node is" : "all \(members.count) nodes are"
         summary = "Everything is all right: \(nodes) up."
         if leader == nil {
@@ -34,7 +34,8 @@ struct ClusterHealth {
                 "\(count) of \(members.count) nodes answer. A majority of the voters must run and reach each other. "
                     + "If the others run, the node that you are asking is cut off from them.")
         }
-        if best["status"]?["intakeStopped"]?.flag == true {
+        if let spool { judge(spool: spool) }
+        if best["status"]?["intakeStopped"]?.flag == true, spool == nil {
             raise(
                 "red", "intake-stopped", nil, "Messages are refused, because disks are low on space.",
                 "Free disk space, shorten the retention of large topics, or delete topics.")
@@ -49,6 +50,24 @@ struct ClusterHealth {
     }
 
     var document: Document { ["health": colour, "summary": summary, "alarms": alarms] }
+
+    private mutating func judge(spool: JSONValue) {
+        let waiting = "\(spool["waiting"]?["records"]?.int ?? 0) records wait on this machine's disk."
+        summary = "This is a spool, and it delivers to its cluster. \(waiting)"
+        if spool["full"]?.flag == true {
+            raise(
+                "red", "spool-full", nil, "This spool is full, so producers are refused.",
+                "Bring the cluster back, or raise --max-bytes.")
+        }
+        for problem in spool["problems"]?.elements ?? [] {
+            raise("yellow", "spool-waits", nil, "This spool cannot deliver. \(waiting)", problem.text ?? "")
+        }
+        if let count = spool["refused"]?["records"]?.int, count > 0 {
+            raise(
+                "yellow", "spool-refused", nil, "The cluster has refused \(count) records of this spool.",
+                "Read them in the topic \(spool["refused"]?["topic"]?.text ?? ""), then delete that topic.")
+        }
+    }
 
     private mutating func judge(_ member: Member, time: Int64) {
         let id = member.id

@@ -1,0 +1,90 @@
+import AMQPWire
+import Broker
+import Bytes
+import Node
+import Records
+
+/// Queue in which a spool keeps the publishes and declarations of one virtual host, in their order. A spool routes
+/// nothing, because only the cluster knows all bindings.
+package enum Outbox {
+    /// Kind of a record. Its name is the record's key.
+    package enum Kind: String {
+        case publish
+        /// A publish with the flag `mandatory`.
+        case mandatory
+        /// A declaration or a binding. The body is the payload of its method frame.
+        case method
+    }
+
+    package static func name(of host: ByteString) -> QueueName { QueueName(host: host, name: "holdfast.spool.outbox") }
+
+    /// Whether a record of the kind `method` can have this method.
+    package static func keeps(_ method: AMQPMethod) -> Bool {
+        switch method {
+        case .exchangeDeclare(_, _, let options, _): !options.contains(.noWait)
+        case .queueDeclare(_, let options, _): options.isDisjoint(with: [.noWait, .exclusive])
+        case .queueBind(_, _, _, let noWait, _), .exchangeBind(_, _, _, let noWait, _): !noWait
+        default: false
+        }
+    }
+}
+
+/// Methods that a spool handles in its own way.
+extension Channel {
+    func publication(of message: QueueMessage, _ kind: Outbox.Kind) throws(AMQPError) -> Publication {
+        do {
+            return try desk.address(message, key: ByteSlice(utf8: kind.rawValue), to: Outbox.name(of: host))
+        } catch {
+            throw AMQPError(error)
+        }
+    }
+
+    /// Stores a declaration for the cluster, and answers as if it had succeeded. Refuses what only consumers need.
+    /// Returns false if a spool handles `method` like every node.
+    func handleInSpool(_ method: AMQPMethod, _ frame: AMQPFrame) throws(AMQPError) -> Bool {
+        switch method {
+        case .exchangeDeclare(let name, let type, let options, let arguments):
+            let kept = AMQPMethod.exchangeDeclare(
+                name: name, type: type, options: options.subtracting(.noWait), arguments: arguments)
+            try keep(options.contains(.passive) ? nil : kept, frame, options.contains(.noWait), .exchangeDeclareOk)
+        case .queueDeclare(let name, let options, let arguments):
+            if name.isEmpty || options.contains(.exclusive) { throw Self.spoolRefusal("exclusive or unnamed queues") }
+            lastQueue = name
+            let kept = AMQPMethod.queueDeclare(name: name, options: options.subtracting(.noWait), arguments: arguments)
+            let answer = AMQPMethod.queueDeclareOk(name: name, messages: 0, consumers: 0)
+            try keep(options.contains(.passive) ? nil : kept, frame, options.contains(.noWait), answer)
+        case .queueBind(let given, let exchange, let key, let noWait, let arguments):
+            let queue = try queueName(given)
+            let key = given.isEmpty && key.isEmpty ? queue : key
+            let kept = AMQPMethod.queueBind(queue: queue, exchange: exchange, key: key, arguments: arguments)
+            try keep(kept, frame, noWait, .queueBindOk)
+        case .exchangeBind(let destination, let source, let key, let noWait, let arguments):
+            let kept = AMQPMethod.exchangeBind(destination: destination, source: source, key: key, arguments: arguments)
+            try keep(kept, frame, noWait, .exchangeBindOk)
+        case .consume, .get: throw Self.spoolRefusal("consumers")
+        case .exchangeDelete, .exchangeUnbind, .queueDelete, .queueUnbind, .queuePurge:
+            throw Self.spoolRefusal("deleting, purging or unbinding")
+        default: return false
+        }
+        return true
+    }
+
+    /// `method` is nil for a passive declaration, which changes nothing.
+    private func keep(
+        _ method: AMQPMethod?, _ frame: AMQPFrame, _ noWait: Bool, _ answer: AMQPMethod
+    ) throws(AMQPError) {
+        if let method {
+            guard session.mayStore(frame) else { return }
+            var body = ByteWriter()
+            method.encode(into: &body)
+            let message = QueueMessage(
+                exchange: "", routingKey: "", properties: MessageProperties().encode(), body: body.finish())
+            _ = desk.publish(try publication(of: message, .method))
+        }
+        whenStored { [self] in if !noWait { send(answer) } }
+    }
+
+    private static func spoolRefusal(_ subject: String) -> AMQPError {
+        AMQPError(.accessRefused, "this is a spool, which only takes messages; connect to the cluster for \(subject)")
+    }
+}

@@ -1,0 +1,36 @@
+/// Acknowledgements that wait although their entries are applied. A spool with `--through` holds them until the cluster
+/// has the records. They are released in the order in which they were added.
+package final class AcknowledgementHold {
+    /// Whether new acknowledgements wait. While it is false, none are held.
+    package private(set) var isOn = true
+    private var held: [(index: UInt64, since: UInt64, send: () -> Void)] = []
+
+    package init() {}
+
+    /// Time since which the oldest acknowledgement waits, in monotonic nanoseconds; nil if none waits.
+    package var oldestSince: UInt64? { held.first?.since }
+
+    fileprivate func add(_ index: UInt64, now: UInt64, _ send: @escaping () -> Void) { held.append((index, now, send)) }
+
+    /// Sends the acknowledgements of the log entries up to `index`.
+    package func release(through index: UInt64) {
+        let due = Array(held.prefix { $0.index <= index })
+        held.removeFirst(due.count)
+        for acknowledgement in due { acknowledgement.send() }
+    }
+
+    package func turn(on: Bool) {
+        isOn = on
+        if !on { release(through: .max) }
+    }
+}
+
+extension GatewayHub {
+    package var holdsAcknowledgements: Bool { hold?.isOn ?? false }
+
+    /// Calls `send` when the applied entry at `index` may be acknowledged. On a node of a cluster that is at once.
+    package func whenReleased(_ index: UInt64, _ send: @escaping () -> Void) {
+        guard let hold, hold.isOn else { return send() }
+        hold.add(index, now: now, send)
+    }
+}
