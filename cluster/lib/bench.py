@@ -20,6 +20,7 @@ from comparison import FIGURES, compare  # noqa: E402
 from costs import Costs  # noqa: E402
 from neighbours import Neighbours  # noqa: E402
 from open_pages import OpenPages  # noqa: E402
+from outage import Outage  # noqa: E402
 from long_log import ENTRY_BYTES, LongLog  # noqa: E402
 from nodes import (REPOSITORY, ClusterError, default_root, ephemeral_cluster, lock, require_binary,  # noqa: E402
                    running_as, wait_until)
@@ -41,6 +42,7 @@ SECTIONS = {
     "n": "a producer beside 1,000 silent connections, 1,000 idle consumers, a slow leader disk: latency and memory",
     "o": "open pages of the browser: processor time of one, and a producer's latency beside 50",
     "m": "one node with 100 million small entries in its log: restart and memory",
+    "l": "a local spool: latency, and time to empty it after an outage, compared with writing to the cluster itself",
 }
 
 
@@ -70,7 +72,7 @@ def compile_programs(directory):
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
 
 
-class Bench(Costs, LongLog, Neighbours, OpenPages):
+class Bench(Costs, LongLog, Neighbours, OpenPages, Outage):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"
@@ -315,8 +317,8 @@ class Bench(Costs, LongLog, Neighbours, OpenPages):
     def measure(self):
         if set(self.arguments.sections) & set("acftbrde"):
             self.measure_speed()
-        self.play("gpnom")
-        for section in [s for s in "abcftdergpnom" if s in self.arguments.sections]:
+        self.play("gpnoml")
+        for section in [s for s in "abcftdergpnoml" if s in self.arguments.sections]:
             getattr(self, f"row_{section}")()
 
     def print_table(self):
@@ -400,7 +402,7 @@ def parse(arguments):
     parser.add_argument("--limit", type=at_least_one, default=30, metavar="SECONDS",
                         help="time in which a broker may create the queues of section q; a restart may take twice "
                              "as long (default 30)")
-    parser.add_argument("--gigabytes", type=positive, help="what sections e and k write (default 10, quick 0.2)")
+    parser.add_argument("--gigabytes", type=positive, help="what sections e, k and l write (default 10, quick 0.2)")
     parser.add_argument("--entries", type=whole, help="log entries of section m (default 100000000, quick 1000000)")
     parser.add_argument("--port-offset", type=whole, default=3000, help="first port offset to try (default 3000)")
     parser.add_argument("--keep", action="store_true", help="keep the cluster's data and logs in .cluster/bench.run")
@@ -423,7 +425,7 @@ def check_disk(arguments):
     written = 0.4 if arguments.quick else 0
     if not arguments.quick:
         written = arguments.runs * 1.4 + 2.1
-    if set("ek") & set(arguments.sections):
+    if set("ekl") & set(arguments.sections):
         written += arguments.gigabytes
     needed = 3 * written * 1.3 + 2
     if "m" in arguments.sections:
