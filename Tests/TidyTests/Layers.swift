@@ -37,8 +37,11 @@ enum Layers {
             "GatewayCore", "SystemIO", "Digests", "Compression", "CPage",
         ]),
         "HoldfastClient": codecs.union(["SystemIO", "Digests", "Compression", "Bytes", "Records"]),
+        "Spool": cores.union(codecs).union(gateways).union([
+            "GatewayCore", "Compression", "SystemIO", "Server", "HoldfastClient",
+        ]),
         "Simulator": cores.union(codecs).union(gateways).union(["GatewayCore", "Compression"]),
-        "holdfast": cores.union(codecs).union(["Server", "SystemIO", "HoldfastClient", "Simulator"]),
+        "holdfast": cores.union(codecs).union(["Server", "Spool", "SystemIO", "HoldfastClient", "Simulator"]),
     ]
 
     /// Modules that may call the operating system.

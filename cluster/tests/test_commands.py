@@ -24,7 +24,7 @@ def run(*arguments, stdin=None, seconds=60, **variables):
 
 
 COMMANDS = ["serve", "format", "health", "status", "topic", "group", "quota", "user", "acl", "produce", "consume",
-            "outcome", "bench", "verify", "context", "completion", "token", "queue", "exchange"]
+            "outcome", "bench", "verify", "context", "completion", "token", "queue", "exchange", "spool"]
 
 
 @pytest.mark.parametrize("command", COMMANDS)

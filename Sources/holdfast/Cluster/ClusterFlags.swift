@@ -17,6 +17,10 @@ extension Flag {
         Flag("timeout", "SECONDS", "give up after this time [30, or 5 if no node can be reached]"),
     ])
 
+    /// Like `kafkaCluster`, for a spool: it has no default cluster, and never gives up.
+    static let spoolCluster = about([Flag("bootstrap", "HOST:PORT,...", "Kafka addresses of some nodes", alias: "to")])
+        + kafkaCluster.filter { $0.name != "bootstrap" && $0.name != "timeout" }
+
     /// Flags for commands that use the admin ports of a cluster. These ports have no TLS.
     static let adminCluster = about([
         Flag("admin", "HOST:PORT,...", "admin addresses of the nodes", default: ClusterChoice.Port.admin.local),

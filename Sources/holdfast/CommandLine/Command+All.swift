@@ -8,7 +8,7 @@ extension Command {
         exchangeDeclare, exchangeBind, exchangeUnbind, exchangeDelete,
         quotaList, quotaSet, userList, userSet, userDelete, aclList, aclAdd, aclRemove, produce, consume, outcome,
         bench, fill, contextList, contextUse, contextShow, contextAdd, contextRemove, completion, verify, simulate,
-        backup, restore, recover, version, token, help,
+        spool, spoolStatus, backup, restore, recover, version, token, help,
     ]
 
     /// Entry for `help` in the list of commands. `CommandLineTool` itself prints the help.

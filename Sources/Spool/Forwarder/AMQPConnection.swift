@@ -1,0 +1,121 @@
+import AMQPWire
+import Bytes
+import HoldfastClient
+import Records
+import SystemIO
+
+/// Blocking AMQP 0-9-1 client with one channel. Releasing it closes the connection.
+final class AMQPConnection {
+    /// The cluster has closed the channel, and has dropped its open transaction. `channel.open` opens it again.
+    struct ChannelClosed: Error {
+        let code: UInt16
+        let text: String
+    }
+
+    private static let frameBytes = 128 << 10
+    /// The cluster ends a silent connection after twice this time. Only then can the next one take over.
+    private static let heartbeatSeconds: UInt16 = 5
+
+    private let socket: BlockingConnection
+    private var input = FrameSplitter(maximumFrame: frameBytes)
+    private var output = FrameWriter(maximumFrame: frameBytes)
+    private var returns: [QueueMessage] = []
+    /// Reason why the cluster takes no messages; nil while it does.
+    private var blockage: ByteString?
+
+    /// Connects, logs in and opens the channel. `check` gets the id of the cluster first.
+    init(
+        to address: BrokerAddress, tls: TLSContext?, _ settings: ClientSettings, host: ByteString,
+        _ check: (String) throws -> Void
+    ) throws {
+        socket = try BlockingConnection(
+            host: address.host, port: address.port, timeoutMilliseconds: settings.connectTimeoutMilliseconds, tls: tls)
+        socket.timeoutMilliseconds = settings.requestTimeoutMilliseconds
+        output.protocolHeader()
+        guard case .connectionStart(let server, let mechanisms, _) = try answer(),
+            server["product"]?.text == "Holdfast", let cluster = server["cluster_name"]?.text
+        else { throw SpoolProblem("\(address) is no AMQP port of Holdfast, or of an older version", isOutage: false) }
+        try check(cluster.description)
+        let usesCertificate = settings.login == nil && mechanisms.description.hasSuffix("EXTERNAL")
+        let secret = "\0\(settings.login?.user ?? "guest")\0\(settings.login?.password ?? "guest")"
+        let capabilities: FieldTable = ["connection.blocked": .bool(true), "authentication_failure_close": .bool(true)]
+        try ask(
+            .connectionStartOk(
+                properties: ["product": .text(ByteString(settings.clientID)), "capabilities": .table(capabilities)],
+                mechanism: usesCertificate ? "EXTERNAL" : "PLAIN", response: usesCertificate ? "" : ByteString(secret),
+                locale: "en_US"), on: 0)
+        output.method(
+            .connectionTuneOk(channelMax: 1, frameMax: UInt32(Self.frameBytes), heartbeat: Self.heartbeatSeconds),
+            channel: 0)
+        try ask(.connectionOpen(host: host), on: 0)
+        try ask(.channelOpen)
+    }
+
+    /// Adds a message to the output. The next `ask` sends it.
+    func publish(_ message: QueueMessage, isMandatory: Bool) {
+        let method = AMQPMethod.publish(exchange: message.exchange, key: message.routingKey, isMandatory: isMandatory)
+        output.method(method, channel: 1)
+        output.content(properties: message.properties, body: message.body, channel: 1)
+    }
+
+    /// Sends a method and returns the answer. Throws `ChannelClosed` if the cluster refuses it or an earlier publish.
+    @discardableResult func ask(_ method: AMQPMethod, on channel: UInt16 = 1) throws -> AMQPMethod {
+        output.method(method, channel: channel)
+        return try answer()
+    }
+
+    /// Drops the open transaction. Returns the error that a refusal of the cluster would have caused.
+    func closeChannel(because reason: String) throws -> ChannelClosed {
+        try ask(.channelClose(CloseReply()))
+        return ChannelClosed(code: 0, text: reason)
+    }
+
+    /// Messages that the cluster has returned since the last call, in their order.
+    func takeReturns() -> [QueueMessage] {
+        defer { returns = [] }
+        return returns
+    }
+
+    /// Reads the header and the body that follow a method with content.
+    func content() throws -> (properties: ByteSlice, body: ByteSlice) {
+        let header = try ContentHeader(try frame().payload)
+        var body = ByteWriter()
+        while body.count < header.bodySize { body.bytes(try frame().payload) }
+        return (header.properties, body.finish())
+    }
+
+    private func answer() throws -> AMQPMethod {
+        try socket.send(output.finish())
+        while true {
+            switch try AMQPMethod(try frame().payload) {
+            case .connectionBlocked(let reason): blockage = reason
+            case .connectionUnblocked: blockage = nil
+            case .returned(_, _, let exchange, let key):
+                let (properties, body) = try content()
+                returns.append(QueueMessage(exchange: exchange, routingKey: key, properties: properties, body: body))
+            case .channelClose(let reply):
+                output.method(.channelCloseOk, channel: 1)
+                throw ChannelClosed(code: reply.code, text: reply.text.description)
+            case .connectionClose(let reply):
+                throw SpoolProblem(reply.text.description, isOutage: reply.code == ReplyCode.connectionForced.rawValue)
+            case let method: return method
+            }
+        }
+    }
+
+    /// Next frame that is not a heartbeat. Heartbeats do not extend the time limit.
+    private func frame() throws -> AMQPFrame {
+        let deadline = SystemClock.monotonicNanoseconds + UInt64(socket.timeoutMilliseconds) * 1_000_000
+        while SystemClock.monotonicNanoseconds < deadline {
+            if let frame = try input.next() {
+                if frame.kind != .heartbeat { return frame }
+                continue
+            }
+            let chunk = try socket.receive(upTo: 16 << 10)
+            if chunk.isEmpty { throw SpoolProblem("\(socket.target) has closed the connection") }
+            input.append(chunk)
+        }
+        if let blockage { throw SpoolProblem("the cluster takes no messages: \(blockage)", isOutage: false) }
+        throw SpoolProblem("\(socket.target) has not answered within \(socket.timeoutMilliseconds) ms")
+    }
+}

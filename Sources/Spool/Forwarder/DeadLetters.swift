@@ -1,0 +1,42 @@
+import Bytes
+import Records
+
+/// Refused records, as batches for the spool's topic of dead letters. Each keeps its key, value, headers and time, and
+/// gets headers that say where it was to go and why it was refused.
+struct DeadLetters: Sendable {
+    private static let batchBytes = 1 << 20
+
+    private(set) var batches: [ByteSlice] = []
+    private(set) var count = 0
+    private(set) var lastReason: String?
+
+    /// Adds the records of `piece` from the lane's start on. A batch that does not decode becomes the value of one.
+    mutating func add(_ piece: Piece, of lane: Lane, reason: String) {
+        do {
+            add(try piece.records().filter { $0.offset >= lane.start }, of: lane, reason: reason)
+        } catch {
+            let offset = piece.offsets.lowerBound
+            let whole = Record(offset: offset, timestamp: -1, key: nil, value: piece.bytes, headers: [])
+            add([whole], of: lane, reason: "\(reason); the value is a whole batch that does not decode: \(error)")
+        }
+    }
+
+    mutating func add(_ records: [Record], of lane: Lane, reason: String) {
+        func header(_ name: String, _ value: String) -> RecordHeader {
+            RecordHeader(name: "hf.spool." + name, value: ByteSlice(utf8: value))
+        }
+        let shared = [
+            header("reason", reason), header("topic", lane.topic), header("partition", "\(lane.key.partition)"),
+        ]
+        var builder = RecordBatchBuilder()
+        for (position, record) in records.enumerated() {
+            let headers = record.headers + shared + [header("offset", "\(record.offset)")]
+            builder.append(key: record.key, value: record.value, headers: headers, timestamp: record.timestamp)
+            guard builder.byteCount >= Self.batchBytes || position == records.count - 1 else { continue }
+            batches.append(builder.finish())
+            builder = RecordBatchBuilder()
+        }
+        count += records.count
+        lastReason = "\(lane.topic): \(reason)"
+    }
+}

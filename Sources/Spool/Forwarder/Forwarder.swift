@@ -1,0 +1,169 @@
+import Broker
+import Bytes
+import SystemIO
+
+/// Moves the records of one route to the cluster, in rounds, on a thread of its own.
+///
+/// A round commits records and their progress in one transaction of the cluster. Then it deletes these records here.
+/// The next round begins only when that deletion is on disk. So only the newest progress record can name records that
+/// the spool still has.
+final class Forwarder {
+    /// Size of a round, in bytes. It adapts to the link, so that a transaction stays far below its timeout.
+    private static let roundBytes = (256 << 10)...(32 << 20)
+    /// Pause after a round that was not full, unless acknowledgements wait. It makes transactions fewer and larger.
+    private static let lingerNanoseconds: UInt64 = 20_000_000
+
+    /// After a refusal, a partition's records before `end` go one by one, at most `window` in a round.
+    private struct Caution {
+        let end: Int64
+        var window: Int
+    }
+
+    private let route: Route
+    private let store: LocalStore
+    private let settings: SpoolSettings
+    private let file: SpoolFile
+    private let transactions: OpenTransactions
+    private let logger: LineLogger
+    private var sender: (any Sender)?
+    private var cautions: [PartitionKey: Caution] = [:]
+    private var last: PartitionKey?
+    private var budget = 1 << 20
+    /// Attempts that have failed in a row; nil while the cluster answers.
+    private var failures: Int? = 0
+
+    init(
+        _ route: Route, _ store: LocalStore, _ settings: SpoolSettings, _ file: SpoolFile,
+        _ transactions: OpenTransactions, _ logger: LineLogger
+    ) {
+        (self.route, self.store, self.settings, self.file) = (route, store, settings, file)
+        (self.transactions, self.logger) = (transactions, logger)
+    }
+
+    func run() -> Never {
+        while true {
+            do {
+                try serve()
+            } catch {
+                store.report(SpoolProblem(error))
+            }
+            let count = failures ?? 0
+            failures = count + 1
+            budget = max(budget / 4, Self.roundBytes.lowerBound)
+            SystemClock.sleep(nanoseconds: 30_000_000 << UInt64(min(count, 4)))
+        }
+    }
+
+    private func serve() throws -> Never {
+        let sender = try sender ?? makeSender()
+        self.sender = sender
+        if try !skipDelivered(try sender.open(as: file.name(of: route))) {
+            logger.error(
+                "the data directory is a copy, and another one has delivered under its name; all waiting records are "
+                    + "delivered under a new name, and some may arrive twice", ["to": route])
+            _ = try sender.open(as: file.rename(route))
+        }
+        while true {
+            let work = store.awaitWork(after: last)
+            try sender.prepare(for: work)
+            let bytes = work.lanes.isEmpty ? 0 : try deliver(work.lanes, by: sender)
+            if failures.take() != nil { store.report(nil) }
+            if bytes < Self.roundBytes.lowerBound / 2, cautions.isEmpty, !settings.isThrough, work.wanted.isEmpty {
+                SystemClock.sleep(nanoseconds: Self.lingerNanoseconds)
+            }
+        }
+    }
+
+    private func makeSender() throws -> any Sender {
+        switch route {
+        case .topics: try TopicSender(settings, file, store, logger)
+        case .outbox(let host): try OutboxSender(host, settings, file)
+        }
+    }
+
+    /// Deletes the records that `progress` names: the spool may have crashed between the commit and the deletion.
+    /// Returns false, and deletes nothing, if the progress is not that of this spool's records.
+    private func skipDelivered(_ progress: ByteSlice) throws -> Bool {
+        guard let marks = Mark.decode(progress) else { return false }
+        var settlements: [Settlement] = []
+        for mark in marks {
+            let lane: Lane? = store.call { backlog, answer in
+                let number = backlog.broker.topicNumber(id: mark.topicID)
+                answer(number.flatMap { backlog.lane(PartitionKey(topic: $0, partition: mark.partition)) })
+            }
+            guard let lane, mark.end > lane.start else { continue }
+            let stored = try store.read([(lane, mark.end - 1, 1)], total: 1)[0].pieces.first
+            guard stored?.offsets.contains(mark.end - 1) == true, stored?.checksum == mark.checksum else {
+                return false
+            }
+            settlements.append(Settlement(key: lane.key, end: mark.end))
+        }
+        try store.settle(settlements)
+        return true
+    }
+
+    // MARK: One round
+
+    /// Returns the size of the batches that it has read, in bytes.
+    private func deliver(_ lanes: [Lane], by sender: any Sender) throws -> Int {
+        let share = max(budget / lanes.count, 1 << 20)
+        let places = lanes.map { ($0, $0.start, caution(of: $0) == nil ? share : 128 << 10) }
+        var parcels = zip(lanes, try store.read(places, total: budget)).compactMap(parcel)
+        let bytes = parcels.reduce(0) { $0 + $1.pieces.reduce(0) { $0 + $1.bytes.count } }
+        let began = SystemClock.monotonicNanoseconds
+        try transactions.during { try sender.send(&parcels) }
+        let milliseconds = (SystemClock.monotonicNanoseconds - began) / 1_000_000
+        if milliseconds > 2_000 { budget = max(budget / 2, Self.roundBytes.lowerBound) }
+        if milliseconds < 500, bytes > budget / 4 { budget = min(budget * 2, Self.roundBytes.upperBound) }
+        try store.settle(parcels.map(settlement))
+        last = parcels.last { $0.taken > 0 }?.lane.key ?? parcels.first?.lane.key ?? lanes[0].key
+        return bytes
+    }
+
+    private func caution(of lane: Lane) -> Caution? { cautions[lane.key].flatMap { $0.end > lane.start ? $0 : nil } }
+
+    private func parcel(_ lane: Lane, _ stored: StoredBatches) -> Parcel? {
+        guard let end = stored.end else { return nil }
+        // Singles are also needed if the first records of a batch have left already.
+        guard let first = stored.pieces.first, caution(of: lane) != nil || first.offsets.lowerBound < lane.start else {
+            return Parcel(lane: lane, pieces: stored.pieces, end: end)
+        }
+        let window = caution(of: lane)?.window ?? 1_000
+        var singles: [Piece] = []
+        for piece in stored.pieces where singles.count < window && (singles.isEmpty || caution(of: lane) != nil) {
+            do {
+                singles += try piece.singles(from: lane.start, limit: window - singles.count)
+            } catch {
+                guard singles.isEmpty else { break }
+                return Parcel(lane: lane, pieces: [piece], end: piece.offsets.upperBound, isIndivisible: true)
+            }
+        }
+        return Parcel(lane: lane, pieces: singles, end: singles.last?.offsets.upperBound ?? end)
+    }
+
+    private func settlement(_ parcel: Parcel) -> Settlement {
+        let (lane, taken, rest) = (parcel.lane, parcel.pieces[..<parcel.taken], parcel.pieces[parcel.taken...])
+        var settlement = Settlement(key: lane.key, end: max(rest.first?.offsets.lowerBound ?? parcel.end, lane.start))
+        settlement.deliveredRecords = taken.reduce(0) { $0 + $1.offsets.count } - parcel.returned.count
+        settlement.deliveredBytes = taken.reduce(0) { $0 + $1.bytes.count }
+        if !parcel.returned.isEmpty {
+            settlement.deadLetters.add(parcel.returned, of: lane, reason: "the mandatory message reaches no queue")
+        }
+        var caution = caution(of: lane)
+        switch parcel.refusal {
+        case nil: caution = caution.map { Caution(end: $0.end, window: min($0.window * 2, 4_096)) }
+        case .all(let reason):
+            for piece in rest { settlement.deadLetters.add(piece, of: lane, reason: reason) }
+            settlement.end = parcel.end
+        case .one(let count, let reason):
+            let suspects = rest.prefix(count).reduce(0) { $0 + $1.offsets.count }
+            if suspects == 1 || parcel.isIndivisible, let piece = rest.first {
+                settlement.deadLetters.add(piece, of: lane, reason: reason)
+                settlement.end = piece.offsets.upperBound
+            }
+            caution = Caution(end: max(parcel.end, caution?.end ?? 0), window: min(max(suspects / 2, 1), 4_096))
+        }
+        cautions[lane.key] = caution.flatMap { $0.end > settlement.end ? $0 : nil }
+        return settlement
+    }
+}

@@ -1,0 +1,125 @@
+import AMQPGateway
+import AMQPWire
+import Bytes
+import HoldfastClient
+import Records
+import SystemIO
+
+/// Delivers the outbox of one virtual host as an AMQP client, so that the cluster routes the messages. A `tx.commit` is
+/// one entry of the cluster's log. It has the messages, and their progress as a message in a queue of the spool's own.
+final class OutboxSender: Sender {
+    /// No further piece joins a transaction that has this many messages or bytes. The cluster takes 10,000 and 32 MiB.
+    private static let limit = (messages: 3_000, bytes: 4 << 20)
+    private static let checkNanoseconds: UInt64 = 1_000_000_000
+
+    private let host: ByteString
+    private let settings: SpoolSettings
+    private let file: SpoolFile
+    private let tls: TLSContext?
+    private var connection: AMQPConnection?
+    private var name: ByteString = ""
+    /// Number of attempts to connect. Each begins with the next address.
+    private var attempts = 0
+    /// Time of the next check of the connection, in monotonic nanoseconds. The check also serves as a heartbeat.
+    private var nextCheck: UInt64 = 0
+
+    init(_ host: ByteString, _ settings: SpoolSettings, _ file: SpoolFile) throws {
+        (self.host, self.settings, self.file) = (host, settings, file)
+        tls = try settings.client.tls.map {
+            try TLSContext(
+                authorities: $0.authorities, certificate: $0.certificate, key: $0.key,
+                verifiesServer: $0.verifiesBrokers)
+        }
+    }
+
+    /// An exclusive queue is the fence: the cluster grants it only when the last session's connection has ended.
+    func open(as name: String) throws -> ByteSlice {
+        (connection, self.name) = (nil, ByteString(name))
+        guard !settings.amqpCluster.isEmpty else {
+            throw SpoolProblem("messages of AMQP clients wait; start the spool with --to-amqp", isOutage: false)
+        }
+        attempts += 1
+        let address = settings.amqpCluster[attempts % settings.amqpCluster.count]
+        let opened = try AMQPConnection(to: address, tls: tls, settings.client, host: host, file.require(cluster:))
+        do {
+            try opened.ask(.queueDeclare(name: ByteString(name + ".lock"), options: .exclusive))
+            let arguments: FieldTable = ["x-max-length": .int32(1), "x-delivery-limit": .int32(-1)]
+            try opened.ask(.queueDeclare(name: self.name, options: .durable, arguments: arguments))
+            // The queue drops an old record a moment after it has got the next one. So there may be several.
+            var progress = ByteSlice.empty
+            while case .getOk = try opened.ask(.get(queue: self.name, noAck: false)) {
+                progress = try opened.content().body
+            }
+            try opened.ask(.recover(requeue: true))
+            try opened.ask(.txSelect)
+            connection = opened
+            return progress
+        } catch let closed as AMQPConnection.ChannelClosed {
+            let isLocked = closed.code == ReplyCode.resourceLocked.rawValue
+            throw SpoolProblem("opening the queue with the spool's progress: \(closed.text)", isOutage: isLocked)
+        }
+    }
+
+    private func current() throws -> AMQPConnection {
+        guard let connection else { throw SpoolProblem("the connection is not open") }
+        return connection
+    }
+
+    func prepare(for work: Work) throws {
+        let now = SystemClock.monotonicNanoseconds
+        guard work.lanes.isEmpty, now >= nextCheck else { return }
+        nextCheck = now + Self.checkNanoseconds
+        try current().ask(.txCommit)
+    }
+
+    func send(_ parcels: inout [Parcel]) throws {
+        guard var parcel = parcels.first, !parcel.pieces.isEmpty else { return }
+        let connection = try current()
+        var (messages, bytes, count) = (0, 0, 0)
+        do {
+            var mandatory: [(record: Record, message: QueueMessage)] = []
+            for piece in parcel.pieces where messages < Self.limit.messages && bytes < Self.limit.bytes {
+                count += 1
+                (messages, bytes) = (messages + piece.offsets.count, bytes + piece.bytes.count)
+                for record in try records(of: piece) {
+                    if let message = try pass(record, to: connection) { mandatory.append((record, message)) }
+                }
+            }
+            parcel.taken = count
+            let progress = QueueMessage(
+                exchange: "", routingKey: name, properties: MessageProperties().encode(), body: Mark.encode([parcel]))
+            connection.publish(progress, isMandatory: false)
+            try connection.ask(.txCommit)
+            var candidates = mandatory[...]
+            for returned in connection.takeReturns() {
+                candidates = candidates.drop { $0.message != returned }
+                if let found = candidates.popFirst() { parcel.returned.append(found.record) }
+            }
+        } catch let closed as AMQPConnection.ChannelClosed {
+            (parcel.taken, parcel.refusal) = (0, .one(among: count, reason: closed.text))
+            try connection.ask(.channelOpen)
+            try connection.ask(.txSelect)
+        }
+        parcels[0] = parcel
+    }
+
+    /// Only a Kafka client can have written a batch to the outbox that does not decode.
+    private func records(of piece: Piece) throws -> [Record] {
+        do { return try piece.records() } catch { throw try current().closeChannel(because: "\(error)") }
+    }
+
+    /// Publishes the record's message, or carries out its declaration. Returns the message if it is mandatory.
+    private func pass(_ record: Record, to connection: AMQPConnection) throws -> QueueMessage? {
+        let message = QueueMessage.read(record, of: Outbox.name(of: host).name).0
+        let kind = record.key.flatMap { Outbox.Kind(rawValue: $0.text) }
+        if kind == .publish || kind == .mandatory {
+            connection.publish(message, isMandatory: kind == .mandatory)
+            return kind == .mandatory ? message : nil
+        }
+        guard kind == .method, case .success(let method) = Result(catching: { try AMQPMethod(message.body) }),
+            Outbox.keeps(method)
+        else { throw try connection.closeChannel(because: "the record was not written by an AMQP client") }
+        try connection.ask(method)
+        return nil
+    }
+}

@@ -1,0 +1,75 @@
+import Bytes
+import Compression
+import KafkaWire
+import Records
+
+/// A record batch to deliver: a stored one, or one that was made of a single record of a stored one.
+struct Piece {
+    let bytes: ByteSlice
+    /// Offsets of the records in the spool.
+    let offsets: Range<Int64>
+    /// Checksum of the stored batch.
+    let checksum: UInt32
+
+    /// Decompresses and decodes the records. Throws if their producer has sent bytes that are no records.
+    func records() throws -> [Record] {
+        var header = try RecordBatch.framedHeader(bytes)
+        header.baseOffset = offsets.lowerBound
+        var iterator = RecordIterator(header: header, body: try Compression.records(of: bytes, header))
+        var records: [Record] = []
+        while let record = try iterator.next() { records.append(record) }
+        return records
+    }
+
+    /// One piece for each of the first `limit` records from `offset` on, compressed like this piece.
+    func singles(from offset: Int64, limit: Int) throws -> [Piece] {
+        let codec = try RecordBatch.framedHeader(bytes).codec ?? .none
+        return try records().drop { $0.offset < offset }.prefix(limit).map { record in
+            var builder = RecordBatchBuilder(capacity: 128)
+            builder.append(key: record.key, value: record.value, headers: record.headers, timestamp: record.timestamp)
+            let batch = try RecordBatch.compress(builder.finish(), codec)
+            return Piece(bytes: batch, offsets: record.offset..<record.offset + 1, checksum: checksum)
+        }
+    }
+}
+
+extension RecordBatch {
+    static func compress(_ batch: ByteSlice, _ codec: CompressionCodec) throws -> ByteSlice {
+        if codec == .none { return batch }
+        let header = try framedHeader(batch)
+        let body = try Compression.compress(batch.dropFirst(RecordBatchHeader.size), codec)
+        return changing(batch, body: body, codec, recordCount: header.recordCount, maxTimestamp: header.maxTimestamp)
+    }
+}
+
+/// Committed batches in the answer to a fetch, without markers and without the batches of aborted transactions.
+struct StoredBatches {
+    /// The first one may begin before the offset of the fetch.
+    private(set) var pieces: [Piece] = []
+    /// Offset after the last batch in the answer, also if that batch is left out; nil if the answer has none.
+    private(set) var end: Int64?
+
+    init() {}
+
+    init(_ partition: FetchResponse.Partition, from offset: Int64) throws {
+        guard case .inline(var rest) = partition.records else { return }
+        var upcoming = (partition.abortedTransactions ?? []).sorted { $0.firstOffset < $1.firstOffset }[...]
+        var aborting: Set<Int64> = []
+        while !rest.isEmpty {
+            let header = try RecordBatch.framedHeader(rest)
+            let batch = rest.slice(0, header.totalLength)
+            rest = rest.dropFirst(header.totalLength)
+            // The batch gets a new checksum before it is sent. That must not hide damage.
+            try RecordBatch.validateStored(batch)
+            while let next = upcoming.first, next.firstOffset <= header.lastOffset {
+                aborting.insert(upcoming.removeFirst().producerId)
+            }
+            if header.isControl { aborting.remove(header.producerId) }
+            guard header.lastOffset >= offset else { continue }
+            end = header.lastOffset + 1
+            let isAborted = header.isTransactional && aborting.contains(header.producerId)
+            if header.isControl || isAborted || header.recordCount == 0 { continue }
+            pieces.append(Piece(bytes: batch, offsets: header.baseOffset..<header.lastOffset + 1, checksum: header.crc))
+        }
+    }
+}

@@ -1,0 +1,68 @@
+import GatewayCore
+import HoldfastClient
+import Server
+import Synchronization
+import SystemIO
+
+/// Running spool: a node without peers, and a forwarder thread for each route to the cluster.
+package final class Spool {
+    /// Longest time that a stopping spool waits for the end of its open transactions, in nanoseconds.
+    private static let stopNanoseconds: UInt64 = 3_000_000_000
+
+    private let server: HoldfastServer
+    private let backlog: Backlog
+    private let transactions = OpenTransactions()
+
+    /// Prepares the data directory if it is new, recovers the node and opens its ports. Blocking.
+    package init(_ node: Configuration, _ settings: SpoolSettings) throws {
+        // The files for TLS are read now, so that a wrong path stops the start.
+        _ = try LeaderConnection(bootstrap: settings.cluster, settings: settings.client)
+        try SpoolFile.prepare(node.data, segmentBytes: settings.segmentBytes)
+        var node = node
+        node.becomeSpool(maximumBytes: settings.maximumBytes)
+        server = try HoldfastServer(node)
+        let file = try SpoolFile(server.disk, own: server.gateways.node.identity.cluster, settings.acceptedCluster)
+        backlog = Backlog(server, settings, file)
+        server.spool = backlog
+        let calls = server.loop.makeMailbox(of: LocalStore.Call.self) { [backlog] in for call in $0 { call(backlog) } }
+        let address = BrokerAddress(host: node.kafkaListen.host, port: node.kafkaListen.port)
+        backlog.start { [transactions, logger = server.logger] route throws(SystemError) in
+            _ = try WorkerThread("forwarder") {
+                Forwarder(route, LocalStore(route, calls, address), settings, file, transactions, logger).run()
+            }
+        }
+    }
+
+    /// Serves until the spool is stopped, and returns the exit code.
+    package func run() -> Int32 {
+        let code = server.run()
+        let deadline = SystemClock.monotonicNanoseconds + Self.stopNanoseconds
+        while !transactions.stop(), SystemClock.monotonicNanoseconds < deadline {
+            SystemClock.sleep(nanoseconds: 1_000_000)
+        }
+        return code
+    }
+}
+
+/// Counts the forwarders' open transactions in the cluster. One that is left open holds up consumers until it times
+/// out, so a spool that is stopped finishes them first.
+final class OpenTransactions: Sendable {
+    private let state = Mutex((count: 0, isStopping: false))
+
+    func during<Result>(_ body: () throws -> Result) throws -> Result {
+        try state.withLock { state in
+            if state.isStopping { throw SpoolProblem("the spool stops") }
+            state.count += 1
+        }
+        defer { state.withLock { $0.count -= 1 } }
+        return try body()
+    }
+
+    /// Lets no further transaction begin. Returns whether all have ended.
+    func stop() -> Bool {
+        state.withLock { state in
+            state.isStopping = true
+            return state.count == 0
+        }
+    }
+}

@@ -1,0 +1,73 @@
+import Broker
+import Bytes
+import GatewayCore
+import Node
+import SystemIO
+
+/// Result of a round for one partition of the spool.
+struct Settlement: Sendable {
+    let key: PartitionKey
+    /// All records before this offset are delivered, or are among `deadLetters`.
+    var end: Int64
+    var deliveredRecords = 0
+    var deliveredBytes = 0
+    var deadLetters = DeadLetters()
+}
+
+/// Changes that the forwarders make to the spool's own log. Each answers when the change is on disk.
+extension Backlog {
+    /// Topics are copied from the cluster without a client's request only while the spool has fewer than this.
+    private static let maximumCopiedTopics = 10_000
+
+    /// Stores the dead letters, then deletes the records that have left. The answer is nil unless that has failed.
+    func settle(_ settlements: [Settlement], _ answer: @escaping (SpoolProblem?) -> Void) {
+        let letters = settlements.flatMap(\.deadLetters.batches)
+        let deadTopic = broker.topicNumber(named: Self.deadLetterTopic)
+        if !letters.isEmpty, deadTopic == nil {
+            return hub.propose([deadLetterTopicCreation], deadline: .max) { [unowned self] outcomes in
+                if broker.topicNumber(named: Self.deadLetterTopic) != nil { return settle(settlements, answer) }
+                answer(SpoolProblem("the topic for dead letters cannot be created: \(outcomes[0])", isOutage: false))
+            }
+        }
+        // Dead letters are taken even if the spool is full: the deletion that follows makes room for them.
+        for batch in letters {
+            let outcome = replica.admit(batch, to: PartitionKey(topic: deadTopic ?? 0, partition: 0))
+            if case .accepted = outcome { continue }
+            let reason = outcome.map { "\($0)" } ?? "the node does not lead"
+            return answer(SpoolProblem("a dead letter cannot be stored: \(reason)", isOutage: false))
+        }
+        let deletions = settlements.map { Command.records(.delete($0.key, before: $0.end)) }
+        hub.propose(deletions, deadline: .max) { [unowned self] outcomes in
+            for case .notLeading in outcomes { return answer(SpoolProblem("the spool's node does not lead")) }
+            for settlement in settlements { count(settlement) }
+            answer(nil)
+        }
+    }
+
+    private var deadLetterTopicCreation: Command {
+        let settings = [
+            ConfigEntry(name: "max.message.bytes", value: "\(Int32.max)"),
+            ConfigEntry(name: "message.timestamp.after.max.ms", value: "\(Int64.max)"),
+        ]
+        return .topics(.create(name: Self.deadLetterTopic, id: newTopicID(), partitionCount: 1, configs: settings))
+    }
+
+    /// Gives topics as many partitions as they have in the cluster, so that producers choose the same partition for a
+    /// key in both places. Then lets the oldest `requests` waiting requests of clients go on.
+    func copy(_ topics: [(name: String, partitions: Int)], for requests: Int, _ answer: @escaping (()) -> Void) {
+        var commands: [Command] = []
+        for (name, partitions) in topics where !name.hasPrefix("holdfast.spool.") && TopicName.fault(of: name) == nil {
+            if let number = broker.topicNumber(named: name) {
+                guard partitions > broker.partitionCount(ofTopic: number) ?? 0 else { continue }
+                commands.append(.topics(.addPartitions(topic: number, total: UInt32(partitions))))
+            } else if requests > 0 || broker.topicCount + commands.count < Self.maximumCopiedTopics {
+                commands.append(
+                    .topics(.create(name: name, id: newTopicID(), partitionCount: UInt32(partitions), configs: [])))
+            }
+        }
+        hub.propose(commands, deadline: .max) { [unowned self] _ in
+            proceedWithCreations(requests)
+            answer(())
+        }
+    }
+}

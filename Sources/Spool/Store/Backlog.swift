@@ -1,0 +1,239 @@
+import AMQPGateway
+import Broker
+import Bytes
+import GatewayCore
+import KafkaGateway
+import Node
+import Server
+import SystemIO
+
+/// Partition of the spool with records to deliver.
+struct Lane: Sendable {
+    let key: PartitionKey
+    let topic: String
+    let topicID: TopicID
+    /// Number of partitions and own settings of the topic, for its creation in the cluster.
+    let partitionCount: Int
+    let settings: [ConfigEntry]
+    /// Offset of the first record that is not delivered. All earlier ones are deleted.
+    let start: Int64
+}
+
+/// Next task of a forwarder. Both lists may be empty.
+struct Work: Sendable {
+    var lanes: [Lane] = []
+    /// Topics that clients ask for, and that the spool does not have yet. One element for each request.
+    var wanted: [[String]] = []
+}
+
+/// The event loop's side of a spool: knows which partitions have records to deliver, hands them to the forwarders, and
+/// decides when acknowledgements are sent.
+final class Backlog {
+    static let deadLetterTopic = "holdfast.spool.dead"
+    private static let tickNanoseconds: UInt64 = 250_000_000
+    /// Largest number of partitions in one transaction.
+    private static let maximumLanes = 256
+
+    struct RouteState {
+        /// Partitions with undelivered records, including those of open transactions.
+        var waiting: Set<PartitionKey> = []
+        /// Partition that was delivered last. The next work begins after it, so that all get their turn.
+        var last: PartitionKey?
+        /// Gets the next work; nil while the forwarder is busy.
+        var idle: ((Work) -> Void)?
+        var problem: SpoolProblem? = SpoolProblem("the first connection is being opened")
+        /// Time when the problems began, in monotonic nanoseconds; nil until the first attempt has ended.
+        var problemSince: UInt64?
+    }
+
+    let settings: SpoolSettings
+    let file: SpoolFile
+    let hub: GatewayHub
+    let logger: LineLogger
+    private let loop: EventLoop
+    /// Empty until the node has applied its log.
+    private(set) var routes: [Route: RouteState] = [:]
+    var meter = SpoolMeter()
+    private var creations: [(names: [String], proceed: () -> Void)] = []
+    /// Applied index at the last tick. The spool has caught up if it has delivered everything up to there.
+    private var tickIndex: UInt64 = 0
+
+    init(_ server: HoldfastServer, _ settings: SpoolSettings, _ file: SpoolFile) {
+        (self.settings, self.file) = (settings, file)
+        (hub, logger, loop) = (server.gateways, server.logger, server.loop)
+        if settings.isThrough { hub.hold = AcknowledgementHold() }
+        server.kafka.beforeCreating = { [unowned self] names, proceed in
+            if isAway(.topics) { return proceed() }
+            creations.append((names, proceed))
+            offerWork(.topics)
+        }
+        let before = replica.onApplied
+        replica.onApplied = { [unowned self] changes in
+            before?(changes)
+            note(changes.parts.contains(.topics) ? nil : changes.changedPartitions)
+        }
+        loop.onTurnEnd { [unowned self] in
+            if hub.hold?.oldestSince != nil, !routes.isEmpty { hub.hold?.release(through: deliveredIndex) }
+        }
+    }
+
+    var replica: Replica { hub.replica }
+    var broker: Broker { hub.broker }
+
+    // MARK: Start
+
+    /// Waits until the node leads, creates the outboxes, and calls `launch` for each route.
+    func start(_ launch: @escaping (Route) throws(SystemError) -> Void) {
+        guard replica.admission != nil else {
+            loop.schedule(afterNanoseconds: 5_000_000) { [unowned self] in start(launch) }
+            return
+        }
+        hub.propose(preparations, deadline: .max) { [unowned self] _ in
+            let outboxes = broker.topicNumbers.compactMap(route(ofTopic:)).filter { $0 != .topics }
+            for route in [.topics] + outboxes {
+                routes[route] = RouteState()
+                do throws(SystemError) { try launch(route) } catch { report(SpoolProblem(error), of: route) }
+            }
+            note(nil)
+            tick()
+        }
+    }
+
+    /// Commands that set a new spool up. The cluster decides how large a record may be, so the local limit is high.
+    private var preparations: [Command] {
+        let size = ConfigChange(name: "message.max.bytes", value: "\(24 << 20)")
+        var commands: [Command] = [.configuration(.set(.brokers, changes: [size], replacesAll: false))]
+        for name in settings.virtualHosts.map(Outbox.name) where broker.topicNumber(named: name.topicName) == nil {
+            let queue = QueueDeclaration(name: name, isDurable: true, isAutoDelete: false, arguments: [:])
+            commands.append(.queues(.declare(queue, id: newTopicID())))
+        }
+        return commands
+    }
+
+    func newTopicID() -> TopicID { TopicID(high: hub.node.entropy.next() | 1, low: hub.node.entropy.next()) }
+
+    // MARK: Waiting partitions
+
+    /// Nil for the topic of the dead letters, which stays here.
+    private func route(ofTopic number: UInt32) -> Route? {
+        if let name = broker.queue(ofTopic: number)?.declaration.name, name == Outbox.name(of: name.host) {
+            return .outbox(name.host)
+        }
+        return number == broker.topicNumber(named: Self.deadLetterTopic) ? nil : .topics
+    }
+
+    /// Looks at the partitions `keys` again; nil stands for all.
+    private func note(_ keys: [PartitionKey]?) {
+        if routes.isEmpty { return }
+        if keys == nil { for route in routes.keys { routes[route]?.waiting = [] } }
+        for key in keys ?? broker.topicNumbers.flatMap(partitions) {
+            guard let route = route(ofTopic: key.topic) else { continue }
+            if let partition = broker.partition(key), partition.logStartOffset < partition.endOffset {
+                routes[route]?.waiting.insert(key)
+            } else {
+                routes[route]?.waiting.remove(key)
+            }
+        }
+        // The next turn wakes the forwarders, and releases acknowledgements at its end.
+        guard hub.holdsAcknowledgements || routes.values.contains(where: { $0.idle != nil }) else { return }
+        loop.soon { [unowned self] in for route in routes.keys { offerWork(route) } }
+    }
+
+    func partitions(ofTopic number: UInt32) -> [PartitionKey] {
+        (0..<UInt32(broker.partitionCount(ofTopic: number) ?? 0)).map { PartitionKey(topic: number, partition: $0) }
+    }
+
+    /// Highest log index up to which all records have left the spool.
+    var deliveredIndex: UInt64 {
+        routes.values.lazy.flatMap(\.waiting).reduce(replica.appliedIndex) { index, key in
+            broker.partition(key)?.lowestLiveIndex.map { min(index, $0 - 1) } ?? index
+        }
+    }
+
+    /// Whether the partition has records that no open transaction holds back.
+    private func isReady(_ key: PartitionKey) -> Bool {
+        broker.partition(key).map { $0.logStartOffset < $0.lastStableOffset } ?? false
+    }
+
+    /// Nil if there is no such partition.
+    func lane(_ key: PartitionKey) -> Lane? {
+        guard let topic = broker.topic(number: key.topic), let partition = broker.partition(key) else { return nil }
+        return Lane(
+            key: key, topic: topic.name, topicID: topic.id, partitionCount: topic.partitions.count,
+            settings: topic.overrides, start: partition.logStartOffset)
+    }
+
+    /// Answers as soon as there is work, and at the next tick at the latest. `last` is the partition delivered last.
+    func awaitWork(of route: Route, after last: PartitionKey?, _ answer: @escaping (Work) -> Void) {
+        routes[route]?.last = last
+        routes[route]?.idle = answer
+        offerWork(route)
+    }
+
+    private func offerWork(_ route: Route, evenIfEmpty: Bool = false) {
+        guard let state = routes[route], let answer = state.idle else { return }
+        var work = Work(wanted: route == .topics ? creations.map(\.names) : [])
+        let keys = state.waiting.sorted()
+        let turn = keys.firstIndex { key in state.last.map { $0 < key } ?? true } ?? 0
+        work.lanes = (keys[turn...] + keys[..<turn]).filter(isReady).prefix(Self.maximumLanes).compactMap(lane)
+        guard evenIfEmpty || !work.lanes.isEmpty || !work.wanted.isEmpty else { return }
+        routes[route]?.idle = nil
+        answer(work)
+    }
+
+    /// Lets the oldest `count` requests create the topics that are still missing.
+    func proceedWithCreations(_ count: Int) {
+        let due = Array(creations.prefix(count))
+        creations.removeFirst(due.count)
+        for creation in due { creation.proceed() }
+    }
+
+    // MARK: The cluster is there or away
+
+    /// Called by a forwarder after a failure, and with nil when the cluster answers again.
+    func report(_ problem: SpoolProblem?, of route: Route) {
+        guard var state = routes[route] else { return }
+        if let problem {
+            if state.problemSince == nil || state.problem == nil || state.problem?.isOutage != problem.isOutage {
+                logger.log(problem.isOutage ? .warning : .error, "records wait", ["to": route, "reason": problem])
+            }
+            // A cluster that was never reached counts as away at once.
+            state.problemSince = state.problem == nil ? hub.now : state.problemSince ?? 0
+        } else {
+            logger.info("delivering", ["to": route, "cluster": file.cluster ?? "unknown"])
+            state.problemSince = hub.now
+        }
+        state.problem = problem
+        routes[route] = state
+    }
+
+    private func isOverdue(_ since: UInt64?) -> Bool {
+        since.map { $0 == 0 || hub.now - $0 >= UInt64(settings.awayMilliseconds) * 1_000_000 } ?? false
+    }
+
+    private func isAway(_ route: Route) -> Bool {
+        routes[route]?.problem != nil && isOverdue(routes[route]?.problemSince)
+    }
+
+    private func tick() {
+        for route in routes.keys { offerWork(route, evenIfEmpty: true) }
+        if isAway(.topics) { proceedWithCreations(creations.count) }
+        if let hold = hub.hold { steer(hold) }
+        measure()
+        tickIndex = replica.appliedIndex
+        loop.schedule(afterNanoseconds: Self.tickNanoseconds) { [unowned self] in tick() }
+    }
+
+    /// Acknowledges by the local disk from when the cluster is away until the spool has caught up. New records must
+    /// wait behind the old ones, and their producers would time out meanwhile.
+    private func steer(_ hold: AcknowledgementHold) {
+        if hold.isOn {
+            guard isOverdue(hold.oldestSince) || routes.keys.contains(where: isAway) else { return }
+            logger.warning("acknowledgements now come from the local disk")
+        } else {
+            guard deliveredIndex >= tickIndex, routes.values.allSatisfy({ $0.problem == nil }) else { return }
+            logger.info("acknowledgements come from the cluster again")
+        }
+        hold.turn(on: !hold.isOn)
+    }
+}

@@ -1,0 +1,93 @@
+import Bytes
+import LogStore
+import Node
+import Ports
+import Raft
+import Synchronization
+import SystemIO
+
+/// The file `spool.json`. It marks a data directory as that of a spool, and has the id of the cluster and the name of
+/// each route there. Every change is on disk when the call returns. Callable from any thread.
+final class SpoolFile: Sendable {
+    private static let fileName = "spool.json"
+    private static let clusterMember = "cluster"
+
+    private let disk: SystemDisk
+    /// Cluster id of the spool's own node.
+    private let own: ClusterID
+    private let accepted: ClusterID?
+    private let members: Mutex<[String: String]>
+
+    /// Creates and formats the data directory if necessary. Refuses that of a cluster's node: a spool deletes every
+    /// record that it has delivered.
+    static func prepare(_ path: String, segmentBytes: Int) throws {
+        let disk = try SystemDisk(root: path)
+        let names = try disk.list("").map(\.name)
+        let isFormatted = names.contains { NodeIdentity.fileNames.contains($0) || $0 == Node.groupDirectory }
+        if !names.contains(fileName) {
+            if isFormatted { throw SpoolProblem("\(path) belongs to a node of a cluster; choose another directory") }
+            try disk.replace(fileName, with: [ByteSlice(utf8: "{}\n")], directory: "")
+        }
+        if isFormatted { return }
+        try ClusterKey.random().write(to: disk)
+        try Node.format(
+            disk, identity: NodeIdentity(cluster: randomID(), node: NodeID(1), membership: Membership(voters: [1])),
+            settings: LogStoreSettings(segmentBytes: UInt64(segmentBytes)), entropy: SystemEntropy())
+    }
+
+    private static func randomID() -> ClusterID { ClusterID(high: SystemEntropy().next(), low: SystemEntropy().next()) }
+
+    /// `accepted` is a cluster that may take the place of the one in the file.
+    init(_ disk: SystemDisk, own: ClusterID, _ accepted: ClusterID?) throws {
+        (self.disk, self.own, self.accepted) = (disk, own, accepted)
+        let file = try disk.open(Self.fileName, .readOnly)
+        defer { disk.close(file) }
+        let text = try disk.read(file, offset: 0, count: Int(try disk.size(file))).text
+        var found: [String: String] = [:]
+        do {
+            guard case .object(let members) = try JSONValue(parsing: text) else { throw SpoolProblem("no object") }
+            for (name, value) in members { found[name] = value.text }
+        } catch {
+            throw SpoolProblem(
+                "\(disk.root)/\(Self.fileName) is damaged: \(error). Replace its content by {}; the records of the "
+                    + "last transaction may then arrive twice")
+        }
+        members = Mutex(found)
+    }
+
+    /// Id of the cluster that the spool delivers to; nil until it has reached one.
+    var cluster: String? { members.withLock { $0[Self.clusterMember] } }
+
+    /// Throws unless the spool may deliver to the cluster `id`. The first cluster that it reaches is remembered.
+    func require(cluster id: String) throws {
+        if id == "\(own)" { throw SpoolProblem("the address of the cluster leads to this spool", isOutage: false) }
+        let known = cluster
+        if known == id { return }
+        if let known, id != accepted.map({ "\($0)" }) {
+            throw SpoolProblem(
+                "the cluster has the id \(id), but this spool has delivered to \(known). If the new cluster "
+                    + "replaces the old one, start the spool with --accept-cluster \(id)", isOutage: false)
+        }
+        try set(Self.clusterMember, id)
+    }
+
+    /// Name of the route in the cluster: its transactional id, and the topic or queue that has its progress.
+    func name(of route: Route) throws -> String { try members.withLock { $0["\(route)"] } ?? rename(route) }
+
+    /// Gives the route a name that the cluster has never seen, and returns it.
+    func rename(_ route: Route) throws -> String {
+        let name = "holdfast.spool.\(Self.randomID())"
+        try set("\(route)", name)
+        return name
+    }
+
+    private func set(_ name: String, _ value: String) throws {
+        try members.withLock { members in
+            var changed = members
+            changed[name] = value
+            let document = JSONValue.object(changed.sorted { $0.key < $1.key }.map { ($0.key, .string($0.value)) })
+            try disk.replace(Self.fileName, with: [ByteSlice(utf8: document.encoded + "\n")], directory: "")
+            members = changed
+        }
+    }
+}
