@@ -267,7 +267,7 @@ def test_a_group_shows_its_members_and_lag_and_is_reset(api, cluster, topic, too
         assert shown.items() <= described.items()
         [listed] = [one for one in tool("group", "list") if one["name"] == group]
         assert api.fits(listed, "GroupListing").items() <= api("/groups", search=group)["groups"][0].items()
-        clients = api("/connections", search=name)["connections"]
+        clients = api.until(lambda answer: not answer["missing"], "/connections", search=name)["connections"]
         assert any(one["node"] == cluster.leader().number and one["protocol"] == "kafka" and one["client"] == name
                    and one["bytesIn"] > 0 and one["bytesOut"] > 0 for one in clients), clients
         assert "has members" in api("/group/reset-offsets", 409, **place, to="earliest")["error"]
@@ -316,7 +316,7 @@ def test_amqp_clients_are_shown_with_their_node_and_their_exclusive_queues(api):
             Client(api.node.amqp_port, client_properties={"connection_name": label}):
         name = client.bound_queue("amq.direct", "k", exclusive=True)
         tag = Consumer(client, name).tag
-        [row] = api("/connections", search=label)["connections"]
+        [row] = api.until(lambda answer: not answer["missing"], "/connections", search=label)["connections"]
         assert {"node": api.node.number, "protocol": "amqp", "client": label, "count": 2}.items() <= row.items()
         [listed], queue = api("/queues", search=name)["queues"], api("/queue", name=name)
         assert (listed["exclusive"], listed["topic"], [one["key"] for one in queue["bindings"]]) == (True, None, ["k"])
