@@ -6,16 +6,17 @@ So the real dpkg installs the real package. The commands of the page run on a fo
 This file also stands in for three programs, because neither sshd nor systemd runs here:
 
 - `ssh` and `scp` enter the namespaces of a machine.
-- `systemctl` reads the installed unit. It starts ExecStart as User and Group, with Environment, UMask, NoNewPrivileges
-  and the empty CapabilityBoundingSet. As ProtectSystem=strict demands, it makes all of the above read-only but
-  StateDirectory. It stops the node with SIGTERM, and fails if the node does not end with 0. It applies no other setting
-  of the unit: no restart after a fault, no limits and no filter of system calls.
+- `systemctl` reads the installed unit. It starts ExecStart as User and Group, with Environment, the words of
+  EnvironmentFile, UMask, NoNewPrivileges and the empty CapabilityBoundingSet. As ProtectSystem=strict demands, it makes
+  those four folders read-only, except StateDirectory. It stops the process with SIGTERM, and fails unless that ends
+  with 0. It applies no other setting of the unit: no restart after a fault, no limits and no filter of system calls.
 """
 
 import configparser
 import os
 import shlex
 import signal
+import string
 import subprocess
 import sys
 import time
@@ -108,21 +109,25 @@ def scp(*words):
     subprocess.run([*enter(target.removeprefix("root@")), "cp", *map(os.path.abspath, words[:-1]), path], check=True)
 
 
-def start_unit():
+def start_unit(name):
     unit = configparser.ConfigParser(strict=False, interpolation=None)
-    unit.read_string(Path("/lib/systemd/system/holdfast.service").read_text())
+    unit.read_string(Path(f"/lib/systemd/system/{name}.service").read_text())
     service = unit["Service"]
     assert (service["ProtectSystem"], service["NoNewPrivileges"]) == ("strict", "true")
     assert service["CapabilityBoundingSet"] == ""
     state = f"/var/lib/{service['StateDirectory']}"
+    lines = Path(service["EnvironmentFile"]).read_text().splitlines() if "EnvironmentFile" in service else []
+    variables = dict(line.split("=", 1) for line in lines if line and not line.startswith("#"))
+    command = string.Template(service["ExecStart"]).substitute(variables)
     script = f"""
         exec 3> ended 4> node
+        [ -d {state} ] || install -d -o {service['User']} -m {service['StateDirectoryMode']} {state}
         mount --bind {state} {state}
         for top in {' '.join(SYSTEM)} /run; do mount -o remount,bind,ro $top; done
         umask {service['UMask']}
         cd /
         setpriv --reuid {service['User']} --regid {service['Group']} --init-groups --no-new-privs --bounding-set -all \
-            env -i {service['Environment']} {service['ExecStart']} 3>&- 4>&- &
+            env -i {service['Environment']} {command} 3>&- 4>&- &
         echo $! >&4
         wait $! && echo 0 >&3 || echo $? >&3"""
     with open("journal", "ab") as journal:
@@ -131,7 +136,7 @@ def start_unit():
     wait_for(lambda: Path("node").exists() and Path("node").read_text(), "the start of the node")
 
 
-def stop_unit():
+def stop_unit(_):
     os.kill(int(Path("node").read_text()), signal.SIGTERM)
     wait_for(Path("ended").read_text, "the end of the node")
     Path("node").unlink()
@@ -140,11 +145,10 @@ def stop_unit():
 
 
 def systemctl(*words):
-    """Its files are in the machine's folder, where `ssh` starts every command."""
-    steps = {"enable --now holdfast": [start_unit], "restart holdfast": [stop_unit, start_unit],
-             "stop holdfast": [stop_unit]}
-    for step in steps[" ".join(words)]:
-        step()
+    """One unit can run at a time. Its files are in the machine's folder, where `ssh` starts every command."""
+    steps = {"enable --now": [start_unit], "restart": [stop_unit, start_unit], "stop": [stop_unit]}
+    for step in steps[" ".join(words[:-1])]:
+        step(words[-1])
 
 
 def run(folder):

@@ -10,6 +10,7 @@ import yaml
 from confluent_kafka import Consumer, TopicPartition
 
 from nodes import REPOSITORY, require_binary
+from spools import Spool
 
 MONITORING = REPOSITORY / "docker" / "monitoring"
 RULES = MONITORING / "holdfast-alerts.yml"
@@ -87,6 +88,11 @@ def test_every_metric_and_label_of_rules_and_dashboard_is_served(cluster, topic,
     consumer.close()
     amqp.queue()
     pages = [metrics_of(node) for node in cluster.nodes]
+    spool = Spool(cluster)
+    try:
+        pages += re.findall(r"^holdfast_spool_.*", metrics_of(spool.start()), re.MULTILINE)
+    finally:
+        spool.delete()
     queries = [*alerts(), *panels()]
     assert len(queries) > 40
     assert [(title, missing) for title, *query in queries if (missing := unserved(*query, pages))] == []
@@ -104,7 +110,9 @@ def test_the_scrape_configuration_fits_the_rules():
     configuration = yaml.safe_load((MONITORING / "prometheus.yml").read_text())
     assert configuration["rule_files"] == [RULES.name]
     [pattern] = set(re.findall(r'job=~"(.*?)"', RULES.read_text()))
-    assert re.fullmatch(pattern, configuration["scrape_configs"][0]["job_name"])
+    clusters, spools = (job["job_name"] for job in configuration["scrape_configs"])
+    assert re.fullmatch(pattern, clusters) and not re.fullmatch(pattern, spools)
+    assert f'job="{spools}"' in RULES.read_text()
 
 
 def promtool(prometheus, *words):

@@ -63,11 +63,13 @@ def test_the_manual_page_has_every_command_and_flag(packages, scratch):
                 f"{command} {flag}"
 
 
-def test_systemd_accepts_the_unit_and_finds_it_hardened(packages, scratch):
+@pytest.mark.parametrize("name", ["holdfast.service", "holdfast-spool.service"])
+def test_systemd_accepts_the_unit_and_finds_it_hardened(name, packages, scratch):
     if not shutil.which("systemd-analyze"):
         pytest.skip("there is no systemd-analyze on this machine")
-    unit = scratch / "holdfast.service"
-    unit.write_text((packages.files / UNIT).read_text().replace("=/usr/bin/", f"={packages.files}/usr/bin/"))
+    unit = scratch / name
+    text = (packages.files / UNIT).with_name(name).read_text()
+    unit.write_text(text.replace("=/usr/bin/", f"={packages.files}/usr/bin/"))
     assert output("systemd-analyze", "verify", "--man=no", "--recursive-errors=no", unit) == ""
     # The exposure runs from 0 to 100. A unit without any protection has 96.
     output("systemd-analyze", "security", "--offline=true", "--threshold=16", unit)
@@ -112,8 +114,16 @@ def checks(level):
             [ "$(holdfast consume orders | xargs)" = 'first second third' ]
             [ "$(ssh root@node3 'ps -o user= -p "$(cat node)"')" = holdfast ]
             until curl -fsS http://127.0.0.1:9091/api/v1/query?query=holdfast_ready | grep -q node1; do sleep 0.2; done
+            scp shop.password root@node3:/etc/holdfast/
+            ssh root@node3 "chown holdfast /etc/holdfast/shop.password; sed -i s/^#FLAGS/FLAGS/ /etc/holdfast/spool.env"
+            holdfast acl add --user shop --prefix --transactional-id holdfast.spool. --operation write
+            holdfast acl add --user shop --prefix --topic holdfast.spool. --operation all
             ssh root@node3 systemctl stop holdfast
-            data='find /var/lib/holdfast -type f -user holdfast -printf "%p %s %T@\\n"'
+            ssh root@node3 systemctl enable --now holdfast-spool
+            ssh root@node3 'echo fourth | holdfast produce orders --bootstrap 127.0.0.1:9192 --timeout 60'
+            [ "$(holdfast consume orders --from 3 --follow --count 1)" = fourth ]
+            ssh root@node3 systemctl stop holdfast-spool
+            data='find /var/lib/holdfast /var/lib/holdfast-spool -type f -user holdfast -printf "%p %s %T@\\n"'
             before="$(ssh root@node3 "$data")"
             ssh root@node3 'dpkg --purge holdfast && ! [ -e /usr/bin/holdfast ]'
             [[ "$before" = *.log* && "$(ssh root@node3 "$data")" = "$before" ]]""",

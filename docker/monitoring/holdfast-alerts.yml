@@ -161,3 +161,34 @@ groups:
         annotations:
           summary: "Queue {{ $labels.queue }} in {{ $labels.vhost }} makes dead letters"
           description: "Its messages are rejected, expire or exceed a limit of the queue."
+
+  - name: holdfast-spools
+    rules:
+      - alert: HoldfastSpoolDown
+        expr: up{job="spools"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Spool {{ $labels.instance }} does not answer"
+          description: "Its producers cannot send. Read 'journalctl -u holdfast-spool' on its machine."
+
+      - alert: HoldfastSpoolFull
+        expr: holdfast_spool_full == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Spool {{ $labels.instance }} is full and refuses records"
+          description: "Bring its cluster back, or restart the spool with more space."
+
+      - alert: HoldfastSpoolHoldsOldRecords
+        expr: holdfast_spool_oldest_seconds > 300
+        labels: {severity: warning}
+        annotations:
+          summary: "Records wait in spool {{ $labels.instance }} for {{ $value | humanizeDuration }}"
+          description: "Only one disk has them. 'holdfast spool status' names the problem."
+
+      - alert: HoldfastSpoolHasDeadLetters
+        expr: holdfast_spool_dead_letters > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster has refused {{ $value }} records of spool {{ $labels.instance }}"
+          description: "Read them in the spool's topic holdfast.spool.dead, then delete that topic."

@@ -17,3 +17,11 @@ scrape_configs:
     # The file holds the output of 'holdfast token --read-only'. Nodes need it if admin-open-reads is false.
     authorization:
       credentials_file: holdfast.token
+
+  # List the --admin-listen of each spool here.
+  - job_name: spools
+    static_configs:
+      - targets: []
+    # A spool is a node, too. Its other metrics would raise alerts that are meant for clusters.
+    metric_relabel_configs:
+      - {source_labels: [__name__], regex: "holdfast_(spool|disk)_.*", action: keep}

@@ -8,6 +8,7 @@ import re
 import subprocess
 import sys
 import textwrap
+from collections import Counter
 
 SETTINGS_HEAD = """\
 # Settings of a Holdfast node. It reads them when it starts: systemctl restart holdfast
@@ -31,6 +32,12 @@ starts
 .TP
 .I /var/lib/holdfast
 data directory of that node, with the cluster key
+.TP
+.I /etc/holdfast/spool.env
+flags of the spool that the systemd unit
+.B holdfast\-spool
+starts; its data is in
+.I /var/lib/holdfast\-spool
 .TP
 .I /usr/share/holdfast/monitoring
 scrape configuration and alert rules for Prometheus, and a dashboard for Grafana
@@ -75,17 +82,15 @@ def flag_list(table):
         yield f".TP\n\\fB{roff(left)}\\fR\n{roff(right)}"
 
 
-def command_section(program, command, shared):
-    """Lines for one command. Tables that many commands share go to the list `shared` instead."""
-    summary, usage, *parts = help_of(program, command)
+def command_section(command, page, shared):
+    """Lines for one command. `shared` has the titles of the tables of flags that have a section of their own."""
+    summary, usage, *parts = page
     yield f".SS {roff(command)}\n{roff(summary)}\n.PP\n\\fB{roff(usage.removeprefix('usage: '))}\\fR"
     for part in parts:
-        if part.startswith("flags:"):
+        if part in shared:
+            yield f".PP\nCluster flags: see {shared[part]}."
+        elif part.startswith(("flags:", "cluster flags")):
             yield from flag_list(part)
-        elif part.startswith("cluster flags"):
-            if part not in shared:
-                shared.append(part)
-            yield f".PP\nCluster flags: see CLUSTER FLAGS WITH {roff(rows(part)[0][0].split()[0])}."
         else:
             # Lines of a list or a table stay apart. Other lines are filled.
             yield ".PP\n" + roff(part).replace("\n", "\n.br\n" if "  " in part else "\n")
@@ -101,12 +106,14 @@ def manual(program):
     for command, summary in rows(commands):
         yield f".TP 22\n.B {roff(command)}\n{roff(summary)}"
     yield ".PD\n.SH COMMANDS\nDefaults are in square brackets."
-    shared = []
-    for command, _ in rows(commands):
-        yield from command_section(program, command, shared)
-    for table in shared:
-        heading = table.splitlines()[0]
-        yield f".SH CLUSTER FLAGS WITH {roff(rows(table)[0][0].split()[0])}\n{roff(heading[0].upper() + heading[1:])}"
+    pages = {command: help_of(program, command) for command, _ in rows(commands)}
+    tables = Counter(part for page in pages.values() for part in page if part.startswith("cluster flags"))
+    shared = {table: f"CLUSTER FLAGS WITH {roff(rows(table)[0][0].split()[0])}"
+              for table, count in tables.items() if count > 1}
+    for command, page in pages.items():
+        yield from command_section(command, page, shared)
+    for table, title in shared.items():
+        yield f".SH {title}\n{roff(table.splitlines()[0].replace('cluster', 'Cluster', 1))}"
         yield from flag_list(table)
     yield MANUAL_END
 
