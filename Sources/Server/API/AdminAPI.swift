@@ -39,6 +39,10 @@ final class AdminAPI {
     }
 
     private static let sharedNanoseconds: UInt64 = 500_000_000
+    /// A scan takes less than a microsecond for each topic or queue. So a caller that polls costs under 1 % of a core.
+    private static let sharedNanosecondsPerTopic: UInt64 = 100_000
+    /// Most answers that are kept for later callers.
+    private static let maximumShared = 256
     /// Longest wait for another node's own figures. Reads that ask all nodes may take twice as long.
     private static let peerNanoseconds: UInt64 = 1_000_000_000
     private static let changeNanoseconds: UInt64 = 12_000_000_000
@@ -99,23 +103,29 @@ final class AdminAPI {
         case .own where path == "/access":
             answer(server.adminGuard.access(of: request, isLocal: reply.isLocal).response)
         case .own: carryOut(path, body, answer)
-        case .gathered: share(path + body.text, answer) { carryOut(path, body, $0) }
-        case .leading: share(path + body.text, answer) { read(path, body, $0) }
+        case .gathered: share(path, body, answer) { carryOut(path, body, $0) }
+        case .leading: share(path, body, answer) { read(path, body, $0) }
         case .change: change(path, body, afterCatchingUp(answer))
         case .olderChange where QueueRequest.handles(path): server.answerQueues(path, body, afterCatchingUp(answer))
         case .olderChange: server.answerMembership(path, body, answer)
         }
     }
 
-    private func share(_ question: String, _ answer: @escaping Answer, _ work: (@escaping Answer) -> Void) {
+    private func share(
+        _ path: String, _ body: ByteSlice, _ answer: @escaping Answer, _ work: (@escaping Answer) -> Void
+    ) {
+        let question = path + body.text
+        let scanned = path == "/topics" || path == "/queues" ? UInt64(broker.topicCount) : 0
+        let lifetime = max(Self.sharedNanoseconds, scanned * Self.sharedNanosecondsPerTopic)
         if let known = shared[question] { return known.response.map(answer) ?? known.waiters.append(answer) }
         let entry = SharedAnswer()
+        if shared.count >= Self.maximumShared { shared = [:] }
         shared[question] = entry
         work { [self] response in
             entry.response = response
             for waiter in [answer] + entry.waiters { waiter(response) }
             entry.waiters = []
-            server.loop.schedule(afterNanoseconds: response.status == 200 ? Self.sharedNanoseconds : 0) { [self] in
+            server.loop.schedule(afterNanoseconds: response.status == 200 ? lifetime : 0) { [self, weak entry] in
                 if shared[question] === entry { shared[question] = nil }
             }
         }
