@@ -29,10 +29,12 @@ struct ClusterHealth {
         summary = "Everything is all right: \(nodes) up."
         if leader == nil {
             let count = members.count { $0.isReachable }
-            raise(
-                "red", "no-leader", nil, "No node leads, so clients can neither write nor read.",
-                "\(count) of \(members.count) nodes answer. A majority of the voters must run and reach each other. "
-                    + "If the others run, the node that you are asking is cut off from them.")
+            let advice = 2 * count > members.count
+                ? "An election takes a few seconds. If it takes longer, check the network between the nodes."
+                : "Start the missing nodes: a majority must be up, and this node reaches \(count) of \(members.count). "
+                    + "If they run, check the network. If they are lost for good, read 'holdfast help recover'; "
+                    + "that can lose acknowledged messages."
+            raise("red", "no-leader", nil, "No node leads, so clients can neither write nor read.", advice)
         }
         if let spool { judge(spool: spool) }
         if best["status"]?["intakeStopped"]?.flag == true, spool == nil {
@@ -46,7 +48,7 @@ struct ClusterHealth {
                 "\(count == 1 ? "1 topic refuses" : "\(count) topics refuse") acks=all, because too few nodes answer.",
                 "Start the missing nodes, or lower min.insync.replicas of these topics.")
         }
-        for member in members { judge(member, time: best["source"]?["time"]?.int ?? 0) }
+        for member in members { judge(member, time: best["source"]?["time"]?.int ?? 0, hasLeader: leader != nil) }
     }
 
     var document: Document { ["health": colour, "summary": summary, "alarms": alarms] }
@@ -69,12 +71,14 @@ struct ClusterHealth {
         }
     }
 
-    private mutating func judge(_ member: Member, time: Int64) {
+    private mutating func judge(_ member: Member, time: Int64, hasLeader: Bool) {
         let id = member.id
         guard let report = member.report, let status = report["status"] else {
+            // Only a leader can remove a node.
+            let removal = hasLeader ? " If its machine is lost, run 'holdfast cluster remove --node \(id)'." : ""
             let advice = member.isConnected
                 ? "It is connected, so it hangs or runs an older build. Read its log."
-                : "Start it, or check the network. If its machine is lost, run 'holdfast cluster remove --node \(id)'."
+                : "Start it, or check the network." + removal
             return raise("yellow", "node-down", id, "Node \(id) does not answer.", advice)
         }
         if status["disk"]?["low"]?.flag == true {
