@@ -10,14 +10,18 @@ extension AdminAPI {
 
     func connections(_ given: inout Parameters, _ answer: @escaping Answer) throws(AdminProblem) {
         let (paging, search) = (try Paging(&given), try NameSearch(&given))
+        let isByName = try given.choice("sort", "count", "name") == "name"
         try given.finish()
         let nodes = nodes
         ask(nodes, "/clients", ["search": search.text]) { [self] documents in
-            let rows = documents.flatMap { $0?["rows"]?.elements ?? [] }
+            let all = documents.flatMap { $0?["rows"]?.elements ?? [] }
             let missing = zip(nodes, documents).filter { $0.1 == nil }.map { $0.0 }
             let isCut = documents.contains { $0?["cut"]?.flag == true }
-            list(rows.count, paging, perStep: 1000, weigh: { rows[$0]["count"]?.int }, row: { Document(rows[$0]) }) {
-                self.send(["total": $0, "missing": missing, "cut": isCut, "connections": $1], answer)
+            replica.compute({ all.sorted { ($0["client"]?.text ?? "") < ($1["client"]?.text ?? "") } }) { [self] rows in
+                let weigh = { (position: Int) -> Int64? in isByName ? 0 : rows[position]["count"]?.int }
+                list(rows.count, paging, perStep: 1000, weigh: weigh, row: { Document(rows[$0]) }) {
+                    self.send(["total": $0, "missing": missing, "cut": isCut, "connections": $1], answer)
+                }
             }
         }
     }

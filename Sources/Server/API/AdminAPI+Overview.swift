@@ -40,6 +40,7 @@ extension AdminAPI {
         let known: Document = [
             "id": member.id, "reachable": member.isReachable, "voter": isVoter(member.id),
             "peer": server.peerEndpoint(of: member.id)?.description, "lag": member.lag,
+            "admin": member.report?["admin"],
         ]
         return known + Document(member.report?["status"])
     }
@@ -55,7 +56,7 @@ extension AdminAPI {
         return [
             "source": source, "status": server.nodeDocument, "since": roleSince, "followers": server.followersDocument,
             "counts": counts, "traffic": server.traffic, "commits": commits(),
-            "damaged": !replica.log.damagedRanges.isEmpty,
+            "damaged": !replica.log.damagedRanges.isEmpty, "admin": "\(server.configuration.adminListen)",
             "blockedTopics": lacksVoters ? broker.topicCount { replica.copiesBeyondMajority($0) > inTouch } : 0,
         ]
     }
