@@ -26,8 +26,8 @@ POLLS = {
     "overview": ("overview", "groups?sort=lag&limit=4", "queues?sort=messages&limit=4"),
     "topics?sort=bytes": ("overview", "topics?sort=bytes&limit=50"),
     "queues": ("overview", "queues?limit=50"),
-    "groups": ("overview", "groups?limit=50"),
-    "connections": ("overview", "connections?limit=50"),
+    "groups": ("overview", "groups?sort=lag&limit=50"),
+    "connections": ("overview", "connections?sort=name&limit=50"),
     "topic?name={topic}&live=1": ("overview", "topic?name={topic}&limit=50",
                                   "messages?topic={topic}&maxBytes=512&from={end}&limit=50"),
 }

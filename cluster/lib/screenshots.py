@@ -16,6 +16,7 @@ VIEWS = (
     ("topics", "topics", None),
     ("topic-messages", "topic?name=orders&live=1", None),
     ("topic-message", "topic?name=orders", "tr.leads:nth-child(3) a"),
+    ("topic-traffic", "topic?name=orders&tab=traffic", None),
     ("topic-settings", "topic?name=orders&tab=settings", None),
     ("send-message", "topic?name=orders", "text=Send message"),
     ("queues", "queues", None),
@@ -58,7 +59,7 @@ def take_pictures(cluster, folder, seconds):
             overview.wait_for_timeout(seconds * 1000)
             for name, _, target in VIEWS:
                 if target:
-                    tabs[name].get_by_role("button", name="Read again").click()
+                    tabs[name].get_by_title("Refresh").click()
                     tabs[name].wait_for_timeout(500)
                     tabs[name].click(target)
                     tabs[name].wait_for_selector("aside pre, dialog form")
@@ -70,6 +71,7 @@ def take_pictures(cluster, folder, seconds):
             photograph(overview, folder, "node-down")
         leader.kill()
         overview.wait_for_selector(".verdict.critical")
+        overview.wait_for_timeout(6000)
         photograph(overview, folder, "no-leader")
         first.kill()
         overview.wait_for_selector(".stale")

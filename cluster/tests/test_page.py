@@ -3,6 +3,7 @@
 Every test also fails if the page logs an error, breaks its Content-Security-Policy or asks another host.
 """
 
+import itertools
 import json
 import re
 import subprocess
@@ -21,7 +22,7 @@ from costs import commit, committed, create_topics
 from keys import admin_token, key_file
 from nodes import ClusterError, ephemeral_cluster, require_binary, wait_until
 from open_pages import POLL_SECONDS, POLLS
-from wire import Connection, create_topic
+from wire import Connection, batch, create_topic, produce_to_leader
 
 HTML = '<img src="x" onerror="alert(1)"><b>&amp;'
 # Time of the first record in the topic "orders", in seconds since 1970. Each further record is one second later.
@@ -86,8 +87,11 @@ class Tab:
         self.page.on("request", self.note_request)
 
     def note_message(self, message):
-        # Chromium logs each refused or failed request. For the API, the page shows those itself.
-        if not (message.text.startswith("Failed to load resource") and "/api/v1/" in message.location["url"]):
+        # Chromium logs each failed request. The page shows those of the API itself. Chromium also asks for the icon
+        # whenever the address changes, even if the node is dead.
+        url = message.location["url"]
+        is_expected = "/api/v1/" in url or (url.endswith("/icon.svg") and "net::ERR_CONNECTION" in message.text)
+        if not (message.text.startswith("Failed to load resource") and is_expected):
             self.problems.append(message.text)
 
     def note_request(self, request):
@@ -127,6 +131,11 @@ class Tab:
     def press(self, name, within="main"):
         self.page.locator(within).get_by_role("button", name=name, exact=True).click()
 
+    def choose(self, name):
+        """Chooses an action in the view's menu."""
+        self.page.locator(".menu summary").click()
+        self.press(name)
+
     def answer(self, confirm, **fields):
         """Fills in the open question and confirms it. It gets the admin token if it asks for one."""
         form = self.page.locator("dialog form")
@@ -138,7 +147,7 @@ class Tab:
         self.press(confirm, "dialog")
 
     def find(self, way, text):
-        self.page.get_by_label("Find by").select_option(label=way)
+        self.press(way)
         self.page.get_by_label(way, exact=True).fill(text)
         self.press("Find")
 
@@ -176,7 +185,8 @@ def test_each_view_shows_real_data_and_fits_a_phone(cluster, tab):
     leader = cluster.leader()
     with Connection(leader.kafka_port) as connection:
         commit(connection, "billing", "orders", 1, 20)
-    with Client(leader.amqp_port, client_properties={"connection_name": "mailer"}) as amqp:
+    with Client(leader.amqp_port, client_properties={"connection_name": "mailer"}) as amqp, \
+            Client(leader.amqp_port, client_properties={"connection_name": "archiver"}):
         amqp.channel.queue_declare("emails", durable=True, arguments={"x-max-length": 77})
         amqp.publish("emails", b"first", b"second", b"third")
         amqp.channel.basic_qos(prefetch_count=1)
@@ -186,16 +196,17 @@ def test_each_view_shows_real_data_and_fits_a_phone(cluster, tab):
             "topics": [("tr", re.compile(f"^orders1{ORDERS}"))],
             "topic?name=orders": [("tr", "key-119", '{"order": 119}')],
             "topic?name=orders&tab=partitions": [("tr", re.compile(f"^00{ORDERS}{ORDERS}.*3 of 3"))],
+            "topic?name=orders&tab=traffic": [(".chart", "Bytes a second")],
             "topic?name=orders&tab=groups": [("tr", "billing", "100")],
             "topic?name=orders&tab=settings": [("tr", "cleanup.policy", "delete")],
             "queues": [("tr", re.compile("^emails21"))],
             "queue?name=emails": [("tr", "third")],
-            "queue?name=emails&tab=traffic": [(".figures div", "Published3")],
+            "queue?name=emails&tab=traffic": [(".figures div", re.compile("^In3$"))],
             "queue?name=emails&tab=consumers": [("tr", "mailer", "worker-7")],
             "queue?name=emails&tab=settings": [("dl", "x-max-length77")],
             "groups": [("tr", "billing", "orders", "100", "No consumers")],
             "group?name=billing": [(".notice", "100 messages wait"), ("tr", f"orders020{ORDERS}100")],
-            "connections": [("tr", "mailer", "AMQP")],
+            "connections": [("tbody", re.compile(f"archiverAMQP.*mailerAMQP.*Node {leader.number}"))],
             "trace?topic=orders&offset=7": [(".verdict.ok", "3 of 3 nodes"), ("pre", '"order": 7')],
         }
         node, size = follower(cluster), tab.page.viewport_size
@@ -222,11 +233,36 @@ def test_rates_and_the_time_to_catch_up_come_from_counters(cluster, tab):
     tab.sees(".notice", re.compile(r"Catches up in \d"), "500 messages wait")
 
 
+def test_the_overview_names_a_group_that_falls_behind(cluster, tab):
+    create_topic(kafka_ports(cluster), "flood", 1)
+    produce(cluster, "flood", *[{"value": "old", "timestamp": 1000 * BEGINNING}] * 2000)
+    leader, rounds = cluster.leader(), itertools.count(1)
+
+    def pass_three_seconds(route):
+        """The page judges a group after ten seconds. Only the time in the answer is changed, to get there sooner."""
+        number = next(rounds)
+        produce_to_leader(kafka_ports(cluster), "flood", 0, batch([b"new"] * 10))
+        commit(connection, "drowning", "flood", 1, number)
+        route.fulfill(json={**route.fetch().json(), "time": 3000 * number})
+
+    with Connection(leader.kafka_port) as connection:
+        tab.page.route("**/api/v1/groups?*", pass_three_seconds)
+        try:
+            tab.open(leader)
+            tab.sees(".verdict.ok", "1 backlog needs attention", "Group drowningFalling behind")
+        finally:
+            tab.page.unroute_all(behavior="wait")
+
+
 def test_messages_are_found_by_offset_time_key_and_text(cluster, tab):
     tab.open(follower(cluster), "topic?name=orders")
     tab.shows_offsets(range(119, 69, -1))
     tab.press("Older")
     tab.shows_offsets(range(69, 19, -1))
+    tab.press("Oldest")
+    tab.shows_offsets(range(50))
+    tab.press("Newest")
+    tab.shows_offsets(range(119, 69, -1))
     tab.find("Offset", "30")
     tab.shows_offsets(range(30, 80))
     tab.press("Newer")
@@ -243,7 +279,7 @@ def test_values_appear_live_as_json_text_or_hex_whatever_the_compression(cluster
     create_topic(kafka_ports(cluster), "live", 1)
     tab.open(follower(cluster), "topic?name=live")
     tab.sees(".empty", "No messages")
-    tab.press("Live")
+    tab.page.get_by_role("switch", name="Live").click()
     for codec in CODECS:
         produce(cluster, "live", {"value": f"packed with {codec} " * 20}, **{"compression.type": codec})
         tab.sees("tbody tr:first-child", f"packed with {codec}")
@@ -255,7 +291,7 @@ def test_values_appear_live_as_json_text_or_hex_whatever_the_compression(cluster
     tab.sees("tr", "tags").click()
     tab.sees("aside pre", "tags")
     assert value.inner_text() == '{\n  "id": 12345678901234567890,\n  "tags": []\n}'
-    tab.press("Text")
+    tab.press("Text", "aside")
     expect(value).to_have_text('{"id":12345678901234567890,"tags":[]}')
     tab.press("Hex")
     expect(value).to_contain_text("7b 22 69 64")
@@ -281,17 +317,16 @@ def test_a_change_needs_a_confirmation_and_the_admin_token(cluster, tab):
     tab.sees("dialog [role=alert]", "soon")
     tab.answer("Change setting", value="7200000")
     tab.sees(".figures div", "Retention2 h")
-    tab.sees(".tabs a", "Partitions").click()
-    tab.press("Add partitions")
+    tab.choose("Add partitions")
     tab.answer("Add partitions", partitions="5")
     tab.sees(".tabs a", "Partitions5")
 
-    tab.press("Delete")
+    tab.choose("Delete topic")
     tab.answer("Delete topic", name="other")
     tab.sees("dialog [role=alert]", "The name is")
     tab.press("Cancel", "dialog")
     assert "fresh" in topic_names(cluster.leader())
-    tab.press("Delete")
+    tab.choose("Delete topic")
     tab.answer("Delete topic", name="fresh")
     tab.sees(".toast", "is deleted")
     assert "fresh" not in topic_names(cluster.leader())
@@ -339,7 +374,7 @@ def test_a_dead_letter_leads_to_its_queue_and_is_moved_back(cluster, tab):
         tab.page.go_back()
         tab.sees("h1", dead)
         assert amqp.ready(dead) == 1
-        tab.press("Redrive")
+        tab.sees(".button.primary", "Move dead letters back").click()
         tab.answer("Move them back")
         tab.sees(".toast", "1 message moved back")
         assert bodies(amqp.drain(queue)) == [b"poison"]
@@ -453,14 +488,15 @@ def test_leadership_is_handed_over_and_nodes_die_while_the_page_is_open(cluster,
     assert cluster.leader() is new
 
     old.kill()
-    tab.sees(".verdict.warning .alarms", re.compile(f"node {old.number}", re.IGNORECASE))
-    tab.sees("tr", f"Node {old.number}", "No answer")
+    tab.sees(".verdict.warning", f"Node {old.number} does not answer", "One more failure", "cluster remove")
+    tab.sees("tr", f"Node {old.number}", old.bootstrap, "No answer since")
     tab.open(own, "trace?topic=orders&offset=7")
     tab.sees(".copies li", f"Node {old.number}", "no answer")
 
     new.kill()
     tab.open(own)
-    tab.sees(".verdict.critical", "No node leads", "What to do")
+    verdict = tab.sees(".verdict.critical", "No node leads", "Start the missing nodes")
+    assert "cluster remove" not in verdict.inner_text()
     tab.open(own, "topic?name=orders")
     tab.sees("[role=alert] .critical", "may be out of date")
     tab.sees("tr", "key-119")
@@ -469,7 +505,8 @@ def test_leadership_is_handed_over_and_nodes_die_while_the_page_is_open(cluster,
     tab.sees("[role=alert]", f"Node {own.number}, which serves this page, does not answer")
     tab.open(own)
     tab.sees(".stale", "Nodes")
-    assert tab.page.locator(".verdict").count() == 0
+    assert tab.page.locator(".verdict").count() == 1
+    expect(tab.sees("[role=alert] a", f"Node {new.number}")).to_have_attribute("href", address(new))
     for node in cluster.nodes:
         node.start()
     tab.sees(".verdict.ok")

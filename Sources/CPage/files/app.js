@@ -6,8 +6,8 @@ import { h, patch } from "./dom.js";
 import { brief, clock, sentence } from "./format.js";
 import { groupsView, groupView } from "./groups.js";
 import { icon } from "./icons.js";
-import { overviewView, TONES, trafficOf } from "./overview.js";
-import { button, empty, loaded, notice } from "./parts.js";
+import { lastSeen, overviewView, remember, TONES } from "./overview.js";
+import { button, empty, loaded, notice, state } from "./parts.js";
 import { askForToken, hasAdminToken, toast } from "./question.js";
 import { queuesView, queueView } from "./queues.js";
 import { link, route } from "./route.js";
@@ -33,11 +33,10 @@ function draw() {
   const section = SECTIONS.find(({ views }) => Object.hasOwn(views, view));
   const overview = poll("overview");
   const place = link(view, { name, vhost });
-  // The charts of the overview fill while other views are open.
-  if (overview.data) trafficOf(overview.data);
+  if (overview.data) remember(overview.data);
   patch(document.getElementById("app"), [
     button("Skip to the content", focusMain, { look: "skip" }),
-    side(section, overview.data),
+    side(section, overview),
     h("main", { tabindex: "-1" },
       h("div.view.banner", { role: "alert" }, banner(view, overview)),
       h("div.view", { key: place, class: overview.problem && overview.data && "stale" },
@@ -65,35 +64,51 @@ function content(view, overview) {
 /** Trouble that every view must tell. */
 function banner(view, { data, problem }) {
   if (!data) return null;
-  if (problem) {
-    const title = problem.status ? sentence(problem.message)
-      : `Node ${data.servedBy}, which serves this page, does not answer.`;
-    return notice("critical", title, `You see the state of ${clock(data.time)}. The page keeps trying. `
-      + "Every other node serves the same page on its admin port.");
-  }
+  if (problem) return silence(data, problem);
   if (data.health === "green" || view === "overview") return null;
   const doubt = !data.fromLeader && `You see what node ${data.node} knows, which may be out of date.`;
   return notice(TONES[data.health], data.summary, doubt, h("a", { href: link("overview") }, "Details"));
 }
 
-function side(section, overview) {
+/** Address of the page on `node`. A port that listens on all addresses is reached by the host that its peers use. */
+function pageOf({ admin, peer }) {
+  const host = peer?.replace(/:\d+$/, "") ?? location.hostname;
+  return `http://${admin.replace(/^(0\.0\.0\.0|\[::\])(?=:)/, host)}/${location.hash}`;
+}
+
+/** Tells that this page gets no news, and offers the other nodes. */
+function silence({ servedBy, nodes, time, summary }, problem) {
+  const others = nodes.map(({ id }) => lastSeen(id)).filter((node) => node?.admin && node.id !== servedBy);
+  const title = problem.status ? sentence(problem.message)
+    : `Node ${servedBy}, which serves this page, does not answer.`;
+  return h("section.notice.verdict.critical",
+    h("header", icon("critical"), h("div", h("h2", title), h("p.muted", "The page keeps trying."))),
+    h("ul.alarms",
+      h("li", h("strong", `Last news, ${clock(time)}`), h("p", summary)),
+      others.length > 0 && h("li", h("strong", "Try another node"), h("p.row", others.map((node) =>
+        h("a.button.small", { href: pageOf(node), rel: "noreferrer" }, `Node ${node.id}`))))));
+}
+
+function side(section, { data, problem }) {
   const tool = (symbol, label, onclick) =>
     h("button.entry", { type: "button", onclick }, icon(symbol), h("span.label", label));
   const forget = () => {
     setToken(null);
     toast("This tab has no token any more.");
   };
+  const tally = (id) => !problem && data?.counts[id] != null && h("span.tally", brief(data.counts[id]));
   return h("header.side",
-    h("a.brand", { href: link("overview") }, icon("anchor"),
-      h("span", h("strong", "Holdfast"), overview && h("small", `on node ${overview.servedBy}`))),
+    h("a.brand", { href: link("overview"), title: data && `Cluster ${data.cluster}` }, icon("anchor"),
+      h("span", h("strong", "Holdfast"), data && h("small", `${data.cluster.slice(0, 8)} · node ${data.servedBy}`))),
     h("nav", { "aria-label": "Views" }, SECTIONS.map(({ id, label }) =>
-      h("a.entry", { href: link(id), "aria-current": id === section?.id && "page" }, icon(id), label,
-        overview?.counts[id] != null && h("span.tally", brief(overview.counts[id]))))),
+      h("a.entry", { href: link(id), "aria-current": id === section?.id && "page" }, icon(id), label, tally(id)))),
     h("div.tools",
       token() ? tool("unlocked", `Forget ${hasAdminToken() ? "admin" : "read"} token`, forget)
-        : tool("locked", "Enter token", askForToken),
+        : tool("locked", "Unlock with a token", askForToken),
       tool("theme", "Light or dark", switchTheme),
-      h("a.entry.wide-only", { href: "api/v1/openapi.json" }, icon("code"), "API")));
+      h("a.entry.wide-only", { href: "api/v1/openapi.json" }, icon("code"), "API for scripts"),
+      data && h("p.updated.wide-only",
+        state(`Updated ${clock(data.time)}`, problem ? "critical" : TONES[data.health]))));
 }
 
 /** Switches between the system's colours and the opposite ones. */
@@ -121,14 +136,23 @@ function onKey(event) {
   const isTyping = target.matches("input, select, textarea");
   const distance = { ArrowDown: 1, ArrowUp: -1 }[key];
   if (distance && target.matches("tr.leads a, .search input") && moveInRows(distance)) event.preventDefault();
-  if (key === "Escape" && !isTyping) document.querySelector("main .closer")?.click();
+  if (key === "Escape" && !isTyping) document.querySelector(".menu[open] summary, main .closer")?.click();
   if (key === "/" && !isTyping) {
     document.querySelector("main .search input")?.focus();
     event.preventDefault();
   }
 }
 
+/** Any click closes a menu. It runs before the chosen action, so that a question returns the focus to the menu. */
+function closeMenu({ target }) {
+  const menu = document.querySelector(".menu[open]");
+  if (!menu || menu.firstChild.contains(target)) return;
+  if (menu.contains(target)) menu.firstChild.focus();
+  menu.open = false;
+}
+
 applyTheme();
+addEventListener("click", closeMenu, { capture: true });
 addEventListener("hashchange", redraw);
 addEventListener("keydown", onKey);
 start(draw);

@@ -6,8 +6,8 @@ import { clock } from "./format.js";
 // Times are in milliseconds. A chart grows from the shortest to the longest span.
 const SHORTEST_SPAN = 30_000;
 const LONGEST_SPAN = 300_000;
-// A line is interrupted where the page has not asked for this long.
-const GAP = 10_000;
+// A line is interrupted where the page got no new answer for this long. A very large cluster repeats its answers.
+const GAP = 20_000;
 
 const histories = new Map();
 
@@ -67,15 +67,19 @@ class History {
   }
 }
 
-/** The next round number above `value`. */
+/** The next round number above `value`. Its half is round, too. */
 function ceiling(value) {
-  const power = 10 ** Math.floor(Math.log10(value || 1));
-  return [1, 2, 3, 4, 6, 8, 10, 20].find((step) => step * power >= value * 1.1) * power;
+  if (value === 0) return 2;
+  const power = 10 ** Math.floor(Math.log10(value));
+  return (power > 1 ? [1.2, 1.6, 2, 3, 4, 6, 8, 10, 12] : [2, 4, 6, 8, 10, 12])
+    .find((step) => step * power >= value * 1.05) * power;
 }
 
+/** Axes that fit `points`. */
 function scale(points) {
-  const end = points.at(-1)?.time ?? Date.now();
-  const span = Math.max(end - (points[0]?.time ?? end), SHORTEST_SPAN);
+  const times = points.map((point) => point.time);
+  const end = points.length ? Math.max(...times) : Date.now();
+  const span = Math.max(end - Math.min(end, ...times), SHORTEST_SPAN);
   const top = ceiling(Math.max(0, ...points.map((point) => point.value)));
   const x = (time) => 100 - (100 * (end - time)) / span;
   return { start: end - span, end, top, x, y: (value) => 100 - (100 * value) / top };
@@ -101,20 +105,29 @@ const drawing = (selector, ...children) =>
 /** A line without axes, for a cell of a table. */
 export const sparkline = ({ points }) => drawing("svg.sparkline", curves(points, scale(points)));
 
-/** A card with the latest value of `series` and its chart. Pointing at the chart shows earlier values. */
-export function chart({ title, series, format, note, tone = "blue" }) {
-  const { points } = series;
-  const axes = scale(points);
-  const probes = points.slice(1).map((point, index) => {
-    const [from, to] = [axes.x(points[index].time), axes.x(point.time)];
-    return h("rect.probe", { x: (from + to) / 2, width: to - from, y: 0, height: 100 },
-      h("title", `${clock(point.time)}: ${format(point.value)}`));
+/**
+ * A card with the latest values of `lines`, each { label, series, tone }, and their chart. Pointing at the chart shows
+ * earlier values. With `showsGaps`, times without a value are shaded.
+ */
+export function chart({ title, lines, format, note, look, showsGaps }) {
+  const axes = scale(lines.flatMap((line) => line.series.points));
+  const { points } = lines[0].series;
+  const valuesAt = (time) =>
+    lines.map(({ series }) => format(series.points.find((point) => point.time === time)?.value)).join(", ");
+  const probes = points.slice(1).map(({ time, value }, index) => {
+    const from = axes.x(points[index].time);
+    const place = { x: from, width: axes.x(time) - from, y: 0, height: 100 };
+    return h("rect.probe", { class: showsGaps && value === null && "gap", ...place },
+      h("title", `${clock(time)}: ${valuesAt(time)}`));
   });
-  return h("section.card.chart", { class: tone, "aria-label": title },
+  const reading = ({ label, series, tone }) => (series.latest !== null || !note) && h("span", { class: tone },
+    label && h("span.state.muted", h("span.dot"), label), h("strong", format(series.latest)));
+  return h("section.card.chart", { class: look, "aria-label": title },
     h("h2", title),
-    h("p.reading", h("strong", format(series.latest)), note && h("span.muted", note)),
+    h("p.reading", lines.map(reading), note && h("span.muted", note)),
     h("div.plot",
-      drawing("svg", h("path.grid", { d: "M0,0H100M0,50H100M0,100H100" }), curves(points, axes), probes),
+      drawing("svg", h("path.grid", { d: "M0,0H100M0,50H100M0,100H100" }),
+        lines.map(({ series, tone }) => h("g", { class: tone }, curves(series.points, axes))), probes),
       h("div.axis-y", { "aria-hidden": "true" }, [axes.top, axes.top / 2].map((at) => h("span", format(at))),
         h("span", "0"))),
     h("div.axis-x", { "aria-hidden": "true" }, h("span", clock(axes.start)), h("span", clock(axes.end))));

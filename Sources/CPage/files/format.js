@@ -28,6 +28,8 @@ export const bytes = known((size) => {
   return `${(unit ? rounded : whole).format(size)} ${units[unit]}`;
 });
 
+export const byteRate = known((perSecond) => `${bytes(perSecond)}/s`);
+
 /** Milliseconds in at most two units, as in "1.25 ms", "42 s" and "3 h 5 min". */
 export const duration = known((milliseconds) => {
   if (milliseconds < 1000) return `${rounded.format(Math.max(milliseconds, 0))} ms`;
@@ -43,9 +45,12 @@ export const age = known((milliseconds) => (milliseconds < 1000 ? "< 1 s" : dura
 
 /** Like `duration`, for estimates. */
 export function roughly(milliseconds) {
-  const unit = [86_400_000, 3_600_000, 60_000].find((length) => milliseconds >= 1.5 * length) ?? 1000;
+  const unit = [86_400_000, 3_600_000, 60_000].find((length) => milliseconds >= length) ?? 1000;
   return duration(Math.max(Math.round(milliseconds / unit), 1) * unit);
 }
+
+/** Short name of the browser's time zone. */
+export const ZONE = new Intl.DateTimeFormat("en-US", { timeZoneName: "short" }).formatToParts().at(-1).value;
 
 /** Local time of day. */
 export const clock = known((milliseconds) => {

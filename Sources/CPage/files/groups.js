@@ -6,8 +6,8 @@ import { bar, chart, history } from "./chart.js";
 import { h } from "./dom.js";
 import { age, brief, count, plural, rate, roughly } from "./format.js";
 import {
-  amount, badge, button, card, counter, empty, flow, heading, listing, loaded, muted, notice, PAGE_ROWS, pageOfRows,
-  pager, parent, state, table, tabs,
+  amount, badge, button, card, counter, empty, flow, heading, listing, loaded, menu, muted, notice, PAGE_ROWS,
+  pageOfRows, pager, parent, state, table, tabs,
 } from "./parts.js";
 import { link, route } from "./route.js";
 
@@ -20,7 +20,7 @@ function ratesOf(answer, group, topic = null) {
   return { read: counter(`${name} read`, answer, group.committed), written: counter(`${name} end`, answer, group.end) };
 }
 
-/** Whether the group catches up, and when: [text, tone]. */
+/** Whether the group catches up, and when: [text, tone, whether its lag grows]. */
 function outlookOf(answer, group, topic) {
   const { lag, lagMilliseconds } = group;
   const { read, written } = ratesOf(answer, group, topic);
@@ -28,24 +28,36 @@ function outlookOf(answer, group, topic) {
   const members = group.members.length ?? group.members;
   if (!answer.fromLeader) return ["Not known", "neutral"];
   if (lag === 0) return ["Caught up", "ok"];
-  if (members === 0 && !read.mean) return ["No consumers", "warning"];
+  if (members === 0 && !read.mean) return ["No consumers", "neutral"];
   if ((lagMilliseconds ?? Infinity) < USUAL_DELAY_MILLISECONDS) return ["Keeping up", "ok"];
   const gain = read.mean - written.mean;
   if (gain > 0) return [`Catches up in ${roughly((1000 * lag) / gain)}`, "blue"];
   if (read.mean === null || read.span < USUAL_DELAY_MILLISECONDS) return ["Measuring…", "neutral"];
-  if (read.mean > 0) return ["Falling behind", "critical"];
-  return ["Not moving", written.mean > 0 ? "critical" : "warning"];
+  if (read.mean > 0) return ["Falling behind", "warning", true];
+  return ["Not moving", "warning", written.mean > 0];
 }
 
-/** Those of `answer`'s groups whose lag grows although they have consumers. */
-export const strugglers = (answer) =>
-  answer.groups.filter((group) => outlookOf(answer, group)[1] === "critical");
+const groupLink = ({ name }) => link("group", { name });
 
-const behind = (row) => amount(row.lag ? row.lagMilliseconds : null, age);
+const waiting = ({ lag, lagMilliseconds }) => plural(lag, "message waits", "messages wait")
+  + `${lagMilliseconds === null ? "" : `, the oldest for ${age(lagMilliseconds)}`}.`;
 
-function lagColumn(rows) {
-  const most = Math.max(100, ...rows.map((row) => row.lag));
-  return { title: "Lag", look: "number flow", cell: ({ lag }) => h("span.measure", amount(lag), bar(lag / most)) };
+/** Groups of `answer` whose lag grows although they have consumers, as { label, address, text }. */
+export const groupConcerns = (answer) => answer.groups.flatMap((group) => {
+  const [outlook, , grows] = outlookOf(answer, group);
+  if (!grows) return [];
+  return { label: `Group ${group.name}`, address: groupLink(group), text: `${outlook}. ${waiting(group)}` };
+});
+
+const BEHIND = {
+  title: "Time behind", hint: "Age of the oldest message that is not committed", look: "number",
+  cell: (row) => amount(row.lag ? row.lagMilliseconds : null, age),
+};
+
+function lagColumn(rows, toneOf) {
+  const most = Math.max(1000, ...rows.map((row) => row.lag));
+  const cell = (row) => h("span.measure", amount(row.lag), bar(row.lag / most, toneOf?.(row)));
+  return { title: "Lag", hint: "Messages that are not committed yet", look: "number flow", cell };
 }
 
 const topicLink = (name) => h("a", { href: link("topic", { name }) }, name);
@@ -54,25 +66,25 @@ const topicLink = (name) => h("a", { href: link("topic", { name }) }, name);
 export function groupColumns(answer, groups, topic) {
   const rates = (group) => ratesOf(answer, group, topic);
   return {
-    name: { title: "Group", look: "name", cell: ({ name }) => h("a", { href: link("group", { name }) }, name) },
+    name: { title: "Group", look: "name", cell: (group) => h("a", { href: groupLink(group) }, group.name) },
     topics: { title: "Topics", look: "name", wide: true, cell: (group) => muted(group.topics.join(", ")) },
     members: { title: "Consumers", look: "number", wide: true, cell: (group) => amount(group.members) },
-    lag: lagColumn(groups),
-    behind: { title: "Behind", look: "number", cell: behind },
-    reads: { title: "Reads", look: "number flow", wide: true, cell: (group) => flow(rates(group).read, "teal") },
-    outlook: { title: "Outlook", look: "wraps", cell: (row) => state(...outlookOf(answer, row, topic)) },
+    lag: lagColumn(groups, (group) => outlookOf(answer, group, topic)[1]),
+    behind: BEHIND,
+    reads: { title: "Commits", look: "number flow", wide: true, cell: (group) => flow(rates(group).read, "teal") },
+    outlook: { title: "Outlook", look: "wraps apart", cell: (row) => state(...outlookOf(answer, row, topic)) },
   };
 }
 
 export function groupsView() {
-  const answer = poll("groups", pageOfRows());
+  const answer = poll("groups", pageOfRows("lag"));
   const below = answer.data && `${plural(answer.data.total, "group")} · lag is what a group has not committed yet`;
   return [
     heading({ title: "Consumer groups", below }),
     loaded(answer, (data) => {
       const { name, topics, members, lag, ...others } = groupColumns(data, data.groups);
       return listing({
-        what: "groups", total: data.total, rows: data.groups, key: (group) => group.name, leads: true,
+        what: "groups", total: data.total, rows: data.groups, key: (group) => group.name, leads: true, sort: "lag",
         none: empty("No consumer groups yet", "A group appears when a Kafka consumer joins it or commits an offset."),
         columns: [{ ...name, sort: "name" }, topics, members, { ...lag, sort: "lag" }, ...Object.values(others)],
       });
@@ -88,7 +100,7 @@ export function groupView() {
   return [
     heading({ title: name, above: parent("groups", "Consumer groups"), badges }, data && [
       data.total > 0 && button("Reset offsets", () => resetOffsets(data), { symbol: "back" }),
-      button("Delete", () => deleteGroup(data), { look: "critical" }),
+      menu(["Delete group", () => deleteGroup(data), "critical"]),
     ]),
     loaded(answer, (group) => [
       summary(group),
@@ -104,14 +116,16 @@ function summary(group) {
   const lag = history(`lag of ${group.name}`);
   lag.add(group.time, group.lag);
   const [outlook, tone] = outlookOf(group, group);
-  const oldest = group.lagMilliseconds === null ? "" : `, the oldest for ${age(group.lagMilliseconds)}`;
+  const { read, written } = rates;
+  const basis = tone !== "ok" && read.mean > 0
+    && ` Over the last half minute, it committed ${rate(read.mean)} while ${rate(written.mean)} arrived.`;
+  const lines = [{ label: "Written", series: written, tone: "blue" },
+    { label: "Committed", series: read, tone: "teal" }];
   return [
-    notice(tone, outlook.replace(/[^…]$/, "$&."),
-      group.lag > 0 && `${plural(group.lag, "message waits", "messages wait")}${oldest}.`),
-    h("div.charts",
-      chart({ title: "Written", series: rates.written, format: rate }),
-      chart({ title: "Read and committed", series: rates.read, format: rate, tone: "teal" }),
-      chart({ title: "Lag", series: lag, format: brief, note: "messages", tone: "violet" })),
+    notice(tone, outlook.replace(/[^…]$/, "$&."), group.lag > 0 && [waiting(group), basis]),
+    h("div.columns",
+      chart({ title: "Messages a second", lines, format: rate, showsGaps: true }),
+      chart({ title: "Lag", lines: [{ label: "Messages", series: lag, tone: "violet" }], format: brief })),
   ];
 }
 
@@ -125,8 +139,8 @@ function partitions(group) {
     { title: "Committed", look: "number", wide: true, cell: next },
     { title: "End", look: "number", wide: true, cell: (row) => count(row.end) },
     lagColumn(group.progress),
-    { title: "Behind", look: "number", cell: behind },
-    { title: "Consumer", look: "name", wide: true, cell: (row) => clients.get(row.member) ?? muted("none") },
+    BEHIND,
+    { title: "Consumer", look: "name apart", wide: true, cell: (row) => clients.get(row.member) ?? muted("none") },
   ], group.progress, { key: (row) => `${row.topic} ${row.partition}` }) : empty("The group has no offsets"),
   pager(group.total) && h("footer", pager(group.total)));
 }

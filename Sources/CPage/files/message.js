@@ -2,8 +2,8 @@
 
 import { get, redraw, watch } from "./api.js";
 import { h } from "./dom.js";
-import { bytes, moment, plural, sentence } from "./format.js";
-import { badge, button, empty, facts, muted, notice } from "./parts.js";
+import { bytes, moment, plural, sentence, ZONE } from "./format.js";
+import { badge, button, empty, facts, muted, notice, switcher } from "./parts.js";
 import { Payload } from "./payload.js";
 import { askForToken, toast } from "./question.js";
 import { queueLink } from "./route.js";
@@ -66,12 +66,12 @@ const line = (given) => (given ? h("code", payloadOf(given).line, given.cut && "
 function description({ key, timestamp, amqp, compression, transaction, producer }) {
   return [
     (key || !amqp) && ["Key", line(key)],
-    ["Time", moment(timestamp)],
+    ["Time", `${moment(timestamp)} ${ZONE}`],
     amqp && ["Exchange", amqp.exchange ? h("code", amqp.exchange) : muted("default")],
     amqp && ["Routing key", h("code", amqp.routingKey)],
     compression !== "none" && ["Compression", compression],
     transaction && ["Transaction", badge(transaction, transaction === "committed" ? "ok" : "warning")],
-    producer && ["Producer", `${producer.id}, epoch ${producer.epoch}, sequence ${producer.sequence}`],
+    producer && ["Producer", `id ${producer.id}, epoch ${producer.epoch}, sequence ${producer.sequence}`],
   ];
 }
 
@@ -85,7 +85,7 @@ function value(given) {
   if (!given) return h("div.part", h("h3", "Value"), muted("Null. In a compacted topic, this deletes the key."));
   const payload = payloadOf(given);
   const format = chosen.given === given ? chosen.format : payload.format;
-  const choose = (format) => () => {
+  const choose = (format) => {
     chosen = { given, format };
     redraw();
   };
@@ -96,8 +96,7 @@ function value(given) {
     h("div.row.spread",
       h("h3", "Value ", muted(given.cut ? `first ${bytes(payload.bytes.length)} of ` : "", bytes(given.size))),
       h("div.row",
-        h("div.choices", { role: "group", "aria-label": "Format" }, formats.map(([id, label]) =>
-          h("button", { type: "button", "aria-pressed": String(id === format), onclick: choose(id) }, label))),
+        switcher("Format", formats, format, choose),
         navigator.clipboard && button(h("span.unseen", "Copy"), copy, { look: "small plain", symbol: "copy" }))),
     h("pre", { tabindex: "0", "aria-label": "Value" }, payload.view(format)));
 }

@@ -1,13 +1,14 @@
 // Looks into a topic or queue. Reading here takes nothing from any consumer.
 //
 // A source is { name, topic, partitions, queue }. `topic` is its name in the API, and `queue` is set for a queue.
+// A topic also has `ends`: rows of its first partitions, which tell how many messages are newer than a page.
 
 import { get, reload, watch } from "./api.js";
 import { h } from "./dom.js";
-import { bytes, plural, recent, sentence } from "./format.js";
+import { brief, bytes, clock, plural, recent, sentence, ZONE } from "./format.js";
 import { icon } from "./icons.js";
 import { messageParts, needsToken, oneMessage, payloadOf } from "./message.js";
-import { badge, button, choices, empty, muted, step, submitted, table } from "./parts.js";
+import { badge, button, choices, empty, muted, step, submitted, switcher, table } from "./parts.js";
 import { changed, go, link, query, route } from "./route.js";
 
 const LIMIT = 50;
@@ -19,7 +20,7 @@ const MOST_PARTITIONS = 64;
 
 // Ways to find messages: the label, the input that it needs, and the parameters of the API for that input.
 const WAYS = {
-  contains: { label: "Text", input: { placeholder: "Search messages" }, ask: (contains) => ({ contains }) },
+  contains: { label: "Text", input: { placeholder: "In key, value or headers" }, ask: (contains) => ({ contains }) },
   key: { label: "Key", input: { placeholder: "The exact key" }, ask: (key) => ({ key }) },
   offset: {
     label: "Offset", input: { type: "number", min: 0, placeholder: "From this offset on" },
@@ -48,6 +49,8 @@ async function read(parameters) {
     page.more = answer.more;
     page.cursor = parameters.order === "oldest" ? answer.before : answer.from;
     page.end ??= answer.before;
+    page.time ??= answer.time;
+    page.partitions ??= answer.partitions;
   }
   return page;
 }
@@ -60,42 +63,62 @@ async function readNewer(parameters, page) {
 }
 
 export function messagesPanel(source) {
-  const { by, find, partition, cursor, live, open } = route();
+  const { by, find, order, partition, cursor, live, open } = route();
   const way = WAYS[wayOf(by)];
-  const parameters = beyond({ topic: source.topic, partition, maxBytes: PREVIEW_BYTES, ...(find && way.ask(find)) },
-    cursor);
+  const wanted = { topic: source.topic, partition, order, maxBytes: PREVIEW_BYTES, ...(find && way.ask(find)) };
+  const parameters = beyond(wanted, cursor);
   const load = (page) => (live && page ? readNewer(parameters, page) : read(parameters));
   const answer = watch(`messages ${source.topic}`, `${query(parameters)} ${live}`, load, Boolean(live));
   if (needsToken(answer)) return h("div.card", needsToken(answer));
   const isOldestFirst = parameters.order === "oldest";
   return h("div.split", { class: open && "open" },
-    h("section.card", { "aria-busy": answer.isLoading && "true" }, toolbar(source), list(source, answer),
-      answer.data && footer(source, answer.data, isOldestFirst)),
+    h("section.card", { "aria-busy": answer.isLoading && "true" }, toolbar(source),
+      position(source, answer.data, isOldestFirst), list(source, answer),
+      answer.data && footer(answer.data, isOldestFirst)),
     open && details(source, open, answer.data));
 }
 
+const search = (changes) => go(changed({ cursor: null, live: null, open: null, ...changes }));
+
+/** Whether the address asks for messages from an offset or time on. These are always shown oldest first. */
+const hasStart = ({ by, find }) => Boolean(find) && (by === "offset" || by === "time");
+
 function toolbar(source) {
-  const { by, find, partition, live } = route();
+  const { by, find, partition } = route();
   const way = wayOf(by);
   const { label, input } = WAYS[way];
-  const search = (changes) => go(changed({ cursor: null, live: null, open: null, ...changes }));
   const partitions = Array.from({ length: source.partitions }, (_, number) => [number, `Partition ${number}`]);
   const all = source.partitions > MOST_PARTITIONS ? `First ${MOST_PARTITIONS} partitions` : "All partitions";
-  const isFilter = way === "contains" || way === "key";
-  const chooseWay = ({ target }) => search({ by: target.value, find: null });
-  const toggleLive = () => search({ live: live ? null : 1, find: isFilter ? find : null });
   return h("form.toolbar.finder", { onsubmit: submitted((values) => search({ find: values.find })) },
-    h("select", { "aria-label": "Find by", value: way, onchange: chooseWay },
-      choices(Object.entries(WAYS).map(([id, { label }]) => [id, label]))),
-    h("div.search", { key: way }, icon("search"),
-      h("input", { name: "find", value: find, "aria-label": label, autocomplete: "off", ...input })),
-    h("button.button", "Find"),
+    switcher("Find by", Object.entries(WAYS).map(([id, one]) => [id, one.label]), way,
+      (id) => search({ by: id, find: null })),
     source.partitions > 1 && h("select", {
       "aria-label": "Partition", value: partition, onchange: ({ target }) => search({ partition: target.value }),
     }, choices([["", all], ...partitions])),
-    h("div.row.end",
-      button([h("span.dot"), "Live"], toggleLive, { look: "neutral", "aria-pressed": String(Boolean(live)) }),
-      button(h("span.unseen", "Read again"), reload, { symbol: "again", title: "Read again" })));
+    h("div.row.words",
+      h("div.search", { key: way }, icon("search"),
+        h("input", { name: "find", value: find, "aria-label": label, autocomplete: "off", ...input })),
+      h("button.button", "Find")));
+}
+
+/** Tells which messages the list has, and when they were read. */
+function position(source, page, isOldestFirst) {
+  const { live, find } = route();
+  const isFixed = hasStart(route());
+  const growth = ({ partition, end }) => (source.ends?.find((row) => row.partition === partition)?.end ?? end) - end;
+  const newer = page?.partitions.reduce((sum, row) => sum + Math.max(growth(row), 0), 0);
+  const onclick = () => search({ live: live ? null : 1, order: null, find: isFixed ? null : find });
+  return h("div.toolbar.position",
+    h("div.row",
+      isFixed ? h("span", "Oldest first") : switcher("Order", [[false, "Newest"], [true, "Oldest"]], isOldestFirst,
+        (isOldest) => search({ order: isOldest ? "oldest" : null })),
+      page && !live && [
+        h("span.muted.wide-only", `as of ${clock(page.time)}`),
+        button(newer > 0 ? `${brief(newer)} new` : "Refresh", reload,
+          { look: "small", symbol: "again", title: "Refresh" }),
+      ],
+      live && h("span.muted.wide-only", "New messages appear at the top")),
+    h("button.switch", { type: "button", role: "switch", "aria-checked": String(Boolean(live)), onclick }, "Live"));
 }
 
 const preview = (data, absent) => (data ? payloadOf(data).preview || muted("empty") : muted(absent));
@@ -107,22 +130,22 @@ function list(source, { data, problem }) {
     if (data.more) return empty("Nothing found so far", "There is more to search.");
     return find ? empty("No message matches") : empty("No messages", source.queue && "Acked messages are not shown.");
   }
-  const marks = ({ death, transaction }) => [
-    death && [badge(death.reason, "critical"), " "],
-    transaction && transaction !== "committed" && [badge(transaction, "warning"), " "],
-  ];
+  const mark = ({ transaction }) => transaction && transaction !== "committed" && [badge(transaction, "warning"), " "];
+  const reason = ({ death }) => death && badge(death.reason, "critical");
+  const partition = (row) => muted(h("span.narrow-only", "p"), row.partition);
   const address = (message) => changed({ open: idOf(message) });
   return table([
     { title: "Offset", cell: (row) => h("a", { href: address(row) }, row.offset) },
-    source.partitions > 1 && { title: "Partition", look: "number", wide: true, cell: (row) => muted(row.partition) },
-    { title: "Time", look: "time", cell: (row) => muted(recent(row.timestamp)) },
+    source.partitions > 1 && { title: "Partition", look: "number", cell: partition },
+    { title: `Time (${ZONE})`, look: "time", cell: (row) => muted(recent(row.timestamp)) },
     data.messages.some((row) => row.key) && { title: "Key", look: "key mono", cell: (row) => preview(row.key, "none") },
-    { title: "Value", look: "value mono", cell: (row) => [marks(row), preview(row.value, "null")] },
+    data.messages.some(reason) && { title: "Reason", cell: reason },
+    { title: "Value", look: "value mono", cell: (row) => [mark(row), preview(row.value, "null")] },
     !open && { title: "Size", look: "number", wide: true, cell: (row) => muted(bytes(row.value?.size)) },
   ], data.messages, { key: idOf, leads: true, look: "messages", isCurrent: (row) => idOf(row) === open });
 }
 
-function footer(source, { messages, more, cursor, unreadable }, isOldestFirst) {
+function footer({ messages, more, cursor, unreadable }, isOldestFirst) {
   const { live, cursor: present } = route();
   return h("footer",
     h("span", `${plural(messages.length, "message")}, ${isOldestFirst ? "oldest" : "newest"} first. `,

@@ -4,19 +4,29 @@ import { handOver } from "./actions.js";
 import { poll } from "./api.js";
 import { bar, chart, history } from "./chart.js";
 import { h } from "./dom.js";
-import { age, bytes, count, duration, plural, rate, recent, roughly, UNKNOWN } from "./format.js";
-import { groupColumns, strugglers } from "./groups.js";
+import {
+  age, byteRate, bytes, capital, clock, count, duration, plural, rate, recent, roughly, UNKNOWN,
+} from "./format.js";
+import { groupColumns, groupConcerns } from "./groups.js";
 import { icon } from "./icons.js";
-import { amount, badge, button, card, counter, empty, muted, state, table } from "./parts.js";
-import { queueColumns, queueKey } from "./queues.js";
+import { amount, badge, button, card, counter, empty, facts, muted, state, table } from "./parts.js";
+import { queueColumns, queueConcerns, queueKey } from "./queues.js";
 import { link } from "./route.js";
 
 export const TONES = { green: "ok", yellow: "warning", red: "critical" };
 const TOP_ROWS = 4;
+// Under load, this many log entries may be on their way to a healthy node.
+const USUAL_LAG = 100;
 
-/** Adds the counters of an overview to their histories, and returns these. */
-export function trafficOf(overview) {
-  const { time, node, term, traffic, commits } = overview;
+const seen = new Map();
+
+/** A node as it was when it last answered, with that `time`. Undefined if it has not answered this page. */
+export const lastSeen = (id) => seen.get(id);
+
+/** Notes the nodes and counters of an overview, also while other views are open. Returns the counters' histories. */
+export function remember(overview) {
+  const { time, node, term, traffic, commits, nodes } = overview;
+  for (const one of nodes) if (one.reachable) seen.set(one.id, { ...one, time });
   const latency = history("commit latency");
   latency.divide(time, commits.sumMicroseconds / 1000, commits.count, `${node} ${term}`);
   const rates = Object.entries(traffic).map(([name, total]) => [name, counter(name, overview, total)]);
@@ -25,49 +35,61 @@ export function trafficOf(overview) {
 
 export function overviewView(overview, isStale) {
   const lagging = poll("groups", { sort: "lag", limit: TOP_ROWS }).data;
+  const fullest = poll("queues", { sort: "messages", limit: TOP_ROWS }).data;
+  const concerns = [...(lagging ? groupConcerns(lagging) : []), ...(fullest ? queueConcerns(fullest) : [])];
   return [
-    !isStale && verdict(overview, lagging ? strugglers(lagging) : []), charts(overview), nodes(overview),
-    h("div.columns", groups(lagging), queues(poll("queues", { sort: "messages", limit: TOP_ROWS }).data)),
+    !isStale && verdict(overview, concerns), charts(overview), nodes(overview),
+    h("div.columns", groups(lagging), queues(fullest)),
   ];
 }
 
-function leadership({ leader, leaderSince, time, term }) {
-  if (leader === null) return `No leader in term ${term}`;
+const majorityOf = (nodes) => Math.floor(nodes.filter((node) => node.voter).length / 2) + 1;
+
+function leadership({ leader, leaderSince, time, nodes }) {
+  const up = nodes.filter((node) => node.voter && node.reachable).length;
+  if (leader === null) return `Up: ${up} of ${plural(nodes.length, "node")}. A leader needs ${majorityOf(nodes)}.`;
   const since = leaderSince ? ` since ${recent(leaderSince).split(".")[0]} (${roughly(time - leaderSince)})` : "";
-  return [`Node ${leader} leads${since}`, h("span.wide-only", ` · term ${term}`)];
+  const isAtRisk = up === majorityOf(nodes) && nodes.some((node) => node.voter && !node.reachable);
+  return `${isAtRisk ? "One more failure stops the cluster. " : ""}Node ${leader} leads${since}.`;
 }
 
 /** The node's advice has commands in single quotes. */
 const withCommands = (text) => text.split(/'(holdfast [^']*)'/).map((part, at) => (at % 2 ? h("code", part) : part));
 
-function verdict(overview, [struggler]) {
+/** The node judges the cluster. `concerns` are about its consumers, and come from the rates that this page measures. */
+function verdict(overview, concerns) {
   const { health, summary, alarms } = overview;
+  const headline = health !== "green" || !concerns.length ? summary
+    : `${capital(summary.replace(/^Everything is all right: /, ""))} `
+      + `${plural(concerns.length, "backlog needs", "backlogs need")} attention.`;
   const alarm = ({ level, code, node, text, advice }) => h("li", { key: `${code} ${node}`, class: TONES[level] },
     h("strong", summary.startsWith(text) ? "What to do" : text), h("p", withCommands(advice)));
+  const concern = ({ label, address, text }) =>
+    h("li.warning", { key: address }, h("a.state", { href: address }, h("span.dot"), label), h("p", text));
   return h("section.notice.verdict", { class: TONES[health] },
     h("header", icon(TONES[health]),
-      h("div", h("h1", { "aria-live": "polite" }, summary), h("p.muted", leadership(overview))),
-      struggler && h("a.button.wide-only", { href: link("group", { name: struggler.name }) },
-        state(`Group ${struggler.name} does not keep up`, "warning"))),
-    alarms.length > 0 && h("ul.alarms", alarms.map(alarm)));
+      h("div", h("h1", { "aria-live": "polite" }, headline), h("p.muted", leadership(overview)))),
+    h("ul.alarms", alarms.map(alarm), concerns.map(concern)));
 }
 
 function charts(overview) {
-  const { messagesIn, messagesOut, bytesIn, bytesOut, latency } = trafficOf(overview);
-  const volume = ({ latest }) => (latest === null ? "measuring…" : `${bytes(latest)}/s`);
-  const note = (text) => (overview.fromLeader ? text : "not known without a leader");
+  const { messagesIn, messagesOut, bytesIn, bytesOut, latency } = remember(overview);
+  const volume = ({ latest }) => (latest === null ? "Measuring…" : byteRate(latest));
+  const one = (title, series, tone, note, rest) => chart({
+    title, lines: [{ series, tone }], note: overview.fromLeader ? note : "Not known without a leader", ...rest,
+  });
   const { p99Microseconds: slowest } = overview.commits;
   return h("div.charts",
-    chart({ title: "Messages in", series: messagesIn, format: rate, note: note(volume(bytesIn)) }),
-    chart({ title: "Messages out", series: messagesOut, format: rate, note: note(volume(bytesOut)), tone: "teal" }),
-    chart({
-      title: "Commit latency, mean", series: latency, format: duration, tone: "violet",
-      note: note(slowest === null ? "no commits" : `99 % within ${duration(slowest / 1000)}`),
-    }));
+    one("Messages in", messagesIn, "blue", volume(bytesIn), { format: rate, showsGaps: true }),
+    one("Messages out", messagesOut, "teal", volume(bytesOut), { format: rate, showsGaps: true }),
+    one("Commit latency, mean", latency, "violet",
+      slowest === null ? "No commits" : `99% within ${duration(slowest / 1000)}`, { format: duration }));
 }
 
 function condition(node) {
-  if (!node.reachable) return state("No answer", "critical");
+  if (!node.reachable) {
+    return state(lastSeen(node.id) ? `No answer since ${clock(lastSeen(node.id).time)}` : "No answer", "critical");
+  }
   if (node.oldCopy || node.rejoining) return state("Rejoining", "warning");
   if (node.disk?.low) return state("Disk low", "warning");
   return node.ready ? state("Ready", "ok") : state("Not ready", "warning");
@@ -80,35 +102,45 @@ function role({ reachable, role, voter }) {
   return role === "follower" ? badge("Follower") : badge("Candidate", "warning");
 }
 
-const disk = ({ disk }) => (disk
-  ? h("span.measure", bar(1 - disk.free / disk.total, disk.low ? "critical" : "neutral"), `${bytes(disk.free)} free`)
-  : muted(UNKNOWN));
+function lag({ lag, reachable }) {
+  if (lag === null) return muted(UNKNOWN);
+  const entries = plural(lag, "entry", "entries");
+  return reachable && lag <= USUAL_LAG ? h("span", { title: `${entries} behind` }, "in sync") : entries;
+}
+
+function disk({ disk }) {
+  if (!disk) return muted(UNKNOWN);
+  const used = 1 - disk.free / disk.total;
+  return h("span.measure", bar(used, disk.low ? "critical" : "neutral"),
+    h("span", `${count(100 * used)}% `, muted(`· ${bytes(disk.free)} free`)));
+}
 
 function nodes({ nodes, leader }) {
   const canLead = (node) => leader !== null && node.id !== leader && node.voter && node.reachable;
   const offer = (node) => canLead(node) && button("Make leader", () => handOver(leader, node.id),
     { look: "small", "aria-label": `Make leader: node ${node.id}` });
-  const lag = ({ lag }) => amount(lag, (entries) => (entries ? plural(entries, "entry", "entries") : count(entries)));
-  const uptime = (node) => amount(node.uptimeMilliseconds, age);
-  const voters = nodes.filter((node) => node.voter).length;
-  const rule = `A commit needs the disks of ${Math.floor(voters / 2) + 1} of ${plural(voters, "node")}`;
-  return card("Nodes", h("span.muted.wide-only", rule),
+  const address = (node) => muted(lastSeen(node.id)?.kafka ?? node.peer);
+  const versions = [...new Set(nodes.map((node) => node.version).filter(Boolean))];
+  const rule = `Writes are confirmed once they are on ${majorityOf(nodes)} of ${plural(nodes.length, "disk")}`;
+  return card("Nodes", h("span.muted.wide-only", rule, versions.length === 1 && ` · version ${versions[0]}`),
     h("div.wide-only", table([
-      { title: "Node", cell: (node) => [h("strong", `Node ${node.id}`), " ", muted(node.kafka ?? "")] },
+      { title: "Node", cell: (node) => [h("strong", `Node ${node.id}`), " ", address(node)] },
       { title: "State", cell: condition },
       { title: "Role", cell: role },
-      { title: "Lag", look: "number", cell: lag },
-      { title: "Disk", cell: disk },
+      { title: "Lag", hint: "Log entries that the node's disk lacks", cell: lag },
+      { title: "Disk used", cell: disk },
+      versions.length > 1 && { title: "Version", cell: (node) => node.version ?? UNKNOWN },
       { title: "Memory", look: "number", cell: (node) => amount(node.resident, bytes) },
-      { title: "Clients", look: "number", cell: (node) => amount(node.connections, count) },
-      { title: "Uptime", look: "number", cell: uptime },
-      { title: "Version", cell: (node) => muted(node.version ?? UNKNOWN) },
+      { title: "Clients", look: "number", cell: (node) => amount(node.connections) },
+      { title: "Uptime", look: "number", cell: (node) => amount(node.uptimeMilliseconds, age) },
       { title: "Action", isUntitled: true, look: "number", cell: offer },
-    ], nodes, { key: (node) => node.id })),
-    h("div.narrow-only", nodes.map((node) => h("div.part", { key: node.id },
-      h("div.row.spread", h("div.row", h("strong", `Node ${node.id}`), node.reachable && role(node)), condition(node)),
-      node.reachable && h("div.row.spread",
-        muted("lag ", count(node.lag), " · ", bytes(node.disk?.free), " free · up ", uptime(node)), offer(node))))));
+    ], nodes, { key: (node) => node.id, look: "compact" })),
+    h("div.narrow-only", nodes.map((node) => h("details.node", { key: node.id },
+      h("summary", h("strong", `Node ${node.id}`), node.reachable && role(node), condition(node)),
+      h("div.part", facts([
+        ["Address", address(node)], ["Lag", lag(node)], ["Disk used", disk(node)],
+        ["Uptime", age(node.uptimeMilliseconds)],
+      ]), offer(node))))));
 }
 
 const all = (view, sort) => h("a", { href: link(view, { sort }) }, `All ${view}`);

@@ -18,6 +18,16 @@ export const muted = (...children) => h("span.muted", children);
 export const button = (label, onclick, { look, symbol, ...attributes } = {}) =>
   h("button.button", { type: "button", class: look, onclick, ...attributes }, symbol && icon(symbol), label);
 
+/** A button that opens a list of rare or dangerous actions, each [label, action, tone]. */
+export const menu = (...entries) => h("details.menu",
+  h("summary.button", "More", icon("more")),
+  h("div.card", entries.map(([label, onclick, tone]) => h("button", { type: "button", class: tone, onclick }, label))));
+
+/** Buttons of which one is chosen. `options` are [value, label] pairs. */
+export const switcher = (label, options, chosen, choose) => h("div.choices", { role: "group", "aria-label": label },
+  options.map(([value, text]) =>
+    h("button", { type: "button", "aria-pressed": String(value === chosen), onclick: () => choose(value) }, text)));
+
 export const empty = (title, text, action) => h("div.empty", h("strong", title), text && h("p", text), action);
 
 export const notice = (tone, title, text, action) => h("div.notice", { class: tone },
@@ -91,25 +101,27 @@ export const flow = (series, tone, format = rate) => h("span.measure", { class: 
 export const amount = (number, format = count) => (number ? format(number) : muted(format(number)));
 
 /**
- * A table. A column is { title, cell, look, sort, wide }: `cell` makes the content from a row, `sort` is the API's
- * name of an order, and a phone leaves out columns that are `wide`. A click on a row follows its first link.
+ * A table. A column is { title, hint, cell, look, sort, wide }: `cell` makes the content from a row, `sort` is the
+ * API's name of an order, and a phone leaves out columns that are `wide`. With `leads`, a click on a row follows its
+ * first link. The option `sort` is the order that holds if the address names none.
  */
-export function table(columns, rows, { key, leads = false, isCurrent, look } = {}) {
+export function table(columns, rows, { key, leads = false, isCurrent, look, sort } = {}) {
   const shown = columns.filter(Boolean);
   const looks = (column) => [column.look, column.wide && "wide-only"].filter(Boolean).join(" ");
-  const line = (row) => h("tr",
+  const line = (row, index) => h("tr",
     { key: key?.(row), class: leads && "leads", onclick: leads && follow, "aria-current": isCurrent?.(row) && "true" },
-    shown.map((column) => h("td", { class: looks(column) }, column.cell(row))));
+    shown.map((column) => h("td", { class: looks(column) }, column.cell(row, index))));
   return h("div.scroll", h("table", { class: look },
-    h("thead", h("tr", shown.map((column) => columnTitle(column, looks(column))))), h("tbody", rows.map(line))));
+    h("thead", h("tr", shown.map((column) => columnTitle(column, looks(column), sort)))),
+    h("tbody", rows.map(line))));
 }
 
-function columnTitle({ title, sort, isUntitled }, look) {
-  const attributes = { scope: "col", class: look.replace("mono", "") };
+function columnTitle({ title, hint, sort, isUntitled }, look, order = "name") {
+  const attributes = { scope: "col", title: hint, class: look.replace("mono", "") };
   if (!sort) return h("th", attributes, isUntitled ? h("span.unseen", title) : title);
-  const isSorted = (route().sort ?? "name") === sort;
-  const [order, arrow] = sort === "name" ? ["ascending", "up"] : ["descending", "down"];
-  return h("th", { ...attributes, "aria-sort": isSorted && order },
+  const isSorted = (route().sort ?? order) === sort;
+  const [direction, arrow] = sort === "name" ? ["ascending", "up"] : ["descending", "down"];
+  return h("th", { ...attributes, "aria-sort": isSorted && direction },
     h("a", { href: changed({ sort, start: null }) }, title, icon(isSorted ? arrow : "sort")));
 }
 
@@ -117,9 +129,9 @@ function follow(event) {
   if (!event.target.closest("a, button") && getSelection().isCollapsed) event.currentTarget.querySelector("a")?.click();
 }
 
-/** Parameters of the API for the rows that the address asks for. */
-export function pageOfRows() {
-  const { search, sort, start } = route();
+/** Parameters of the API for the rows that the address asks for. `order` holds if it names none. */
+export function pageOfRows(order) {
+  const { search, sort = order, start } = route();
   return { search, sort, start, limit: PAGE_ROWS };
 }
 

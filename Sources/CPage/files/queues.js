@@ -1,14 +1,14 @@
 // The list of queues, and one queue.
 
 import { createQueue, deleteQueue, purgeQueue, redrive, sendMessage } from "./actions.js";
-import { poll } from "./api.js";
+import { get, poll, watch } from "./api.js";
 import { bar, chart, history } from "./chart.js";
 import { h } from "./dom.js";
 import { age, brief, bytes, count, plural, rate } from "./format.js";
 import { messagesPanel } from "./messages.js";
 import {
-  amount, badge, button, card, counter, empty, facts, figures, flow, heading, listing, loaded, muted, pageOfRows,
-  parent, state, table, tabs,
+  amount, badge, button, card, counter, empty, facts, figures, flow, heading, listing, loaded, menu, muted,
+  pageOfRows, parent, state, table, tabs,
 } from "./parts.js";
 import { queueLink, route } from "./route.js";
 
@@ -16,26 +16,48 @@ export const queueKey = ({ vhost, name }) => JSON.stringify([vhost, name]);
 
 const rateOf = (answer, queue, name) => counter(`queue ${queueKey(queue)} ${name}`, answer, queue[name]);
 
+// A queue is worth a look if messages have waited this long, nobody consumes, and more arrive.
+const LONG_WAIT_MILLISECONDS = 30_000;
+
+/** The queue that gets the dead letters of `queue`, if its arguments name one. */
+function deadLetterQueue({ vhost, arguments: rules }) {
+  const name = rules["x-dead-letter-routing-key"];
+  return rules["x-dead-letter-exchange"] === "" && typeof name === "string" ? { name, vhost } : null;
+}
+
+/** A queue of `answer` whose dead letters go to `queue`. */
+const feederOf = (answer, queue) =>
+  answer.queues.find((other) => other.vhost === queue.vhost && deadLetterQueue(other)?.name === queue.name);
+
 const badges = (queue) => [
   queue.vhost !== "/" && badge(`in ${queue.vhost}`, "blue"), queue.exclusive && badge("exclusive"),
   queue.autoDelete && badge("auto-delete"),
 ];
 
+const fillsUp = (answer, queue) => rateOf(answer, queue, "published").mean > 0 && queue.consumers === 0
+  && queue.oldestMilliseconds >= LONG_WAIT_MILLISECONDS;
+
+/** Queues of `answer` that fill up without a consumer, as { label, address, text }. */
+export const queueConcerns = (answer) => answer.queues.filter((queue) => fillsUp(answer, queue)).map((queue) => ({
+  label: `Queue ${queue.name}`, address: queueLink(queue),
+  text: `Growing, with no consumer. ${plural(queue.ready, "message waits", "messages wait")}, `
+    + `the oldest for ${age(queue.oldestMilliseconds)}.`,
+}));
+
 /** Columns for the queues in `answer`, by name. */
 export function queueColumns(answer) {
   const most = Math.max(1, ...answer.queues.map((queue) => queue.ready));
-  const consumers = ({ consumers, ready }) => {
-    if (!answer.fromLeader) return amount(null);
-    return consumers === 0 && ready > 0 ? state("none", "warning") : amount(consumers);
-  };
+  const toneOf = (queue) => (fillsUp(answer, queue) ? "warning" : "blue");
+  const consumers = (queue) =>
+    (fillsUp(answer, queue) ? state(0, "warning") : amount(answer.fromLeader ? queue.consumers : null));
   const flowOf = (name, tone) => (queue) => flow(rateOf(answer, queue, name), tone);
+  const name = (queue) => [h("a", { href: queueLink(queue) }, queue.name), badges(queue),
+    feederOf(answer, queue) && h("span.wide-only", badge("dead letters", "critical"))];
   return {
-    name: {
-      title: "Queue", look: "name", cell: (queue) => [h("a", { href: queueLink(queue) }, queue.name), badges(queue)],
-    },
+    name: { title: "Queue", look: "name", cell: name },
     ready: {
       title: "Ready", look: "number flow",
-      cell: ({ ready }) => h("span.measure", amount(ready), bar(ready / Math.max(most, 100))),
+      cell: (queue) => h("span.measure", amount(queue.ready), bar(queue.ready / Math.max(most, 100), toneOf(queue))),
     },
     unacked: { title: "Unacked", look: "number", wide: true, cell: (queue) => amount(queue.unacked) },
     oldest: { title: "Oldest", look: "number", cell: (queue) => amount(queue.oldestMilliseconds, age) },
@@ -67,14 +89,12 @@ export function queueView() {
   const { data } = answer;
   const source = data && { name, topic: data.topic, partitions: 1, queue: data };
   return [
-    heading({ title: name, above: parent("queues", "Queues"), badges: data && badges(data) }, data?.topic && [
-      button("Send message", () => sendMessage(source), { look: "primary", symbol: "send" }),
-      button("Redrive", () => redrive(data), { symbol: "back" }),
-      button("Purge", () => purgeQueue(data), { look: "critical" }),
-      button("Delete", () => deleteQueue(data), { look: "critical" }),
-    ]),
+    heading({ title: name, above: parent("queues", "Queues"), badges: data && badges(data) },
+      data?.topic && actions(data, source)),
     loaded(answer, (queue) => {
-      const [published, delivered] = ["published", "delivered"].map((total) => rateOf(queue, queue, total));
+      const lines = [["In", "published", "blue"], ["Out", "delivered", "teal"], ["Acked", "acked", "violet"],
+        ["Dead letters", "deadLettered", "critical"]]
+        .map(([label, total, tone]) => ({ label, series: rateOf(queue, queue, total), tone }));
       const waiting = history(`queue ${queueKey(queue)} ready`);
       waiting.add(queue.time, queue.ready);
       const messages = () => (queue.topic ? messagesPanel(source)
@@ -82,10 +102,10 @@ export function queueView() {
       return [
         figures(["Ready", count(queue.ready)], ["Unacked", count(queue.unacked)],
           ["Oldest", age(queue.oldestMilliseconds)], ["Size", bytes(queue.bytes)],
-          ["In", flow(published, "blue")], ["Out", flow(delivered, "teal")]),
+          ...lines.slice(0, 2).map(({ label, series, tone }) => [label, flow(series, tone)])),
         tabs(
           { id: "messages", label: "Messages", content: messages },
-          { id: "traffic", label: "Traffic", content: () => traffic(queue, waiting, published, delivered) },
+          { id: "traffic", label: "Traffic", content: () => traffic(queue, waiting, lines) },
           { id: "consumers", label: "Consumers", tally: queue.consumers, content: () => consumers(queue) },
           { id: "settings", label: "Settings", content: () => settings(queue) }),
       ];
@@ -93,16 +113,31 @@ export function queueView() {
   ];
 }
 
-function traffic(queue, waiting, published, delivered) {
-  const totals = { published: "Published", delivered: "Delivered", acked: "Acked", redelivered: "Redelivered",
-    deadLettered: "Dead-lettered", dropped: "Dropped" };
+/** Moving messages back comes first in a queue whose newest message is a dead letter. */
+function actions(queue, source) {
+  const newest = async (known) =>
+    known ?? (await get("messages", { topic: queue.topic, limit: 1, maxBytes: 0 })).messages[0];
+  const hasDeadLetters = queue.ready > 0 && watch(`newest of ${queue.topic}`, "", newest).data?.death;
+  const label = "Move dead letters back";
   return [
-    h("div.charts",
-      chart({ title: "Published", series: published, format: rate }),
-      chart({ title: "Delivered", series: delivered, format: rate, tone: "teal" }),
-      chart({ title: "Ready", series: waiting, format: brief, tone: "violet" })),
+    hasDeadLetters && button(label, () => redrive(queue), { look: "primary", symbol: "back" }),
+    !hasDeadLetters && button("Send message", () => sendMessage(source), { look: "primary", symbol: "send" }),
+    menu(hasDeadLetters ? ["Send message", () => sendMessage(source)] : [label, () => redrive(queue)],
+      ["Purge queue", () => purgeQueue(queue), "critical"], ["Delete queue", () => deleteQueue(queue), "critical"]),
+  ];
+}
+
+function traffic(queue, waiting, lines) {
+  const backlog = [{ label: "Ready", series: waiting, tone: "blue" }];
+  const target = deadLetterQueue(queue);
+  const dead = target ? h("a", { href: queueLink(target) }, count(queue.deadLettered)) : amount(queue.deadLettered);
+  return [
+    h("div.columns",
+      chart({ title: "Messages a second", lines, format: rate, look: "large", showsGaps: true }),
+      chart({ title: "Backlog", lines: backlog, format: brief, look: "large" })),
     h("h2", "Messages since the last change of leader"),
-    figures(...Object.entries(totals).map(([name, label]) => [label, amount(queue[name])])),
+    figures(["In", amount(queue.published)], ["Out", amount(queue.delivered)], ["Acked", amount(queue.acked)],
+      ["Redelivered", amount(queue.redelivered)], ["Dead letters", dead], ["Dropped", amount(queue.dropped)]),
   ];
 }
 

@@ -2,23 +2,24 @@
 
 import { changeSetting, createTopic, deleteTopic, growTopic, sendMessage } from "./actions.js";
 import { poll } from "./api.js";
-import { bar } from "./chart.js";
+import { bar, chart } from "./chart.js";
 import { h } from "./dom.js";
-import { bytes, count, duration, plural } from "./format.js";
+import { byteRate, bytes, count, duration, plural, rate } from "./format.js";
 import { groupColumns } from "./groups.js";
 import { messagesPanel } from "./messages.js";
 import {
-  amount, badge, button, card, counter, empty, figures, flow, heading, listing, loaded, muted, PAGE_ROWS, pageOfRows,
-  pager, parent, table, tabs,
+  amount, badge, button, card, counter, empty, figures, flow, heading, listing, loaded, menu, muted, PAGE_ROWS,
+  pageOfRows, pager, parent, table, tabs,
 } from "./parts.js";
 import { link, route } from "./route.js";
 
 // Settings that people change most often. They come first.
-const MAIN_SETTINGS = ["cleanup.policy", "max.message.bytes", "min.insync.replicas", "retention.bytes", "retention.ms"];
+const MAIN_SETTINGS = ["retention.ms", "retention.bytes", "cleanup.policy", "max.message.bytes", "min.insync.replicas"];
 
 const retention = ({ retentionMilliseconds: time }) => (time < 0 ? "no limit" : duration(time));
-const flowIn = (answer, topic) => flow(counter(`topic ${topic.id} in`, answer, topic.traffic.messagesIn), "blue");
-const flowOut = (answer, topic) => flow(counter(`topic ${topic.id} out`, answer, topic.traffic.messagesOut), "teal");
+const rateOf = (answer, topic, name) => counter(`topic ${topic.id} ${name}`, answer, topic.traffic[name]);
+const flowIn = (answer, topic) => flow(rateOf(answer, topic, "messagesIn"), "blue");
+const flowOut = (answer, topic) => flow(rateOf(answer, topic, "messagesOut"), "teal");
 const badges = (topic) => [topic.internal && badge("internal"), topic.compacted && badge("compacted", "violet")];
 
 export function topicsView() {
@@ -39,7 +40,7 @@ export function topicsView() {
         { title: "Messages", sort: "records", look: "number", cell: (topic) => amount(topic.records) },
         { title: "Size", sort: "bytes", look: "number", cell: (topic) => amount(topic.bytes, bytes) },
         { title: "In", look: "number flow", cell: (topic) => flowIn(data, topic) },
-        { title: "Out", look: "number flow", wide: true, cell: (topic) => flowOut(data, topic) },
+        { title: "Out, all readers", look: "number flow", wide: true, cell: (topic) => flowOut(data, topic) },
         { title: "Retention", look: "number", wide: true, cell: (topic) => muted(retention(topic)) },
       ],
     })),
@@ -50,18 +51,21 @@ export function topicView() {
   const { name, tab, start } = route();
   const answer = poll("topic", { name, start: tab === "partitions" ? start : null, limit: PAGE_ROWS });
   const { data } = answer;
-  const source = data && { name, topic: name, partitions: data.total };
+  const source = data && { name, topic: name, partitions: data.total, ends: data.partitions };
+  // The charts fill while other tabs are open.
+  const charts = data && traffic(data);
   return [
     heading({ title: name, above: parent("topics", "Topics"), badges: data && badges(data) }, data && [
       button("Send message", () => sendMessage(source), { look: "primary", symbol: "send" }),
-      button("Delete", () => deleteTopic(data), { look: "critical" }),
+      menu(["Add partitions", () => growTopic(data)], ["Delete topic", () => deleteTopic(data), "critical"]),
     ]),
     loaded(answer, (topic) => [
       figures(["Messages", count(topic.records)], ["Size", bytes(topic.bytes)], ["Retention", retention(topic)],
-        ["Ack needs", plural(topic.copies, "copy", "copies")], ["In", flowIn(topic, topic)],
+        ["Confirmed on", plural(topic.copies, "node")], ["In", flowIn(topic, topic)],
         ["Out", flowOut(topic, topic)]),
       tabs(
         { id: "messages", label: "Messages", content: () => messagesPanel(source) },
+        { id: "traffic", label: "Traffic", content: () => charts },
         { id: "partitions", label: "Partitions", tally: topic.total, content: () => partitions(topic) },
         { id: "groups", label: "Groups", content: () => readers(topic) },
         { id: "settings", label: "Settings", content: () => settings(topic) }),
@@ -69,12 +73,23 @@ export function topicView() {
   ];
 }
 
+function traffic(topic) {
+  const both = (title, what, format) => chart({
+    title, format, look: "large", showsGaps: true,
+    lines: [{ label: "In", series: rateOf(topic, topic, `${what}In`), tone: "blue" },
+      { label: "Out", series: rateOf(topic, topic, `${what}Out`), tone: "teal" }],
+  });
+  return [
+    h("div.columns", both("Messages a second", "messages", rate), both("Bytes a second, as stored", "bytes", byteRate)),
+    h("p.muted", "Out counts what all consumers fetch. Charts begin when you open the topic, and keep five minutes."),
+  ];
+}
+
 function partitions(topic) {
   const largest = Math.max(1, ...topic.partitions.map((row) => row.bytes));
   const size = (row) => h("span.measure", bytes(row.bytes), bar(row.bytes / largest));
   const messages = ({ partition }) => link("topic", { name: topic.name, partition });
-  return card("Partitions",
-    h("div.row", pager(topic.total), button("Add partitions", () => growTopic(topic), { look: "small" })),
+  return card("Partitions", pager(topic.total),
     table([
       { title: "Partition", look: "name", cell: (row) => h("a", { href: messages(row) }, row.partition) },
       { title: "First offset", look: "number", wide: true, cell: (row) => count(row.start) },
@@ -107,13 +122,14 @@ function settings(topic) {
   const isSet = (row) => row.name in topic.settings;
   const change = (row) =>
     button("Change", () => changeSetting(topic, row), { look: "small", "aria-label": `Change ${row.name}` });
-  const value = (row) => (meaning(row) ? [meaning(row), " ", h("code.muted.wide-only", row.value)] : row.value);
-  const weight = (row) => 2 * isSet(row) + MAIN_SETTINGS.includes(row.name);
+  const value = (row) => (meaning(row) ? h("span", { title: row.value }, meaning(row)) : row.value);
+  const origin = (row) => (isSet(row) ? badge("changed", "blue") : badge("default"));
+  const weight = (row) => (MAIN_SETTINGS.length + 1) * isSet(row) + MAIN_SETTINGS.toReversed().indexOf(row.name);
   const rows = (some) => table([
-    { title: "Setting", look: "name", cell: (row) => [h("strong", row.name), h("p.muted.wide-only", row.help)] },
-    { title: "Value", look: "name setting", cell: (row) => [value(row), isSet(row) && badge("changed", "blue")] },
+    { title: "Setting", look: "name", cell: (row) => [h("strong", row.name), h("p.muted", row.help)] },
+    { title: "Value", look: "name setting", cell: (row) => [value(row), origin(row)] },
     { title: "Action", isUntitled: true, look: "number", cell: change },
-  ], some.toSorted((one, other) => weight(other) - weight(one)), { key: (row) => row.name });
+  ], some.toSorted((one, other) => weight(other) - weight(one)), { key: (row) => row.name, look: "settings" });
   const idle = topic.allSettings.filter((row) => row.help.startsWith("Kept for tools") && !isSet(row));
   return h("section.card", rows(topic.allSettings.filter((row) => !idle.includes(row))),
     h("details", h("summary", `${plural(idle.length, "setting")} of Kafka that have no effect here`), rows(idle)));

@@ -55,7 +55,7 @@ function result(trace, vhost) {
     h("section.notice.verdict", { class: tone }, h("header", icon(tone),
       h("div", h("h2", answer), h("p.muted", `${topic}, partition ${partition}, offset ${offset} · ${text}`)))),
     state === "committed" && h("div.columns",
-      card("Its way through the cluster", null, steps(trace)),
+      card("Replication", null, steps(trace)),
       card("The message", null, messageParts(oneMessage(topic, partition, offset), vhost))),
   ];
 }
@@ -75,7 +75,7 @@ function steps({ index, entryTerm, commit, majority, nodes, settled }) {
       : `It is in log entry ${count(index)}, written in term ${entryTerm}.`),
     step(true, "Written to disk", `A commit needs ${plural(majority, "node")}.`, h("ul.copies", nodes.map(copy))),
     step(true, "Committed", `The log is committed up to entry ${count(commit)}.`),
-    step(applied.length > 0, "Visible to consumers", `It is applied on ${plural(applied.length, "node")}.`),
+    step(applied.length > 0, "Visible to consumers", `It is readable on ${plural(applied.length, "node")}.`),
     settled !== null && step(settled, settled ? "Left its queue" : "Still in its queue",
       settled ? "It was acked, dead-lettered or dropped." : "No consumer has acked it yet."));
 }
