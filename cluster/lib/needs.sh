@@ -169,6 +169,14 @@ discard_stale_build() {
     fi
 }
 
+# Lets the programs that this shell starts use jemalloc with huge pages, if it is installed. The compiler then takes an
+# eighth less time and writes the same code. Call it in a subshell, so that no test runs with it.
+use_fast_allocator() {
+    if [ -z "$(env LD_PRELOAD=libjemalloc.so.2 true 2>&1)" ]; then
+        export LD_PRELOAD=libjemalloc.so.2 MALLOC_CONF=thp:always,metadata_thp:always,dirty_decay_ms:-1
+    fi
+}
+
 # Builds the release program and exports its path as CLUSTER_HOLDFAST. If that is set already, nothing is built.
 require_holdfast() {
     if [ -n "${CLUSTER_HOLDFAST:-}" ]; then
@@ -179,7 +187,7 @@ require_holdfast() {
     say "building holdfast (release)"
     discard_stale_build "$repository/.build" release Package.swift Sources
     local build=(swift build --package-path "$repository" -c release --static-swift-stdlib --product holdfast)
-    "${build[@]}" >&2 || fail "the build failed: ${build[*]}"
+    (use_fast_allocator && "${build[@]}") >&2 || fail "the build failed: ${build[*]}"
     CLUSTER_HOLDFAST="$("${build[@]}" --show-bin-path)/holdfast"
     export CLUSTER_HOLDFAST
 }
@@ -204,15 +212,18 @@ alone() {
 test_options=(-c debug -Xswiftc -O -Xswiftc -whole-module-optimization -Xswiftc -num-threads -Xswiftc 1
     -Xswiftc -disable-batch-mode -debug-info-format none)
 
+# Prints the options with which a build uses test_compiler.sh, one on each line.
+compiler_options() {
+    # The compiler would look for its libraries beside the front end.
+    printf -- '-Xswiftc\n%s\n' -driver-use-frontend-path "$repository/cluster/lib/test_compiler.sh" \
+        -resource-dir "$(swiftc -print-target-info | sed -n 's/.*"runtimeResourcePath": "\(.*\)".*/\1/p')"
+}
+
 # Exports the options for the build of the Swift tests as CLUSTER_TEST_BUILD, one on each line.
 prepare_test_build() {
-    local folder="$repository/.build/tests" resources
+    local folder="$repository/.build/tests"
     discard_stale_build "$folder" debug Package.swift Sources
-    # The compiler would look for its libraries beside the front end.
-    resources="$(swiftc -print-target-info | sed -n 's/.*"runtimeResourcePath": "\(.*\)".*/\1/p')"
-    CLUSTER_TEST_BUILD="$(printf '%s\n' --scratch-path "$folder" "${test_options[@]}" \
-        -Xswiftc -driver-use-frontend-path -Xswiftc "$repository/cluster/lib/test_compiler.sh" \
-        -Xswiftc -resource-dir -Xswiftc "$resources")"
+    CLUSTER_TEST_BUILD="$(printf '%s\n' --scratch-path "$folder" "${test_options[@]}" && compiler_options)"
     export CLUSTER_TEST_BUILD
 }
 
@@ -228,6 +239,7 @@ build_planted() {
     discard_stale_build "$1" debug Package.swift Sources cluster/planted.d cluster/lib/planted.py
     [ ! -x "$CLUSTER_PLANTED" ] || return 0
     build=(swift build --package-path "$copy" --scratch-path "$1" "${test_options[@]}" --product holdfast)
+    mapfile -t -O "${#build[@]}" build < <(compiler_options)
     say "building holdfast with its planted defects"
     rm -rf "$copy"
     mkdir -p "$copy"
@@ -254,6 +266,7 @@ build_fuzzer() {
     build=(swift build --package-path "$repository" --scratch-path "$folder" -c release -Xswiftc -enable-testing
         -Xswiftc "-sanitize=$checks" -Xcc -fsanitize=fuzzer-no-link -Xcc -fsanitize=address
         -Xswiftc -assert-config -Xswiftc Debug -Xswiftc -gline-tables-only)
+    mapfile -t -O "${#build[@]}" build < <(compiler_options)
     products="$("${build[@]}" --show-bin-path)"
     if [ -x "$CLUSTER_FUZZER" ] && [ -d "$products" ] &&
         [ -z "$(cd "$repository" && find "${sources[@]}" -newer "$CLUSTER_FUZZER" -print -quit)" ]; then
@@ -268,6 +281,7 @@ build_fuzzer() {
     mapfile -t objects < <(find "$products" -path '*.build/*' -name '*.o' ! -name 'crc32c.c.o')
     (
         cd "$repository"
+        use_fast_allocator
         clang -O1 -c -I Sources/CSystem/include Tests/Fuzz/checksum.c -o "$folder/checksum.o"
         swiftc "-sanitize=$checks" -assert-config Debug -O -wmo -parse-as-library -swift-version 6 \
             -module-name Fuzz -package-name "$package" \

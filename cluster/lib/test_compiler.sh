@@ -1,13 +1,44 @@
 #!/usr/bin/env bash
-# Stands in for the compiler's front end in the build of the Swift tests. It compiles most test modules without
-# optimisation, which takes less than half the time. The modules that they test stay optimised.
+# Stands in for the compiler's front end in the builds of the Swift tests, the planted defects and the fuzzer. It
+# compiles modules whose speed does not matter in that build without optimisation, which takes a quarter of the time.
 #
 # Package.swift cannot say this: flags for single targets would keep other packages from using HoldfastClient.
 set -euo pipefail
-arguments=("$@")
+# shellcheck source=cluster/lib/needs.sh
+source "$(dirname "${BASH_SOURCE[0]}")/needs.sh"
+
+module=
+[[ " $* " =~ " -module-name "([A-Za-z]+)" " ]] && module="${BASH_REMATCH[1]}"
 case " $* " in
-    # These tests do much of their work in their own code.
-    *" -module-name RaftTests "* | *" -module-name LogStoreTests "* | *" -module-name TidyTests "*) ;;
-    *) [[ " $* " =~ " -module-name "[A-Za-z]+"Tests " ]] && arguments=("${arguments[@]/#-O/-Onone}") ;;
+    *" -sanitize="*) purpose=fuzzer ;;
+    *"/.build/planted/"*) purpose=planted ;;
+    *) purpose=tests ;;
 esac
+
+optimisation=-O
+case "$purpose $module" in
+    # These tests do much of their work in their own code.
+    "tests RaftTests" | "tests LogStoreTests" | "tests TidyTests") ;;
+    # The client tests run these modules with optimisation, in the release program.
+    "tests "*Tests | "tests Server" | "tests HoldfastClient" | "tests holdfast") optimisation=-Onone ;;
+    # This program only simulates.
+    "planted SystemIO" | "planted Server" | "planted HoldfastClient" | "planted Spool" | "planted holdfast")
+        optimisation=-Onone
+        ;;
+    # Only two small parsers of this module are fuzzed.
+    "fuzzer Server") optimisation=-Onone ;;
+esac
+
+arguments=()
+for argument in "$@"; do
+    case "$purpose $argument" in
+        *" -O") arguments+=("$optimisation") ;;
+        # No test imports the planted modules. Without this flag the compiler drops their unused functions early.
+        "planted -enable-testing") ;;
+        *) arguments+=("$argument") ;;
+    esac
+done
+# These checks test the compiler, not Holdfast. The release build makes them.
+[ "${2:-}" != -c ] || arguments+=(-sil-verify-none -disable-llvm-verify)
+use_fast_allocator
 exec "$(dirname "$(readlink -f "$(command -v swift)")")/swift-frontend" "${arguments[@]}"
