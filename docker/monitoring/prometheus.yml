@@ -18,7 +18,7 @@ scrape_configs:
     authorization:
       credentials_file: holdfast.token
 
-  # List the --admin-listen of each spool here.
+  # List the --admin-listen of each spool here, with its IP address: a spool answers to no other host name.
   - job_name: spools
     static_configs:
       - targets: []
