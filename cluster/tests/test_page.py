@@ -348,6 +348,19 @@ def test_a_message_is_sent_found_and_traced(cluster, tab):
     tab.sees(".verdict.critical", "No committed message")
 
 
+def test_the_trace_follows_a_transaction_that_is_aborted(cluster, tab):
+    create_topic(kafka_ports(cluster), "undone", 1)
+    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "undoer"})
+    producer.init_transactions(SECONDS)
+    producer.begin_transaction()
+    producer.produce("undone", "second thoughts")
+    assert producer.flush(SECONDS) == 0
+    tab.open(follower(cluster), "trace?topic=undone&offset=0")
+    tab.sees(".verdict.warning", "its transaction is open")
+    producer.abort_transaction(SECONDS)
+    tab.sees(".verdict.critical", "its transaction was aborted")
+
+
 def test_offsets_are_reset_after_a_preview(cluster, tab):
     with Connection(cluster.leader().kafka_port) as connection:
         commit(connection, "again", "orders", 1, 90)

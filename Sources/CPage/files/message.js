@@ -37,8 +37,10 @@ export const needsToken = ({ problem }) => (problem?.status === 401 || problem?.
 /** Watches one message. `listed` is what a list has of it; a consumer may have taken it from its queue since. */
 export function oneMessage(topic, partition, offset, listed) {
   const range = { topic, partition, from: offset, before: Number(offset) + 1, limit: 1, maxBytes: MOST_BYTES };
-  const load = async () => ({ message: (await get("messages", range)).messages[0] ?? listed });
-  const answer = watch(`message ${topic} ${partition} ${offset}`, "", load, false);
+  // A message does not change, except for its open transaction. A missing one may not have reached this node yet.
+  const load = async (known) => (known?.message && known.message.transaction !== "open" ? known
+    : { message: (await get("messages", range)).messages[0] ?? listed });
+  const answer = watch(`message ${topic} ${partition} ${offset}`, "", load);
   return answer.data || !listed ? answer : { data: { message: listed } };
 }
 

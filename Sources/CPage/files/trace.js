@@ -38,8 +38,13 @@ function outcome({ outcome, offset, reason }, topic, partition) {
   }
 }
 
-function verdict({ state, nodes, fromLeader, node }) {
+function verdict({ state, nodes, fromLeader, node }, transaction) {
   const copies = nodes.filter((one) => one.onDisk).length;
+  if (transaction === "aborted") return ["critical", "No, its transaction was aborted.", "It stays in the log."];
+  if (transaction === "open") return ["warning", "Not yet: its transaction is open.", "It is in the log."];
+  if (state === "committed" && transaction === undefined) {
+    return ["neutral", "The log has committed it.", "If it is part of a transaction, that can still have failed."];
+  }
   if (state === "committed") {
     return ["ok", "Yes, it has committed.", `${copies} of ${plural(nodes.length, "node")} confirm it is on disk.`];
   }
@@ -50,13 +55,17 @@ function verdict({ state, nodes, fromLeader, node }) {
 
 function result(trace, vhost) {
   const { topic, partition, offset, state } = trace;
-  const [tone, answer, text] = verdict(trace);
+  const content = state === "committed" && oneMessage(topic, partition, offset);
+  // Null outside of transactions; undefined if the message cannot be read.
+  const transaction = content.data?.message?.transaction;
+  if (content.isLoading) return empty("Loading…");
+  const [tone, answer, text] = verdict(trace, transaction);
   return [
-    h("section.notice.verdict", { class: tone }, h("header", icon(tone),
+    h("section.notice.verdict", { class: tone }, h("header", icon(tone === "neutral" ? "ok" : tone),
       h("div", h("h2", answer), h("p.muted", `${topic}, partition ${partition}, offset ${offset} · ${text}`)))),
     state === "committed" && h("div.columns",
-      card("Replication", null, steps(trace)),
-      card("The message", null, messageParts(oneMessage(topic, partition, offset), vhost))),
+      card("Replication", null, steps(trace, transaction)),
+      card("The message", null, messageParts(content, vhost))),
   ];
 }
 
@@ -66,7 +75,7 @@ function copy({ id, onDisk, voter }) {
     !voter && muted("learner"), h("span.toned", words));
 }
 
-function steps({ index, entryTerm, commit, majority, nodes, settled }) {
+function steps({ index, entryTerm, commit, majority, nodes, settled }, transaction) {
   const step = (isDone, title, text, more) => h("li", { class: isDone ? "ok" : "neutral" },
     icon(isDone ? "ok" : "waiting"), h("h3", title), h("p.muted", text), more);
   const applied = nodes.filter((node) => node.applied);
@@ -74,8 +83,10 @@ function steps({ index, entryTerm, commit, majority, nodes, settled }) {
     step(true, "Appended to the log", index === null ? "Its log entry is not known."
       : `It is in log entry ${count(index)}, written in term ${entryTerm}.`),
     step(true, "Written to disk", `A commit needs ${plural(majority, "node")}.`, h("ul.copies", nodes.map(copy))),
-    step(true, "Committed", `The log is committed up to entry ${count(commit)}.`),
-    step(applied.length > 0, "Visible to consumers", `It is readable on ${plural(applied.length, "node")}.`),
+    step(true, "Committed in the log", `The log is committed up to entry ${count(commit)}.`),
+    transaction === "open" || transaction === "aborted"
+      ? step(false, `Its transaction is ${transaction}`, "Consumers with read_committed do not get it.")
+      : step(applied.length > 0, "Readable", `It can be read on ${plural(applied.length, "node")}.`),
     settled !== null && step(settled, settled ? "Left its queue" : "Still in its queue",
       settled ? "It was acked, dead-lettered or dropped." : "No consumer has acked it yet."));
 }
