@@ -347,6 +347,12 @@ def test_a_message_is_sent_found_and_traced(cluster, tab):
     tab.open(tab.node, "trace?topic=greetings&partition=2&offset=1")
     tab.sees(".verdict.critical", "No committed message")
 
+    produce(cluster, "greetings", {"value": "once", "partition": 0}, **{"enable.idempotence": True})
+    tab.open(tab.node, "topic?name=greetings&open=0-0")
+    producer = re.search(r"id (\d+), epoch 0, sequence 0", tab.sees("aside dd", "sequence").inner_text())[1]
+    tab.open(tab.node, f"trace?topic=greetings&producer={producer}&epoch=0&sequence=0")
+    tab.sees(".notice.ok", "it has committed", "Trace offset 0")
+
 
 def test_the_trace_follows_a_transaction_that_is_aborted(cluster, tab):
     create_topic(kafka_ports(cluster), "undone", 1)
@@ -373,6 +379,10 @@ def test_offsets_are_reset_after_a_preview(cluster, tab):
         tab.answer("Reset offsets")
         tab.sees(".notice", "105 messages wait")
         assert committed(connection, "again", "orders", 1) == {0: 15}
+        tab.choose("Delete group")
+        tab.answer("Delete group", name="again")
+        tab.sees(".toast", "is deleted")
+        assert committed(connection, "again", "orders", 1) == {0: -1}
 
 
 def test_a_dead_letter_leads_to_its_queue_and_is_moved_back(cluster, tab):
@@ -391,6 +401,27 @@ def test_a_dead_letter_leads_to_its_queue_and_is_moved_back(cluster, tab):
         tab.answer("Move them back")
         tab.sees(".toast", "1 message moved back")
         assert bodies(amqp.drain(queue)) == [b"poison"]
+
+
+def test_a_queue_is_created_filled_purged_and_deleted(cluster, tab):
+    tab.open(follower(cluster), "queues")
+    tab.press("Create queue")
+    tab.answer("Create queue", name="by hand", rules="x-max-length=5")
+    with Client(cluster.leader().amqp_port) as amqp:
+        tab.press("Send message")
+        tab.answer("Send message", value="hello")
+        tab.sees("aside pre", "hello")
+        # The broker would refuse other arguments.
+        declared = amqp.channel.queue_declare("by hand", durable=True, arguments={"x-max-length": 5})
+        assert declared.method.message_count == 1
+        tab.choose("Purge queue")
+        tab.answer("Purge queue", name="by hand")
+        tab.sees(".toast", "1 message deleted")
+        assert amqp.ready("by hand") == 0
+        tab.choose("Delete queue")
+        tab.answer("Delete queue", name="by hand")
+        tab.sees(".toast", "is deleted")
+        assert not amqp.has_queue("by hand")
 
 
 def test_text_that_looks_like_html_is_shown_as_text(cluster, tab):
