@@ -2,6 +2,9 @@ import Bytes
 
 /// Control batches: markers that tell consumers how a transaction ended (KIP-98).
 extension RecordBatch {
+    /// Size of every marker, in bytes.
+    package static let markerBytes = 78
+
     /// Builds a marker: a control batch with one record. Its key has a version and a type (0 abort, 1 commit). Its
     /// value has a version and the coordinator's epoch, for which the leader epoch is used.
     package static func marker(

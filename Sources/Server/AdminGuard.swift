@@ -81,7 +81,8 @@ struct AdminGuard {
         }
         guard let text = Self.bearer(of: request) else {
             return AdminProblem(
-                401, "no-token", "this request needs a token; give --key-file or --token-file ('holdfast help token')")
+                401, "no-token", "this request needs the header 'Authorization: Bearer TOKEN'; 'holdfast token' prints "
+                    + "one, and the other commands take --key-file or --token-file")
         }
         let token = AdminToken(text)
         if token == tokens.admin { return nil }

@@ -26,7 +26,11 @@ extension HoldfastServer {
         if request.path == "/outcome" { return answerOutcome(request.queryAsJSON) { reply.send($0) } }
         if request.path == "/digest" { return answerDigest { reply.send($0) } }
         if request.path == "/status" {
-            return countQueues { [unowned self] in reply.send(.json(statusDocument($0).encoded + "\n")) }
+            // Clients choose the names in it, and so its size.
+            return countQueues { [unowned self] in
+                let document = statusDocument($0)
+                node.replica.compute({ document.encoded + "\n" }) { reply.send(.json($0)) }
+            }
         }
         if request.path == "/metrics" {
             let type = "text/plain; version=0.0.4; charset=utf-8"

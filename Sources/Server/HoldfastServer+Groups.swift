@@ -8,7 +8,9 @@ extension HoldfastServer {
     func groupMetrics(into page: inout MetricsPage) {
         guard node.replica.isLeader else { return }
         let broker = node.replica.broker
-        let groups = broker.allGroups.sorted { $0.name < $1.name }.prefix(configuration.groupsInMetrics)
+        // A name is repeated for each partition, and may have 32 KiB.
+        let groups = broker.allGroups.filter { $0.name.utf8.count <= 255 }.sorted { $0.name < $1.name }
+            .prefix(configuration.groupsInMetrics)
         for group in groups {
             page.gauge(
                 "holdfast_group_members", "members of a consumer group", group.memberCount,
@@ -16,7 +18,7 @@ extension HoldfastServer {
         }
         for group in groups {
             for offset in broker.offsets(ofGroup: group.name) {
-                guard let lag = broker.lag(behind: offset), let topic = broker.topic(number: offset.key.topic) else {
+                guard let lag = api.lag(behind: offset), let topic = broker.topic(number: offset.key.topic) else {
                     continue
                 }
                 page.gauge(
@@ -54,16 +56,9 @@ extension HoldfastServer {
                 ("generation", .integer(Int64(group.membership?.epoch ?? group.generation.number))),
                 ("members", .integer(Int64(group.memberCount))),
                 ("partitions", .integer(Int64(offsets.count))),
-                ("lag", .integer(offsets.reduce(0) { $0 + (broker.lag(behind: $1) ?? 0) })),
+                ("lag", .integer(offsets.reduce(0) { $0 + (api.lag(behind: $1) ?? 0) })),
             ])
         })
-    }
-}
-
-extension Broker {
-    /// Number of records between a committed offset and the partition's end; nil if there is no such partition.
-    func lag(behind offset: CommittedOffset) -> Int64? {
-        partition(offset.key).map { max($0.endOffset - max(offset.offset, $0.logStartOffset), 0) }
     }
 }
 

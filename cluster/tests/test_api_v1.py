@@ -209,7 +209,13 @@ def test_transactions_are_marked_and_the_producer_leads_to_the_outcome(api, clus
             end(SECONDS)
     stored(api, name, 5)
     found = api("/messages", topic=name, order="oldest")["messages"]
+    traced = [api("/trace", topic=name, offset=offset)["transaction"] for offset in range(5)]
     producer.abort_transaction(SECONDS)
+    assert traced == ["committed", "marker", "aborted", "marker", "open"]
+    # Only a marker follows the last record.
+    stored(api, name, 6)
+    api("/group/reset-offsets", name=name, topic=name, to=5)
+    assert {"lag": 0, "lagMilliseconds": 0}.items() <= api("/group", name=name).items()
     assert [(one["offset"], one["transaction"]) for one in found] == [(0, "committed"), (2, "aborted"), (4, "open")]
     origin = found[0]["producer"]
     outcome = api("/outcome", topic=name, partition=0, epoch=origin["epoch"], sequence=origin["sequence"],
@@ -234,6 +240,20 @@ def test_hostile_batches_are_skipped_or_cut(api, cluster, topic):
     assert (answer["messages"], answer["unreadable"], answer["more"], answer["before"]) == ([], 2, True, "2")
     [message] = api("/messages", topic=name, from_=2)["messages"]
     assert (message["value"]["data"], message["headers"], message["headersCut"]) == ("v", [], True)
+    many = b"\0\0\0\1" + varint(50) + b"x" * 50 + varint(1000) + b"\0\0" * 1000
+    write(cluster, name, 0, one_record_batch(varint(len(many)) + many))
+    stored(api, name, 4)
+    assert [one["headersCut"] for one in api("/messages", topic=name, from_=3, contains="xx")["messages"]] == [True]
+    # The stored length of the value is the byte "d".
+    assert api("/messages", topic=name, from_=3, contains="d")["messages"] == []
+
+
+def test_a_key_is_found_among_many_partitions_and_a_queue_is_no_topic_to_delete(api, topic, amqp):
+    name = topic(100)
+    sent = api("/message/send", topic=name, key="b", value="v")
+    answer = api("/messages", topic=name, key="b")
+    assert sent["partition"] >= 64 and values(answer) == ["v"] and answer["partitionsLeftOut"] == 36
+    api("/topic/delete", 409, name=amqp.queue())
 
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])

@@ -38,13 +38,11 @@ function outcome({ outcome, offset, reason }, topic, partition) {
   }
 }
 
-function verdict({ state, nodes, fromLeader, node }, transaction) {
+function verdict({ state, nodes, fromLeader, node, transaction }) {
   const copies = nodes.filter((one) => one.onDisk).length;
   if (transaction === "aborted") return ["critical", "No, its transaction was aborted.", "It stays in the log."];
   if (transaction === "open") return ["warning", "Not yet: its transaction is open.", "It is in the log."];
-  if (state === "committed" && transaction === undefined) {
-    return ["neutral", "The log has committed it.", "If it is part of a transaction, that can still have failed."];
-  }
+  if (transaction === "marker") return ["warning", "This offset has no message.", "It ends a transaction."];
   if (state === "committed") {
     return ["ok", "Yes, it has committed.", `${copies} of ${plural(nodes.length, "node")} confirm it is on disk.`];
   }
@@ -55,17 +53,13 @@ function verdict({ state, nodes, fromLeader, node }, transaction) {
 
 function result(trace, vhost) {
   const { topic, partition, offset, state } = trace;
-  const content = state === "committed" && oneMessage(topic, partition, offset);
-  // Null outside of transactions; undefined if the message cannot be read.
-  const transaction = content.data?.message?.transaction;
-  if (content.isLoading) return empty("Loading…");
-  const [tone, answer, text] = verdict(trace, transaction);
+  const [tone, answer, text] = verdict(trace);
   return [
-    h("section.notice.verdict", { class: tone }, h("header", icon(tone === "neutral" ? "ok" : tone),
+    h("section.notice.verdict", { class: tone }, h("header", icon(tone),
       h("div", h("h2", answer), h("p.muted", `${topic}, partition ${partition}, offset ${offset} · ${text}`)))),
-    state === "committed" && h("div.columns",
-      card("Replication", null, steps(trace, transaction)),
-      card("The message", null, messageParts(content, vhost))),
+    state === "committed" && trace.transaction !== "marker" && h("div.columns",
+      card("Replication", null, steps(trace)),
+      card("The message", null, messageParts(oneMessage(topic, partition, offset), vhost))),
   ];
 }
 
@@ -75,7 +69,7 @@ function copy({ id, onDisk, voter }) {
     !voter && muted("learner"), h("span.toned", words));
 }
 
-function steps({ index, entryTerm, commit, majority, nodes, settled }, transaction) {
+function steps({ index, entryTerm, commit, majority, nodes, settled, transaction }) {
   const step = (isDone, title, text, more) => h("li", { class: isDone ? "ok" : "neutral" },
     icon(isDone ? "ok" : "waiting"), h("h3", title), h("p.muted", text), more);
   const applied = nodes.filter((node) => node.applied);

@@ -8,6 +8,9 @@ package struct BrowsedBatches: Sendable {
     package let offsets: Range<Int64>
     let stretch: RangeReader.Stretch
 
+    /// Log entry that has the first batch.
+    package var firstIndex: UInt64? { stretch.ranges.first?.index }
+
     /// The batches in the order of their offsets; nil if the bytes are not batches.
     package func split() -> [(bytes: ByteSlice, header: RecordBatchHeader)]? {
         var batches: [(ByteSlice, RecordBatchHeader)] = []

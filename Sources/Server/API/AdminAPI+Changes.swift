@@ -47,6 +47,9 @@ extension AdminAPI {
                 result.results.map { ($0.errorCode, $0.errorMessage) }
             }
         case "/topic/delete":
+            if broker.topicNumber(named: name).flatMap(broker.queue(ofTopic:)) != nil {
+                throw AdminProblem(409, "conflict", "'\(name)' is a queue; use \(Self.prefix)/queue/delete")
+            }
             let request = DeleteTopicsRequest(topics: [.init(name: name)], timeoutMs: timeout)
             try begin(path, name, given)
             call(request, answer) { (result: DeleteTopicsResponse) in

@@ -1,6 +1,7 @@
 import Broker
 import Bytes
 import Node
+import Records
 
 /// Sums over some committed offsets of a group.
 struct GroupLag {
@@ -36,8 +37,14 @@ private struct GroupLayout: Sendable {
 
 /// Reads of consumer groups. Members are those of the replicated state, so every node knows them.
 extension AdminAPI {
-    /// Most index files that are read at the same time to find the age of a lag.
+    /// Most reads from disk at the same time, to find the size or the age of a lag.
     private static let maximumLagLookUps = 16
+    private static let maximumMarkers = 100_000
+
+    struct Place: Hashable {
+        let key: PartitionKey
+        let offset: Int64
+    }
 
     func groups(_ given: inout Parameters, _ answer: @escaping Answer) throws(AdminProblem) {
         let (paging, search) = (try Paging(&given), try NameSearch(&given))
@@ -49,11 +56,11 @@ extension AdminAPI {
             broker.offsets(ofGroup: name).filter { only == nil || $0.key.topic == only }
         }
         replica.compute({ [names = broker.allGroups.map { $0.name }] in names.sorted() }) { [self] names in
-            list(names.count, paging, perStep: 10) { [self] position in
+            list(names.count, paging, perStep: 2) { [self] position in
                 guard search.matches(names[position]) else { return nil }
                 let own = offsets(names[position])
                 if only != nil, own.isEmpty { return nil }
-                return isByName ? 0 : own.reduce(0) { $0 + (broker.lag(behind: $1) ?? 0) }
+                return isByName ? 0 : own.reduce(0) { $0 + (lag(behind: $1) ?? 0) }
             } row: { [self] position in
                 guard let group = broker.group(named: names[position]) else { return nil }
                 let own = offsets(group.name)
@@ -117,6 +124,33 @@ extension AdminAPI {
         }
     }
 
+    /// Number of offsets between a committed offset and the partition's end; nil if there is no such partition.
+    ///
+    /// A consumer commits the offset after its last record. In a transactional topic a marker is there, which does not
+    /// count: otherwise the group would seem to fall behind whenever the producers pause.
+    func lag(behind offset: CommittedOffset) -> Int64? {
+        guard let partition = broker.partition(offset.key) else { return nil }
+        let next = max(offset.offset, partition.logStartOffset)
+        guard next < partition.endOffset else { return 0 }
+        return partition.endOffset - next - (isMarker(Place(key: offset.key, offset: next)) ? 1 : 0)
+    }
+
+    /// If the batch is not in memory, this begins to read it for the next caller, and returns false.
+    private func isMarker(_ place: Place) -> Bool {
+        if let known = markers[place] { return known }
+        var ranges: [StoredRange] = []
+        _ = replica.locate(place.key, from: place.offset, maximumBytes: 0, into: &ranges)
+        guard let range = ranges.first, range.length == RecordBatch.markerBytes, lagLookUps < Self.maximumLagLookUps
+        else { return false }
+        if markers.count >= Self.maximumMarkers { markers = [:] }
+        lagLookUps += 1
+        replica.read(range) { [self] batch in
+            lagLookUps -= 1
+            markers[place] = batch.map { $0.int16(at: 21) & RecordBatch.controlBit != 0 }
+        }
+        return markers[place] ?? false
+    }
+
     func lag(of offsets: [CommittedOffset]) -> GroupLag {
         var sum = GroupLag()
         for offset in offsets { add(offset, to: &sum) }
@@ -124,7 +158,7 @@ extension AdminAPI {
     }
 
     private func add(_ offset: CommittedOffset, to sum: inout GroupLag) {
-        guard let records = broker.lag(behind: offset), let end = broker.partition(offset.key)?.endOffset else {
+        guard let records = lag(behind: offset), let end = broker.partition(offset.key)?.endOffset else {
             return
         }
         sum.end += end

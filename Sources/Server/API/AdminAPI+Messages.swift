@@ -1,6 +1,7 @@
 import Broker
 import Bytes
 import Node
+import Records
 
 extension AdminAPI {
     /// Most partitions that one search covers. Each needs at least one read.
@@ -12,7 +13,12 @@ extension AdminAPI {
         let query = try MessageQuery(&given)
         try given.finish()
         let topic = try topic(named: name)
-        let numbers = try partitions(number, of: topic).prefix(Self.maximumPartitions)
+        let asked = try partitions(number, of: topic)
+        var numbers = Array(asked.prefix(Self.maximumPartitions))
+        if let key = query.key, numbers.count < asked.count {
+            let usual = Partitioner.partition(forKey: key, count: asked.count)
+            if usual >= numbers.count { numbers[numbers.count - 1] = usual }
+        }
         guard max(from.count, before.count) <= numbers.count else {
             throw .badRequest("'from' or 'before' has more offsets than the \(numbers.count) partitions")
         }
@@ -25,7 +31,7 @@ extension AdminAPI {
             return (PartitionKey(topic: topic.number, partition: UInt32(number)), lower..<upper)
         }
         searches.append(MessageSearch(replica, query, ranges) { [self] found in
-            send(found + ["partitions": bounds], answer)
+            send(found + ["partitions": bounds, "partitionsLeftOut": asked.count - bounds.count], answer)
             // The search stays in the list until the next turn, so a search that ends at once is not run inside it.
             server.loop.soon { [self] in
                 searches.removeFirst()
@@ -50,13 +56,16 @@ extension AdminAPI {
             "state": isDeleted ? "deleted" : offset < partition.endOffset ? "committed" : "absent",
             "settled": topic.queue.map { isDeleted || $0.settled.contains(offset) },
         ]
-        var ranges: [StoredRange] = []
-        guard case .missing(let place) = replica.locate(key, from: offset, maximumBytes: 0, into: &ranges) else {
-            return trace(ranges.first?.index, head, answer)
+        guard !isDeleted, offset < partition.endOffset else {
+            return trace(nil, head + ["transaction": String?.none], answer)
         }
-        replica.loadRows(key, at: place) { [self] rows in
-            _ = replica.locate(key, from: offset, maximumBytes: 0, held: rows, into: &ranges)
-            trace(ranges.first?.index, head, answer)
+        replica.browse(key, offset..<offset + 1, fromEnd: false, count: 1) { [self] found in
+            guard let found, let batches = found.split(), let transactions = broker.partition(key)?.transactions else {
+                return answer(AdminProblem(503, "refused", "offset \(offset) cannot be read now; ask again").response)
+            }
+            let batch = batches.first { $0.header.baseOffset <= offset && offset <= $0.header.lastOffset }?.header
+            let state = batch.flatMap { $0.isControl ? "marker" : transactions.state(of: offset, in: $0) }
+            trace(found.firstIndex, head + ["transaction": state], answer)
         }
     }
 

@@ -15,8 +15,10 @@ extension AdminAPI {
             let leader = documents.compactMap { $0 }.filter { $0["source"]?["fromLeader"]?.flag == true }
                 .max { $0["source"]?["term"]?.int ?? 0 < $1["source"]?["term"]?.int ?? 0 }
             // A leader of an older build does not answer, but this node knows of it.
+            // Reports may be a second old, so this node's own role counts more than its report.
             let known = replica.leader.flatMap { server.node.connectedPeers.contains($0) ? $0.jsonValue : nil }
-            let leaderID = leader?["source"]?["node"] ?? known
+            let reported = leader?["source"]?["node"].flatMap { $0 == own.jsonValue ? nil : $0 }
+            let leaderID = replica.isLeader ? own.jsonValue : reported ?? known
             let members = zip(nodes, documents).map { node, document in
                 let follower = leader?["followers"]?.elements.first { $0["node"] == node.jsonValue }
                 return ClusterHealth.Member(

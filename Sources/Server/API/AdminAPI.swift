@@ -59,8 +59,10 @@ final class AdminAPI {
     private var steps: [() -> Bool] = []
     /// Searches of messages. Only the first one runs.
     var searches: [MessageSearch] = []
-    /// Number of index files that are being read to find the age of a group's lag.
+    /// Number of reads from disk that are under way for the lags of groups.
     var lagLookUps = 0
+    /// Whether the batch at a group's next offset is the marker of a transaction, if it has the size of one.
+    var markers: [Place: Bool] = [:]
     /// Two earlier states of the commit times; `newer` was taken at the time `at`, in monotonic nanoseconds.
     var commitMarks = (older: HistogramSnapshot(), newer: HistogramSnapshot(), at: UInt64(0))
 

@@ -5,17 +5,18 @@ import Records
 
 /// One message as `/messages` shows it.
 struct MessageDocument {
-    /// Size up to which headers are shown, unless `maximumBytes` is larger.
-    private static let headerBytes = 16 << 10
+    /// Most headers that are shown. An empty header takes two bytes in the log, and a thousand in an answer's memory.
+    private static let maximumHeaders = 256
 
     /// The record without its headers.
     let record: Record
     /// The record as it is stored.
     let bytes: ByteSlice
     let batch: RecordBatchHeader
-    let maximumBytes: Int
+    let query: MessageQuery
 
     func document(_ transactions: PartitionTransactions) -> Document {
+        let maximumBytes = query.maximumBytes
         let all = headers
         let (message, properties) = amqp(all ?? [])
         let visible = (all ?? []).filter { message == nil || $0.name != QueueMessage.envelopeHeader }
@@ -28,19 +29,20 @@ struct MessageDocument {
             "offset": record.offset, "timestamp": record.timestamp, "key": Self.document(record.key, maximumBytes),
             "value": Self.document(record.value, maximumBytes),
             "headers": visible.map { ["name": $0.name, "value": Self.document($0.value, .max)] as Document },
-            "headersCut": all == nil, "compression": "\(batch.codec ?? .none)", "transaction": state(transactions),
+            "headersCut": all == nil, "compression": "\(batch.codec ?? .none)",
+            "transaction": transactions.state(of: record.offset, in: batch),
             "producer": batch.hasProducer ? producer : Document?.none, "amqp": envelope,
             "death": Self.death(properties),
         ]
     }
 
-    /// Nil if the headers are too large, or if a name is not UTF-8.
-    private var headers: [RecordHeader]? {
+    /// Nil if the headers are too large or too many, or if a name is not UTF-8.
+    var headers: [RecordHeader]? {
         let size = bytes.count - (record.key?.count ?? 0) - (record.value?.count ?? 0)
-        guard size <= max(Self.headerBytes, min(maximumBytes, 16 * Self.headerBytes)) else { return nil }
+        guard size <= query.headerBytes else { return nil }
         do {
             var records = RecordIterator(header: batch, body: bytes)
-            return try records.next()?.headers
+            return try records.next().flatMap { $0.headers.count <= Self.maximumHeaders ? $0.headers : nil }
         } catch {
             return nil
         }
@@ -57,20 +59,13 @@ struct MessageDocument {
         return message.envelope == envelope.value ? (message, properties) : (nil, MessageProperties())
     }
 
-    private func state(_ transactions: PartitionTransactions) -> String? {
-        guard batch.isTransactional else { return nil }
-        let (producer, offset) = (batch.producerId, record.offset)
-        if transactions.open.contains(where: { $0.producer == producer && $0.firstOffset <= offset }) { return "open" }
-        let isAborted = transactions.aborted(from: offset, before: offset + 1).contains { $0.producer == producer }
-        return isAborted ? "aborted" : "committed"
-    }
-
     private static func document(_ bytes: ByteSlice?, _ maximum: Int) -> Document? {
         guard let bytes else { return nil }
         let shown = bytes.slice(0, min(bytes.count, maximum))
         let sizes: Document = ["size": bytes.count, "cut": shown.count < bytes.count]
-        // The cut may be inside a character, which has up to four bytes.
-        for dropped in 0...(shown.count < bytes.count ? min(3, shown.count / 2) : 0) {
+        // JSON takes six bytes for a control character. The cut may be inside a character, which has up to four bytes.
+        let controls = shown.withUnsafeBytes { $0.count { $0 < 32 && $0 != 9 && $0 != 10 && $0 != 13 } }
+        for dropped in 0...(shown.count < bytes.count ? min(3, shown.count / 2) : 0) where controls <= 1024 {
             let text = shown.withUnsafeBytes { String(validating: $0.dropLast(dropped), as: UTF8.self) }
             if let text { return sizes + ["encoding": "utf8", "data": text] }
         }
@@ -99,5 +94,15 @@ struct MessageDocument {
             "queue": queue, "reason": death["reason"]?.text ?? "", "exchange": death["exchange"]?.text ?? "",
             "count": death["count"]?.integer ?? 1, "time": time,
         ]
+    }
+}
+
+extension PartitionTransactions {
+    /// "open", "aborted" or "committed" for the record at `offset` of `batch`; nil if it belongs to no transaction.
+    func state(of offset: Int64, in batch: RecordBatchHeader) -> String? {
+        guard batch.isTransactional, !batch.isControl else { return nil }
+        let producer = batch.producerId
+        if open.contains(where: { $0.producer == producer && $0.firstOffset <= offset }) { return "open" }
+        return aborted(from: offset, before: offset + 1).contains { $0.producer == producer } ? "aborted" : "committed"
     }
 }

@@ -16,7 +16,7 @@ struct MessageQuery: Sendable {
     let maximumBytes: Int
     /// Earliest timestamp, in milliseconds since 1970.
     let time: Int64?
-    private let key: ByteSlice?
+    let key: ByteSlice?
     private let text: [UInt8]
 
     init(_ given: inout Parameters) throws(AdminProblem) {
@@ -31,10 +31,20 @@ struct MessageQuery: Sendable {
     /// Whether most records may not match, so that it pays to read many at once.
     var isSelective: Bool { key != nil || !text.isEmpty }
 
-    /// `bytes` are the record as it is stored.
-    func matches(_ record: Record, _ bytes: ByteSlice) -> Bool {
-        record.timestamp >= time ?? .min && (key == nil || record.key == key)
-            && bytes.withUnsafeBytes { $0.contains(bytes: text) }
+    /// Stored size up to which the headers of a message are shown.
+    var headerBytes: Int { min((512 << 10) / limit, 256 << 10) }
+
+    func matches(_ message: MessageDocument) -> Bool {
+        let record = message.record
+        guard record.timestamp >= time ?? .min, key == nil || record.key == key else { return false }
+        if text.isEmpty { return true }
+        func hasText(_ bytes: ByteSlice?) -> Bool { bytes?.withUnsafeBytes { $0.contains(bytes: text) } ?? false }
+        // The stored record also has lengths and numbers. So a match in it only says that a closer look may pay.
+        guard hasText(message.bytes) else { return false }
+        return hasText(record.key) || hasText(record.value)
+            || message.headers?.contains {
+                hasText($0.value) || $0.name != QueueMessage.envelopeHeader && hasText(ByteSlice(utf8: $0.name))
+            } == true
     }
 }
 
@@ -43,6 +53,8 @@ struct MessageQuery: Sendable {
 final class MessageSearch {
     /// Bytes that one search decodes. Each partition gets an equal share, and at least one batch.
     private static let budget = 16 << 20
+    /// Decoded bytes after which no further partition is begun, because single batches can be very large.
+    private static let limit = 128 << 20
 
     private let replica: Replica
     private let query: MessageQuery
@@ -52,6 +64,7 @@ final class MessageSearch {
     private var rests: [Range<Int64>] = []
     private var best: [PartitionScan.Found] = []
     private var unreadable = 0
+    private var decodedBytes = 0
 
     init(
         _ replica: Replica, _ query: MessageQuery, _ ranges: [(key: PartitionKey, offsets: Range<Int64>)],
@@ -70,6 +83,7 @@ final class MessageSearch {
         var scan = PartitionScan(
             query: query, key: key, place: rests.count, rest: offsets, budget: Self.budget / ranges.count,
             cutoff: best.count == query.limit ? best.last?.rank : nil)
+        if decodedBytes >= Self.limit { return merge(scan) }
         guard let time = query.time, !offsets.isEmpty else { return proceed(scan) }
         replica.search(key, reaching: time, from: offsets.lowerBound) { [self] outcome in
             switch outcome {
@@ -88,6 +102,7 @@ final class MessageSearch {
         let count = query.isSelective ? .max : query.limit
         replica.browse(scan.key, scan.rest, fromEnd: query.isNewestFirst, count: count) { [self, scan] batches in
             guard let batches, let transactions = replica.broker.partition(scan.key)?.transactions else {
+                unreadable += 1
                 return merge(scan)
             }
             let settled = replica.broker.queue(ofTopic: scan.key.topic)?.settled
@@ -98,6 +113,7 @@ final class MessageSearch {
     private func merge(_ scan: PartitionScan) {
         rests.append(scan.rest)
         unreadable += scan.unreadable
+        decodedBytes += Self.budget / ranges.count - scan.budget
         best = (best + scan.found).sorted { $0.rank < $1.rank }
         // Dropped messages belong to the next request. The best one of each partition comes last, and so counts.
         while best.count > query.limit, let dropped = best.popLast() {
@@ -191,21 +207,22 @@ private struct PartitionScan: Sendable {
         budget -= body.count
         // Headers are decoded only for the messages of the answer: one record can have millions.
         var records = RecordIterator(header: header, body: body, skipsHeaders: true)
-        var matches: [(record: Record, bytes: ByteSlice)] = []
+        var matches: [MessageDocument] = []
         while let record = try records.next() {
             let bytes = body.slice(records.extent.lowerBound, records.extent.count)
-            guard rest.contains(record.offset), settled?.contains(record.offset) != true, query.matches(record, bytes)
+            let message = MessageDocument(record: record, bytes: bytes, batch: header, query: query)
+            guard rest.contains(record.offset), settled?.contains(record.offset) != true, query.matches(message)
             else { continue }
             if matches.count == 2 * query.limit {
                 if !query.isNewestFirst { break }
                 matches.removeFirst(query.limit)
             }
-            matches.append((record, bytes))
+            matches.append(message)
         }
-        for (record, bytes) in query.isNewestFirst ? matches.reversed() : matches {
+        for message in query.isNewestFirst ? matches.reversed() : matches {
+            let record = message.record
             let rank = max(query.isNewestFirst ? ~record.timestamp : record.timestamp, found.last?.rank ?? .min)
             if let cutoff, rank >= cutoff { return isOver = true }
-            let message = MessageDocument(record: record, bytes: bytes, batch: header, maximumBytes: query.maximumBytes)
             let document: Document = ["partition": key.partition] + message.document(transactions)
             found.append(Found(place: place, offset: record.offset, rank: rank, document: document))
             pass(record.offset..<record.offset + 1)
