@@ -25,6 +25,8 @@ package final class KafkaGateway: Gateway {
     /// Lookups of records by timestamp. They run one at a time, because each may decompress much data.
     let lookups = ClientTurns()
 
+    /// Decides whether a client that names this rack may fetch from the topic with this number. A spool sets it.
+    package var mayFetch: ((_ topic: UInt32, _ rack: String) -> Bool)?
     /// Called with the names of topics that are about to be created automatically. The creation waits for `proceed`.
     /// A spool uses this time to copy the cluster's topics of these names.
     package var beforeCreating: (_ names: [String], _ proceed: @escaping () -> Void) -> Void = { $1() }

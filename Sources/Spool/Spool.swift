@@ -1,4 +1,3 @@
-import GatewayCore
 import HoldfastClient
 import Server
 import Synchronization
@@ -20,9 +19,10 @@ package final class Spool {
         try SpoolFile.prepare(node.data, segmentBytes: settings.segmentBytes)
         var node = node
         node.becomeSpool(maximumBytes: settings.maximumBytes)
+        node.rack = SpoolSettings.rack
         server = try HoldfastServer(node)
-        let file = try SpoolFile(server.disk, own: server.gateways.node.identity.cluster, settings.acceptedCluster)
-        backlog = Backlog(server, settings, file)
+        let file = try SpoolFile(server.disk, settings.acceptedCluster)
+        backlog = Backlog(server, settings, file, at: node.kafkaListen)
         server.spool = backlog
         let calls = server.loop.makeMailbox(of: LocalStore.Call.self) { [backlog] in for call in $0 { call(backlog) } }
         let address = BrokerAddress(host: node.kafkaListen.host, port: node.kafkaListen.port)

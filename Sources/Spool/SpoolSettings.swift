@@ -5,6 +5,9 @@ import Server
 
 /// Settings of `holdfast spool`, besides those of its node.
 package struct SpoolSettings: Sendable {
+    /// Rack in the metadata of a spool, and in the fetches of its forwarders. It tells them from nodes and consumers.
+    static let rack = "holdfast-spool"
+
     /// Kafka addresses of some nodes of the cluster.
     package var cluster: [BrokerAddress] = []
     /// AMQP addresses of the cluster's nodes; empty if the spool takes no AMQP clients.

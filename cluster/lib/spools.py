@@ -29,7 +29,7 @@ class Spool(Node):
 
         def is_ready():
             self.cluster.fail_if_ended([self])
-            return self.ready()
+            return self.ready() and self.figures()["waiting"]
 
         wait_until(is_ready, 60, "the spool to be ready")
         return self

@@ -1,7 +1,10 @@
 """holdfast spool: a local agent that takes records while the cluster is away."""
 
+import os
 import shutil
 import signal
+import subprocess
+import sys
 import time
 from collections import defaultdict
 
@@ -12,7 +15,7 @@ from confluent_kafka import KafkaError, TopicPartition
 from amqp_client import Client, bodies, refused
 from certificates import SASL_SSL, TLSNode, make_certificates, secure_options
 from clients import CODECS
-from nodes import wait_until
+from nodes import REPOSITORY, wait_until
 from spools import Spool
 from test_access import addresses, allow, tool
 from test_backup import holdfast, restored
@@ -186,7 +189,8 @@ def test_records_keep_their_fields_and_topics_are_made_alike(cluster, topic, spo
 
 
 def test_only_committed_transactions_are_delivered(cluster, topic, spool):
-    name, one = topic(), spool(cluster, "--through")
+    name, other, one = topic(), topic(), spool(cluster, "--through", "--away-ms", 600_000)
+    one.wait_for(lambda figures: figures["delivering"] and figures["acknowledgedBy"] == "cluster", "the cluster")
     writer = Writer(one, **{"transactional.id": "payer"})
     writer.client.list_topics(name, SECONDS)
     writer.client.init_transactions(SECONDS)
@@ -194,8 +198,9 @@ def test_only_committed_transactions_are_delivered(cluster, topic, spool):
         writer.client.begin_transaction()
         writer.send(name, value)
         writer.flush()
+        # The open transaction does not hold up acknowledgements in other partitions.
+        write(one, other, [value])
         (writer.client.abort_transaction if value == b"aborted" else writer.client.commit_transaction)(SECONDS)
-    one.wait_empty()
     assert values(cluster, name) == [b"first", b"second"]
 
 
@@ -290,6 +295,36 @@ def test_refused_records_become_dead_letters_and_the_others_go_on(cluster, topic
     assert b"key" in dead[keyed, 7][1]["hf.spool.reason"] and dead[keyed, 7][1]["own"] == b"1"
     assert f"5 records, in the spool's topic {DEAD}" in one.command()[1]
 
+    for name, setting in ((small, "max.message.bytes=10000"), (keyed, "cleanup.policy=delete")):
+        assert run("topic", "configure", name, setting, "--bootstrap", cluster.bootstrap)[0] == 0
+    page = (REPOSITORY / "Sources/Spool/Spool.docc/Spooling.md").read_text()
+    program = page.split("```python")[1].split("```")[0].replace("127.0.0.1:9192", one.bootstrap)
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=SECONDS)
+    assert one.wait_empty()["refused"]["records"] == 0
+    assert values(cluster, small)[96:] == [sent[number] for number in (0, 41, 42, 99)]
+    assert read(cluster, keyed)[-1].headers() == [("own", b"1")]
+    code, _, error = run("consume", small, "--follow", "--bootstrap", one.bootstrap)
+    assert code == 1 and "TOPIC_AUTHORIZATION_FAILED" in error
+
+
+def test_one_topic_or_record_does_not_hold_up_the_others(new_cluster, spool):
+    cluster = new_cluster(nodes=2, serve_options=("--max-request-bytes", str(1 << 20)))
+    holdfast(cluster, "topic", "create", "strict", "--config", "min.insync.replicas=3", "--bootstrap",
+             cluster.bootstrap)
+    holdfast(cluster, "topic", "create", "tiny", "--config", "max.message.bytes=99", "--bootstrap", cluster.bootstrap)
+    one = spool(cluster, "--max-bytes", 64 << 20)
+    write(one, "strict", [b"waits"])
+    large = {"message.max.bytes": 100 << 20}
+    write(one, "t", [b"before", os.urandom(2 << 20), b"after"], **large)
+    # Unpacked, these dead letters would exceed the spool's bound.
+    write(one, "tiny", [bytes(30 << 20)] * 3, **large, **{"compression.type": "zstd"})
+    figures = one.wait_for(lambda figures: figures["refused"]["records"] == 4 and figures["waiting"]["records"] == 1,
+                           "all but one record to leave")
+    assert figures["reachable"] and not figures["full"] and "'strict' takes no records now" in figures["problems"][0]
+    holdfast(cluster, "topic", "configure", "strict", "min.insync.replicas=1", "--bootstrap", cluster.bootstrap)
+    one.wait_empty()
+    assert values(cluster, "strict") == [b"waits"] and values(cluster, "t") == [b"before", b"after"]
+
 
 def test_a_restored_cluster_gets_nothing_until_it_is_accepted(new_cluster, spool, scratch):
     old = new_cluster(nodes=1)
@@ -349,6 +384,7 @@ def test_amqp_messages_are_routed_by_the_cluster(cluster, amqp, spool):
     one = spool(cluster, "--to-amqp", NOWHERE)
     with Client(one.amqp_port) as client:
         client.channel.queue_declare(own, durable=True, arguments={"x-max-length": 100})
+        client.publish("early", b"before the binding", exchange=exchange)
         client.channel.queue_bind(own, exchange, "#")
         client.publish("red.one", b"1", exchange=exchange, expiration="600000", headers={"BCC": ["hidden"], "n": 1})
         client.publish("lost", b"no exchange", exchange="missing")

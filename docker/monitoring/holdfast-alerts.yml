@@ -139,7 +139,7 @@ groups:
 
       - alert: HoldfastQueueWithoutConsumer
         expr: |
-          max by (job, vhost, queue) (holdfast_queue_ready) > 0
+          max by (job, vhost, queue) (holdfast_queue_ready{queue!~"holdfast.spool.+"}) > 0
           and max by (job, vhost, queue) (holdfast_queue_consumers) == 0
         for: 15m
         labels: {severity: warning}
@@ -148,7 +148,7 @@ groups:
           description: "Start a consumer. 'holdfast queue redrive' moves dead letters back to their queue."
 
       - alert: HoldfastMessageNotAcked
-        expr: max by (job, vhost, queue) (holdfast_queue_oldest_unacked_seconds) > 900
+        expr: max by (job, vhost, queue) (holdfast_queue_oldest_unacked_seconds{queue!~"holdfast.spool.+"}) > 900
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -10,6 +10,8 @@ package final class LeaderConnection {
 
     private let cluster: ClusterClient
     private var connection: BrokerConnection?
+    /// Time that the cluster has said it holds this client back for a quota. Answers may take that much longer.
+    package var throttleMilliseconds = 0
 
     /// Reads the files that `settings.tls` names, but does not connect yet.
     package init(bootstrap: [BrokerAddress], settings: ClientSettings) throws(HoldfastError) {
@@ -46,7 +48,8 @@ package final class LeaderConnection {
     /// Waits for the answer to the oldest unanswered request.
     package func receive<Response: KafkaResponseBody>(_ type: Response.Type) throws(Failure) -> Response {
         try using { connection throws(ExchangeFailure) in
-            try connection.awaitAnswer(type, timeoutMilliseconds: cluster.settings.requestTimeoutMilliseconds)
+            let limit = cluster.settings.requestTimeoutMilliseconds + throttleMilliseconds
+            return try connection.awaitAnswer(type, timeoutMilliseconds: limit)
         }
     }
 

@@ -52,8 +52,9 @@ extension ConnectionLost {
     /// Error for an answer in another protocol than Kafka's. Its first four bytes show which one.
     fileprivate init(_ error: FrameError, from target: String) {
         switch error {
-        // The four characters "HTTP", read as a length.
+        // The four characters "HTTP" or "AMQP", read as a length.
         case .badLength(0x4854_5450, _): self.init("\(target) speaks HTTP, so it is not a Kafka port", .notKafka)
+        case .badLength(0x414d_5150, _): self.init("\(target) speaks AMQP, so it is not a Kafka port", .notKafka)
         // A TLS alert (RFC 8446, section 5.1), read as a length: record type 21, then the version.
         case .badLength(0x1503_0000...0x1503_ffff, _):
             self.init("\(target) requires TLS, and this client does not use it", .tlsMismatch)

@@ -93,7 +93,7 @@ struct FetchReader {
         let limit = limit(of: request)
         for topic in request.topics {
             let number = broker.topicNumber(of: topic)
-            let refusal = refusal(of: topic, number)
+            let refusal = refusal(of: topic, number, rack: request.rackId)
             for partition in request.partitions[topic.partitions] {
                 locate(
                     partition, topic: number, broker, limit: limit, isCommitted: request.isReadCommitted,
@@ -102,7 +102,8 @@ struct FetchReader {
         }
     }
 
-    private func refusal(of topic: KafkaTopicRange, _ number: UInt32?) -> KafkaErrorCode? {
+    private func refusal(of topic: KafkaTopicRange, _ number: UInt32?, rack: String) -> KafkaErrorCode? {
+        if let number, gateway.mayFetch?(number, rack) == false { return .topicAuthorizationFailed }
         if session.rights.areUnlimited { return nil }
         let name = topic.id == nil ? topic.nameText : number.flatMap { gateway.broker.topic(number: $0)?.name }
         return name.flatMap { session.rights.refusal(.read, .topic, $0) }

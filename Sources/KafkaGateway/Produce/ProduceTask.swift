@@ -117,6 +117,7 @@ struct ProduceTask {
         }
         // A batch that is already applied may still lack copies, or wait in a spool.
         let duplicatesWait = copies > 0 || gateway.hub.holdsAcknowledgements
+        defer { if owner == nil, gate.index > 0 { gateway.hub.hold?.awaited[key] = gate.index } }
         switch replica.admit(records, to: key, earlier: session.earlierBatches(origin, topic, partition)) {
         case nil: return .refused(session.failure(partition, .notLeaderOrFollower))
         case .accepted(let baseOffset, let appendTime, let logStart):

@@ -81,6 +81,11 @@ extension KafkaSession {
         let refusal = rights.refusal(.write, .transactionalID, request.transactionalId) ?? gateway.coordinator.refusal
         if let refusal { return respond(header, EndTxnResponse(errorCode: refusal)) }
         if request.transactionalId.isEmpty { return respond(header, EndTxnResponse(errorCode: .invalidRequest)) }
+        if let hold = gateway.hub.hold, request.committed {
+            for key in gateway.broker.transaction(named: request.transactionalId)?.partitions ?? [] {
+                hold.awaited[key] = replica.tailIndex
+            }
+        }
         let ticket = reserve(holding: 0)
         gateway.transactions.end(
             request.transactionalId, ProducerIdentity(id: request.producerId, epoch: request.producerEpoch),

@@ -23,19 +23,19 @@ final class AMQPConnection {
     /// Reason why the cluster takes no messages; nil while it does.
     private var blockage: ByteString?
 
-    /// Connects, logs in and opens the channel. `check` gets the id of the cluster first.
+    /// Connects, logs in and opens the channel. Throws if the address does not belong to the cluster with this id.
     init(
-        to address: BrokerAddress, tls: TLSContext?, _ settings: ClientSettings, host: ByteString,
-        _ check: (String) throws -> Void
+        to address: BrokerAddress, of cluster: String, tls: TLSContext?, _ settings: ClientSettings, host: ByteString
     ) throws {
         socket = try BlockingConnection(
             host: address.host, port: address.port, timeoutMilliseconds: settings.connectTimeoutMilliseconds, tls: tls)
         socket.timeoutMilliseconds = settings.requestTimeoutMilliseconds
         output.protocolHeader()
-        guard case .connectionStart(let server, let mechanisms, _) = try answer(),
-            server["product"]?.text == "Holdfast", let cluster = server["cluster_name"]?.text
-        else { throw SpoolProblem("\(address) is no AMQP port of Holdfast, or of an older version", isOutage: false) }
-        try check(cluster.description)
+        let greeting: AMQPMethod
+        do { greeting = try answer() } catch { throw SpoolProblem("\(error); it may be no AMQP port") }
+        guard case .connectionStart(let server, let mechanisms, _) = greeting,
+            server["cluster_name"]?.text == ByteString(cluster)
+        else { throw SpoolProblem("\(address) is no node of cluster \(cluster), or an older build", isOutage: false) }
         let usesCertificate = settings.login == nil && mechanisms.description.hasSuffix("EXTERNAL")
         let secret = "\0\(settings.login?.user ?? "guest")\0\(settings.login?.password ?? "guest")"
         let capabilities: FieldTable = ["connection.blocked": .bool(true), "authentication_failure_close": .bool(true)]

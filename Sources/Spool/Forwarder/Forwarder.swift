@@ -1,5 +1,6 @@
 import Broker
 import Bytes
+import Records
 import SystemIO
 
 /// Moves the records of one route to the cluster, in rounds, on a thread of its own.
@@ -8,10 +9,16 @@ import SystemIO
 /// The next round begins only when that deletion is on disk. So only the newest progress record can name records that
 /// the spool still has.
 final class Forwarder {
-    /// Size of a round, in bytes. It adapts to the link, so that a transaction stays far below its timeout.
-    private static let roundBytes = (256 << 10)...(32 << 20)
-    /// Pause after a round that was not full, unless acknowledgements wait. It makes transactions fewer and larger.
+    /// Bounds for `budget`, in bytes.
+    private static let roundBytes = (16 << 10)...(32 << 20)
+    /// Largest budget at the start of a session. It is about the largest batch that producers make by default.
+    private static let firstBudget = 1 << 20
+    /// Pause after a round of less than `lingerBytes`, unless acknowledgements wait. It makes transactions fewer.
     private static let lingerNanoseconds: UInt64 = 20_000_000
+    private static let lingerBytes = 128 << 10
+    /// Most records of a partition that go one by one in a round.
+    private static let maximumSingles = 4_096
+    private static let postponeNanoseconds: UInt64 = 500_000_000
 
     /// After a refusal, a partition's records before `end` go one by one, at most `window` in a round.
     private struct Caution {
@@ -27,8 +34,16 @@ final class Forwarder {
     private let logger: LineLogger
     private var sender: (any Sender)?
     private var cautions: [PartitionKey: Caution] = [:]
+    /// Partitions that the cluster refuses for now. They are tried again at `due`, in monotonic nanoseconds.
+    private var postponed: [PartitionKey: (due: UInt64, reason: String)] = [:]
+    /// Reason for a postponed partition that was reported last.
+    private var holdUp: String?
     private var last: PartitionKey?
-    private var budget = 1 << 20
+    /// Size of a round, in bytes. It adapts to the link and to quotas, so that a transaction does not time out.
+    private var budget = Forwarder.firstBudget
+    /// Whether a batch that is larger than `budget` is divided. That is so from a slow or failed round on, until
+    /// rounds are large again.
+    private var isSlow = false
     /// Attempts that have failed in a row; nil while the cluster answers.
     private var failures: Int? = 0
 
@@ -48,8 +63,7 @@ final class Forwarder {
                 store.report(SpoolProblem(error))
             }
             let count = failures ?? 0
-            failures = count + 1
-            budget = max(budget / 4, Self.roundBytes.lowerBound)
+            (failures, budget) = (count + 1, min(budget, Self.firstBudget))
             SystemClock.sleep(nanoseconds: 30_000_000 << UInt64(min(count, 4)))
         }
     }
@@ -66,12 +80,25 @@ final class Forwarder {
         while true {
             let work = store.awaitWork(after: last)
             try sender.prepare(for: work)
-            let bytes = work.lanes.isEmpty ? 0 : try deliver(work.lanes, by: sender)
+            let now = SystemClock.monotonicNanoseconds
+            let lanes = work.lanes.filter { postponed[$0.key]?.due ?? 0 <= now }
+            if lanes.isEmpty { last = work.lanes.last?.key ?? last }
+            let bytes = lanes.isEmpty ? 0 : try deliver(lanes, by: sender)
             if failures.take() != nil { store.report(nil) }
-            if bytes < Self.roundBytes.lowerBound / 2, cautions.isEmpty, !settings.isThrough, work.wanted.isEmpty {
+            reportHoldUp(now: now)
+            let isInHurry = settings.isThrough || !cautions.isEmpty || bytes >= min(Self.lingerBytes, budget / 2)
+            if !work.lanes.isEmpty, lanes.isEmpty || !isInHurry {
                 SystemClock.sleep(nanoseconds: Self.lingerNanoseconds)
             }
         }
+    }
+
+    private func reportHoldUp(now: UInt64) {
+        // A partition that was not tried again for long has been deleted or emptied here.
+        postponed = postponed.filter { $0.value.due + 10 * Self.postponeNanoseconds > now }
+        let reason = postponed.values.map(\.reason).min()
+        if reason != holdUp { store.report(holdUp: reason) }
+        holdUp = reason
     }
 
     private func makeSender() throws -> any Sender {
@@ -111,26 +138,40 @@ final class Forwarder {
         var parcels = zip(lanes, try store.read(places, total: budget)).compactMap(parcel)
         let bytes = parcels.reduce(0) { $0 + $1.pieces.reduce(0) { $0 + $1.bytes.count } }
         let began = SystemClock.monotonicNanoseconds
-        try transactions.during { try sender.send(&parcels) }
-        let milliseconds = (SystemClock.monotonicNanoseconds - began) / 1_000_000
-        if milliseconds > 2_000 { budget = max(budget / 2, Self.roundBytes.lowerBound) }
-        if milliseconds < 500, bytes > budget / 4 { budget = min(budget * 2, Self.roundBytes.upperBound) }
-        try store.settle(parcels.map(settlement))
+        do {
+            defer { adapt(to: bytes, in: SystemClock.monotonicNanoseconds - began) }
+            try transactions.during { try sender.send(&parcels) }
+        }
+        try store.settle(try parcels.map(settlement))
         last = parcels.last { $0.taken > 0 }?.lane.key ?? parcels.first?.lane.key ?? lanes[0].key
         return bytes
+    }
+
+    /// Aims at rounds of half a second to two. Failed rounds count, too: they may have timed out.
+    private func adapt(to bytes: Int, in nanoseconds: UInt64) {
+        let seconds = Double(nanoseconds) / 1e9
+        if seconds > 2 {
+            (budget, isSlow) = (max(Int(Double(min(bytes, budget)) / seconds), Self.roundBytes.lowerBound), true)
+        } else if seconds < 0.5, bytes > budget / 4 {
+            // Dead letters of one round must fit into the space that a full spool keeps free.
+            budget = min(budget * 2, Self.roundBytes.upperBound, settings.segmentBytes)
+            if budget >= Self.firstBudget { isSlow = false }
+        }
     }
 
     private func caution(of lane: Lane) -> Caution? { cautions[lane.key].flatMap { $0.end > lane.start ? $0 : nil } }
 
     private func parcel(_ lane: Lane, _ stored: StoredBatches) -> Parcel? {
         guard let end = stored.end else { return nil }
-        // Singles are also needed if the first records of a batch have left already.
-        guard let first = stored.pieces.first, caution(of: lane) != nil || first.offsets.lowerBound < lane.start else {
-            return Parcel(lane: lane, pieces: stored.pieces, end: end)
-        }
-        let window = caution(of: lane)?.window ?? 1_000
+        let caution = caution(of: lane)
+        // A batch is also divided if its first records have left already.
+        guard let first = stored.pieces.first,
+            caution != nil || first.offsets.lowerBound < lane.start || isSlow && first.bytes.count > budget
+        else { return Parcel(lane: lane, pieces: stored.pieces, end: end) }
+        let fitting = budget / (first.bytes.count / first.offsets.count + RecordBatchHeader.size)
+        let window = max(min(caution?.window ?? Self.maximumSingles, fitting), 1)
         var singles: [Piece] = []
-        for piece in stored.pieces where singles.count < window && (singles.isEmpty || caution(of: lane) != nil) {
+        for piece in stored.pieces where singles.count < window && (singles.isEmpty || caution != nil) {
             do {
                 singles += try piece.singles(from: lane.start, limit: window - singles.count)
             } catch {
@@ -141,27 +182,31 @@ final class Forwarder {
         return Parcel(lane: lane, pieces: singles, end: singles.last?.offsets.upperBound ?? end)
     }
 
-    private func settlement(_ parcel: Parcel) -> Settlement {
+    private func settlement(_ parcel: Parcel) throws -> Settlement {
         let (lane, taken, rest) = (parcel.lane, parcel.pieces[..<parcel.taken], parcel.pieces[parcel.taken...])
         var settlement = Settlement(key: lane.key, end: max(rest.first?.offsets.lowerBound ?? parcel.end, lane.start))
         settlement.deliveredRecords = taken.reduce(0) { $0 + $1.offsets.count } - parcel.returned.count
         settlement.deliveredBytes = taken.reduce(0) { $0 + $1.bytes.count }
         if !parcel.returned.isEmpty {
-            settlement.deadLetters.add(parcel.returned, of: lane, reason: "the mandatory message reaches no queue")
+            try settlement.deadLetters.add(parcel.returned, of: lane, reason: "the mandatory message reaches no queue")
         }
         var caution = caution(of: lane)
+        postponed[lane.key] = nil
         switch parcel.refusal {
-        case nil: caution = caution.map { Caution(end: $0.end, window: min($0.window * 2, 4_096)) }
+        case .forNow(let reason):
+            let due = SystemClock.monotonicNanoseconds + Self.postponeNanoseconds
+            postponed[lane.key] = (due, "topic '\(lane.topic)' takes no records now: \(reason)")
+        case nil: caution = caution.map { Caution(end: $0.end, window: min($0.window * 2, Self.maximumSingles)) }
         case .all(let reason):
-            for piece in rest { settlement.deadLetters.add(piece, of: lane, reason: reason) }
+            for piece in rest { try settlement.deadLetters.add(piece, of: lane, reason: reason) }
             settlement.end = parcel.end
         case .one(let count, let reason):
             let suspects = rest.prefix(count).reduce(0) { $0 + $1.offsets.count }
             if suspects == 1 || parcel.isIndivisible, let piece = rest.first {
-                settlement.deadLetters.add(piece, of: lane, reason: reason)
+                try settlement.deadLetters.add(piece, of: lane, reason: reason)
                 settlement.end = piece.offsets.upperBound
             }
-            caution = Caution(end: max(parcel.end, caution?.end ?? 0), window: min(max(suspects / 2, 1), 4_096))
+            caution = Caution(end: max(parcel.end, caution?.end ?? 0), window: max(suspects / 2, 1))
         }
         cautions[lane.key] = caution.flatMap { $0.end > settlement.end ? $0 : nil }
         return settlement

@@ -41,6 +41,8 @@ final class LocalStore {
 
     func report(_ problem: SpoolProblem?) { calls.post { [route] in $0.report(problem, of: route) } }
 
+    func report(holdUp: String?) { calls.post { [route] in $0.report(holdUp: holdUp, of: route) } }
+
     func awaitWork(after last: PartitionKey?) -> Work { call { [route] in $0.awaitWork(of: route, after: last, $1) } }
 
     func settle(_ settlements: [Settlement]) throws {
@@ -50,7 +52,8 @@ final class LocalStore {
     /// Reads committed records of several partitions, each from `offset` on and about `bytes` at most. Together they
     /// have about `total` bytes at most, so the later partitions may get none.
     func read(_ places: [(lane: Lane, offset: Int64, bytes: Int)], total: Int) throws -> [StoredBatches] {
-        var request = FetchRequest(maxWaitMs: 0, minBytes: 0, maxBytes: Int32(total), isolationLevel: 1)
+        var request = FetchRequest(
+            maxWaitMs: 0, minBytes: 0, maxBytes: Int32(total), isolationLevel: 1, rackId: SpoolSettings.rack)
         for (lane, offset, bytes) in places {
             request.append(
                 topic: .empty, id: KafkaUUID(high: lane.topicID.high, low: lane.topicID.low),
@@ -89,8 +92,9 @@ extension KafkaErrorCode {
     /// Throws if this code is an error. `operation` says what has failed, for example "reading topic 'orders'".
     func require(_ operation: @autoclosure () -> String, _ message: String? = nil) throws {
         guard isError else { return }
-        let needsOperator = [.topicAuthorizationFailed, .transactionalIdAuthorizationFailed, .kafkaStorageError]
-            .contains(self)
+        let needsOperator = [
+            .topicAuthorizationFailed, .transactionalIdAuthorizationFailed, .kafkaStorageError, .notEnoughReplicas,
+        ].contains(self)
         throw SpoolProblem("\(operation()): \(explained(message))", isOutage: !needsOperator)
     }
 

@@ -11,6 +11,7 @@ final class OutboxSender: Sender {
     /// No further piece joins a transaction that has this many messages or bytes. The cluster takes 10,000 and 32 MiB.
     private static let limit = (messages: 3_000, bytes: 4 << 20)
     private static let checkNanoseconds: UInt64 = 1_000_000_000
+    private static let maximumKnownMethods = 1_000
 
     private let host: ByteString
     private let settings: SpoolSettings
@@ -18,6 +19,8 @@ final class OutboxSender: Sender {
     private let tls: TLSContext?
     private var connection: AMQPConnection?
     private var name: ByteString = ""
+    /// Declarations that this session has carried out. Many clients repeat theirs before each message.
+    private var knownMethods: Set<ByteString> = []
     /// Number of attempts to connect. Each begins with the next address.
     private var attempts = 0
     /// Time of the next check of the connection, in monotonic nanoseconds. The check also serves as a heartbeat.
@@ -34,13 +37,14 @@ final class OutboxSender: Sender {
 
     /// An exclusive queue is the fence: the cluster grants it only when the last session's connection has ended.
     func open(as name: String) throws -> ByteSlice {
-        (connection, self.name) = (nil, ByteString(name))
+        (connection, self.name, knownMethods) = (nil, ByteString(name), [])
         guard !settings.amqpCluster.isEmpty else {
             throw SpoolProblem("messages of AMQP clients wait; start the spool with --to-amqp", isOutage: false)
         }
         attempts += 1
         let address = settings.amqpCluster[attempts % settings.amqpCluster.count]
-        let opened = try AMQPConnection(to: address, tls: tls, settings.client, host: host, file.require(cluster:))
+        guard let cluster = file.cluster else { throw SpoolProblem("the spool has not reached --to yet") }
+        let opened = try AMQPConnection(to: address, of: cluster, tls: tls, settings.client, host: host)
         do {
             try opened.ask(.queueDeclare(name: ByteString(name + ".lock"), options: .exclusive))
             let arguments: FieldTable = ["x-max-length": .int32(1), "x-delivery-limit": .int32(-1)]
@@ -78,11 +82,24 @@ final class OutboxSender: Sender {
         var (messages, bytes, count) = (0, 0, 0)
         do {
             var mandatory: [(record: Record, message: QueueMessage)] = []
-            for piece in parcel.pieces where messages < Self.limit.messages && bytes < Self.limit.bytes {
+            while count < parcel.pieces.count, messages < Self.limit.messages, bytes < Self.limit.bytes {
+                let piece = parcel.pieces[count]
                 count += 1
-                (messages, bytes) = (messages + piece.offsets.count, bytes + piece.bytes.count)
-                for record in try records(of: piece) {
-                    if let message = try pass(record, to: connection) { mandatory.append((record, message)) }
+                let records = try records(of: piece)
+                // The cluster routes at the commit. So a new declaration must wait until earlier messages have it.
+                if records.count > 1, records.contains(where: isNewMethod) {
+                    count -= 1
+                    parcel.pieces.replaceSubrange(count...count, with: try piece.singles(from: 0, limit: .max))
+                    continue
+                }
+                if messages > 0, records.contains(where: isNewMethod) {
+                    count -= 1
+                    break
+                }
+                for record in records {
+                    guard let (message, kind) = try pass(record, to: connection) else { continue }
+                    (messages, bytes) = (messages + 1, bytes + message.body.count + message.properties.count)
+                    if kind == .mandatory { mandatory.append((record, message)) }
                 }
             }
             parcel.taken = count
@@ -108,18 +125,24 @@ final class OutboxSender: Sender {
         do { return try piece.records() } catch { throw try current().closeChannel(because: "\(error)") }
     }
 
-    /// Publishes the record's message, or carries out its declaration. Returns the message if it is mandatory.
-    private func pass(_ record: Record, to connection: AMQPConnection) throws -> QueueMessage? {
+    private func isNewMethod(_ record: Record) -> Bool {
+        record.key?.text == Outbox.Kind.method.rawValue && !knownMethods.contains(ByteString(record.value ?? .empty))
+    }
+
+    /// Publishes the record's message and returns it, or carries out its declaration.
+    private func pass(_ record: Record, to connection: AMQPConnection) throws -> (QueueMessage, Outbox.Kind)? {
         let message = QueueMessage.read(record, of: Outbox.name(of: host).name).0
         let kind = record.key.flatMap { Outbox.Kind(rawValue: $0.text) }
-        if kind == .publish || kind == .mandatory {
+        if let kind, kind != .method {
             connection.publish(message, isMandatory: kind == .mandatory)
-            return kind == .mandatory ? message : nil
+            return (message, kind)
         }
         guard kind == .method, case .success(let method) = Result(catching: { try AMQPMethod(message.body) }),
             Outbox.keeps(method)
         else { throw try connection.closeChannel(because: "the record was not written by an AMQP client") }
         try connection.ask(method)
+        if knownMethods.count == Self.maximumKnownMethods { knownMethods = [] }
+        knownMethods.insert(ByteString(message.body))
         return nil
     }
 }

@@ -9,10 +9,12 @@ struct Parcel {
         case one(among: Int, reason: String)
         /// The cluster refuses every record of this topic.
         case all(reason: String)
+        /// The cluster takes no records of this topic now, but will do so later.
+        case forNow(reason: String)
     }
 
     let lane: Lane
-    let pieces: [Piece]
+    var pieces: [Piece]
     /// Offset after all that was read for this parcel. Markers and aborted records may follow the last piece.
     let end: Int64
     /// True if the only piece is a batch whose records do not decode. It is delivered or refused as a whole.

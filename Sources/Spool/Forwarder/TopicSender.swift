@@ -30,6 +30,8 @@ final class TopicSender: Sender {
     private let file: SpoolFile
     private(set) var name = ""
     private var producer: (id: Int64, epoch: Int16) = (-1, -1)
+    /// Size of the largest batch that fits into a request, in bytes.
+    private var largestBatch = Int.max
     private var sequences: [Place: Int32] = [:]
     /// Number of partitions of the cluster's topics, as far as this session has asked.
     var partitionCounts: [String: Int] = [:]
@@ -48,7 +50,12 @@ final class TopicSender: Sender {
     func open(as name: String) throws -> ByteSlice {
         (self.name, sequences, partitionCounts) = (name, [:], [:])
         try cluster.open()
-        try file.require(cluster: try cluster.ask(MetadataRequest(topics: []), MetadataResponse.self).clusterId ?? "")
+        let metadata = try cluster.ask(MetadataRequest(topics: []), MetadataResponse.self)
+        if metadata.brokers.contains(where: { $0.rack == SpoolSettings.rack }) {
+            throw SpoolProblem("--to is the address of a spool, not of a cluster", isOutage: false)
+        }
+        try file.require(cluster: metadata.clusterId ?? "")
+        largestBatch = try largestRequest(of: metadata.controllerId).map { $0 - 2_048 } ?? .max
         // The new epoch aborts an open transaction of the last session, and fences its late requests.
         let granted = try cluster.ask(
             InitProducerIdRequest(transactionalId: name, transactionTimeoutMs: Self.transactionMilliseconds),
@@ -63,6 +70,15 @@ final class TopicSender: Sender {
             throw SpoolProblem("topic '\(name)', which has the spool's progress: \(reason)", isOutage: false)
         }
         return try lastProgress()
+    }
+
+    /// Size in bytes above which the node closes the connection instead of answering; nil if the spool may not ask.
+    private func largestRequest(of broker: Int32) throws -> Int? {
+        let request = DescribeConfigsRequest(resources: [
+            .init(resourceType: 4, resourceName: "\(broker)", configurationKeys: ["socket.request.max.bytes"])
+        ])
+        let response = try cluster.ask(request, DescribeConfigsResponse.self)
+        return response.results.first?.configs.first?.value.flatMap { Int($0) }
     }
 
     /// Searches backwards from the end of the topic, in growing steps: aborted transactions may follow the record.
@@ -116,6 +132,12 @@ final class TopicSender: Sender {
         var unanswered: [(parcel: Int, place: Place)] = []
         for (parcel, place) in places {
             for piece in parcels[parcel].pieces where parcels[parcel].refusal == nil {
+                guard piece.bytes.count <= largestBatch else {
+                    try takeAnswers(&unanswered, &parcels)
+                    let reason = "\(piece.bytes.count) bytes do not fit into the cluster's max-request-bytes"
+                    parcels[parcel].refusal = parcels[parcel].refusal ?? .one(among: 1, reason: reason)
+                    break
+                }
                 try produce(piece.bytes, count: piece.offsets.count, to: place)
                 unanswered.append((parcel, place))
                 if unanswered.count == Self.window { try takeAnswers(&unanswered, &parcels) }
@@ -165,7 +187,9 @@ final class TopicSender: Sender {
     }
 
     private func answer() throws -> ProduceResponse.Partition {
-        guard let result = try cluster.receive(ProduceResponse.self).partitions.first else {
+        let response = try cluster.receive(ProduceResponse.self)
+        cluster.throttleMilliseconds = Int(min(max(response.throttleTimeMs, 0), Self.transactionMilliseconds))
+        guard let result = response.partitions.first else {
             throw SpoolProblem("the cluster's answer to a produce request is empty")
         }
         return result
@@ -180,8 +204,10 @@ final class TopicSender: Sender {
                 if result.errorCode.isError { continue }
                 throw SpoolProblem("topic '\(place.topic)' has taken a batch after a refused one")
             }
-            if Self.finalErrors.contains(result.errorCode) {
-                parcels[parcel].refusal = .one(among: 1, reason: result.errorCode.explained(result.errorMessage))
+            let isFinal = Self.finalErrors.contains(result.errorCode)
+            if isFinal || result.errorCode == .notEnoughReplicas {
+                let reason = result.errorCode.explained(result.errorMessage)
+                parcels[parcel].refusal = isFinal ? .one(among: 1, reason: reason) : .forNow(reason: reason)
                 let refused = parcels[parcel].pieces[parcels[parcel].taken]
                 sequences[place] = try RecordBatchHeader(refused.bytes).baseSequence
             } else {

@@ -18,10 +18,19 @@ struct Settlement: Sendable {
 extension Backlog {
     /// Topics are copied from the cluster without a client's request only while the spool has fewer than this.
     private static let maximumCopiedTopics = 10_000
+    /// Most waits of 100 ms for room for dead letters.
+    private static let maximumWaits = 60
 
     /// Stores the dead letters, then deletes the records that have left. The answer is nil unless that has failed.
-    func settle(_ settlements: [Settlement], _ answer: @escaping (SpoolProblem?) -> Void) {
+    func settle(_ settlements: [Settlement], waits: Int = 0, _ answer: @escaping (SpoolProblem?) -> Void) {
         let letters = settlements.flatMap(\.deadLetters.batches)
+        // Earlier deletions free their files with a delay. Waiting for ever could stop a spool that is really full.
+        if !letters.isEmpty, waits < Self.maximumWaits, replica.diskSpace?.space.free ?? .max < settings.segmentBytes {
+            loop.schedule(afterNanoseconds: 100_000_000) { [unowned self] in
+                settle(settlements, waits: waits + 1, answer)
+            }
+            return
+        }
         let deadTopic = broker.topicNumber(named: Self.deadLetterTopic)
         if !letters.isEmpty, deadTopic == nil {
             return hub.propose([deadLetterTopicCreation], deadline: .max) { [unowned self] outcomes in

@@ -11,7 +11,7 @@ struct SpoolMeter {
     fileprivate static let sampleCount = 21
 
     /// Counts since the process began.
-    fileprivate var deliveredRecords: UInt64 = 0
+    fileprivate(set) var deliveredRecords: UInt64 = 0
     fileprivate var deliveredBytes: UInt64 = 0
     fileprivate var refusedRecords: UInt64 = 0
     fileprivate var lastRefusal: String?
@@ -47,8 +47,7 @@ extension Backlog: SpoolReporter {
     func measure() {
         if meter.samples.count == SpoolMeter.sampleCount { meter.samples.removeFirst() }
         meter.samples.append((hub.now, meter.deliveredRecords, size(of: routes.values.flatMap(\.waiting)).records))
-        let index = deliveredIndex + 1
-        guard index <= replica.appliedIndex else { return meter.oldest = (0, nil) }
+        guard let index = oldestEntries.map(\.index).min() else { return meter.oldest = (0, nil) }
         guard index != meter.oldest.index else { return }
         meter.oldest.index = index
         replica.readTime(ofEntry: index) { [unowned self] in if meter.oldest.index == index { meter.oldest.time = $0 } }
@@ -82,8 +81,12 @@ extension Backlog: SpoolReporter {
     /// What keeps records from leaving, for each route that has a problem.
     private var problems: [(route: Route, problem: SpoolProblem)] {
         if routes.isEmpty { return [(.topics, SpoolProblem("the spool is starting"))] }
-        return routes.compactMap { route, state in state.problem.map { (route, $0) } }.sorted { "\($0.0)" > "\($1.0)" }
+        return routes.sorted { "\($0.key)" > "\($1.key)" }.compactMap { route, state in
+            (state.problem ?? state.holdUp.map { SpoolProblem($0, isOutage: false) }).map { (route, $0) }
+        }
     }
+
+    private var isReachable: Bool { routes[.topics].map { $0.problem?.isOutage != true } ?? false }
 
     var document: JSONValue {
         let (figures, problems) = (figures, problems)
@@ -93,16 +96,18 @@ extension Backlog: SpoolReporter {
         ]
         let refused: [(String, JSONValue)] = [
             ("records", .integer(figures.deadLetters)), ("topic", .string(Self.deadLetterTopic)),
-            ("lastReason", meter.lastRefusal.map { .string($0) } ?? .null),
+            ("lastReason", meter.lastRefusal.flatMap { figures.deadLetters > 0 ? .string($0) : nil } ?? .null),
         ]
         var members: [(String, JSONValue)] = [
             ("cluster", file.cluster.map { .string($0) } ?? .null),
-            ("reachable", .bool(!problems.contains { $0.problem.isOutage })), ("delivering", .bool(problems.isEmpty)),
+            ("reachable", .bool(isReachable)), ("delivering", .bool(problems.isEmpty)),
             ("problems", .array(problems.map { .string("\($0.route): \($0.problem)") })),
             ("acknowledgedBy", .string(hub.holdsAcknowledgements ? "cluster" : "local-disk")),
-            ("through", .bool(settings.isThrough)), ("waiting", .object(waiting)), ("refused", .object(refused)),
+            ("through", .bool(settings.isThrough)),
+            ("waiting", routes.isEmpty ? .null : .object(waiting)), ("refused", .object(refused)),
         ]
         members += [
+            ("names", .array(file.names.map { .string($0) })), ("listen", .string("\(address)")),
             ("deliveredRecords", .integer(Int64(clamping: meter.deliveredRecords))),
             ("recordsPerSecond", .integer(figures.recordsPerSecond)),
             ("secondsUntilEmpty", figures.secondsUntilEmpty.map { .integer($0) } ?? .null),
@@ -113,9 +118,9 @@ extension Backlog: SpoolReporter {
     }
 
     func addMetrics(to page: inout MetricsPage) {
+        if routes.isEmpty { return }
         let (figures, problems) = (figures, problems)
         func gauge(_ name: String, _ help: String, _ value: Int64) { page.gauge("holdfast_spool_" + name, help, value) }
-        let isReachable = !problems.contains { $0.problem.isOutage }
         gauge("cluster_reachable", "1 while the cluster answers", isReachable ? 1 : 0)
         gauge("delivering", "1 while the cluster takes records from this spool", problems.isEmpty ? 1 : 0)
         gauge(

@@ -44,28 +44,43 @@ final class Backlog {
         var problem: SpoolProblem? = SpoolProblem("the first connection is being opened")
         /// Time when the problems began, in monotonic nanoseconds; nil until the first attempt has ended.
         var problemSince: UInt64?
+        /// Reason why some partitions wait, while the others are delivered.
+        var holdUp: String?
     }
 
     let settings: SpoolSettings
     let file: SpoolFile
     let hub: GatewayHub
     let logger: LineLogger
-    private let loop: EventLoop
+    /// Address for Kafka clients.
+    let address: Address
+    let loop: EventLoop
     /// Empty until the node has applied its log.
     private(set) var routes: [Route: RouteState] = [:]
     var meter = SpoolMeter()
+    private var refusals = RefusalFilter()
     private var creations: [(names: [String], proceed: () -> Void)] = []
     /// Applied index at the last tick. The spool has caught up if it has delivered everything up to there.
     private var tickIndex: UInt64 = 0
+    /// Number of delivered records when the cluster went away; nil if the spool has caught up since.
+    private var deliveredAtOutage: UInt64?
 
-    init(_ server: HoldfastServer, _ settings: SpoolSettings, _ file: SpoolFile) {
-        (self.settings, self.file) = (settings, file)
+    init(_ server: HoldfastServer, _ settings: SpoolSettings, _ file: SpoolFile, at address: Address) {
+        (self.settings, self.file, self.address) = (settings, file, address)
         (hub, logger, loop) = (server.gateways, server.logger, server.loop)
         if settings.isThrough { hub.hold = AcknowledgementHold() }
         server.kafka.beforeCreating = { [unowned self] names, proceed in
             if isAway(.topics) { return proceed() }
             creations.append((names, proceed))
             offerWork(.topics)
+        }
+        server.kafka.mayFetch = { [unowned self] topic, rack in
+            // A consumer would get only the records that happen to wait, and no sign that it misses all others.
+            if rack == SpoolSettings.rack || route(ofTopic: topic) == nil { return true }
+            if refusals.shouldLog("fetch", now: hub.now) {
+                logger.warning("refused a consumer: this is a spool, and consumers must connect to the cluster")
+            }
+            return false
         }
         let before = replica.onApplied
         replica.onApplied = { [unowned self] changes in
@@ -143,11 +158,16 @@ final class Backlog {
         (0..<UInt32(broker.partitionCount(ofTopic: number) ?? 0)).map { PartitionKey(topic: number, partition: $0) }
     }
 
-    /// Highest log index up to which all records have left the spool.
-    var deliveredIndex: UInt64 {
-        routes.values.lazy.flatMap(\.waiting).reduce(replica.appliedIndex) { index, key in
-            broker.partition(key)?.lowestLiveIndex.map { min(index, $0 - 1) } ?? index
-        }
+    /// Each waiting partition, and the oldest log entry that it needs.
+    var oldestEntries: [(key: PartitionKey, index: UInt64)] {
+        routes.values.flatMap(\.waiting).compactMap { key in broker.partition(key)?.lowestLiveIndex.map { (key, $0) } }
+    }
+
+    /// Highest log index that may be acknowledged as delivered. An open transaction holds it back only if a producer
+    /// waits for records behind it.
+    private var deliveredIndex: UInt64 {
+        let counted = oldestEntries.filter { isReady($0.key) || $0.index <= hub.hold?.awaited[$0.key] ?? 0 }
+        return counted.map { $0.index - 1 }.min() ?? replica.appliedIndex
     }
 
     /// Whether the partition has records that no open transaction holds back.
@@ -207,6 +227,11 @@ final class Backlog {
         routes[route] = state
     }
 
+    func report(holdUp: String?, of route: Route) {
+        if let holdUp { logger.warning("some records wait", ["to": route, "reason": holdUp]) }
+        routes[route]?.holdUp = holdUp
+    }
+
     private func isOverdue(_ since: UInt64?) -> Bool {
         since.map { $0 == 0 || hub.now - $0 >= UInt64(settings.awayMilliseconds) * 1_000_000 } ?? false
     }
@@ -218,11 +243,25 @@ final class Backlog {
     private func tick() {
         for route in routes.keys { offerWork(route, evenIfEmpty: true) }
         if isAway(.topics) { proceedWithCreations(creations.count) }
+        logOutage()
         if let hold = hub.hold { steer(hold) }
         measure()
         tickIndex = replica.appliedIndex
         loop.schedule(afterNanoseconds: Self.tickNanoseconds) { [unowned self] in tick() }
     }
+
+    /// Logs when the cluster begins to count as away, and when the spool has caught up after that.
+    private func logOutage() {
+        if deliveredAtOutage == nil, isAway(.topics), let problem = routes[.topics]?.problem, problem.isOutage {
+            logger.warning("the cluster is away; records stay on this disk", ["reason": problem])
+            deliveredAtOutage = meter.deliveredRecords
+        } else if let before = deliveredAtOutage, hasCaughtUp {
+            logger.info("the spool has caught up", ["records": meter.deliveredRecords - before])
+            deliveredAtOutage = nil
+        }
+    }
+
+    private var hasCaughtUp: Bool { routes.values.allSatisfy { $0.problem == nil } && deliveredIndex >= tickIndex }
 
     /// Acknowledges by the local disk from when the cluster is away until the spool has caught up. New records must
     /// wait behind the old ones, and their producers would time out meanwhile.
@@ -231,7 +270,7 @@ final class Backlog {
             guard isOverdue(hold.oldestSince) || routes.keys.contains(where: isAway) else { return }
             logger.warning("acknowledgements now come from the local disk")
         } else {
-            guard deliveredIndex >= tickIndex, routes.values.allSatisfy({ $0.problem == nil }) else { return }
+            guard hasCaughtUp else { return }
             logger.info("acknowledgements come from the cluster again")
         }
         hold.turn(on: !hold.isOn)

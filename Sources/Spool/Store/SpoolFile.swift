@@ -13,8 +13,6 @@ final class SpoolFile: Sendable {
     private static let clusterMember = "cluster"
 
     private let disk: SystemDisk
-    /// Cluster id of the spool's own node.
-    private let own: ClusterID
     private let accepted: ClusterID?
     private let members: Mutex<[String: String]>
 
@@ -38,8 +36,8 @@ final class SpoolFile: Sendable {
     private static func randomID() -> ClusterID { ClusterID(high: SystemEntropy().next(), low: SystemEntropy().next()) }
 
     /// `accepted` is a cluster that may take the place of the one in the file.
-    init(_ disk: SystemDisk, own: ClusterID, _ accepted: ClusterID?) throws {
-        (self.disk, self.own, self.accepted) = (disk, own, accepted)
+    init(_ disk: SystemDisk, _ accepted: ClusterID?) throws {
+        (self.disk, self.accepted) = (disk, accepted)
         let file = try disk.open(Self.fileName, .readOnly)
         defer { disk.close(file) }
         let text = try disk.read(file, offset: 0, count: Int(try disk.size(file))).text
@@ -60,7 +58,6 @@ final class SpoolFile: Sendable {
 
     /// Throws unless the spool may deliver to the cluster `id`. The first cluster that it reaches is remembered.
     func require(cluster id: String) throws {
-        if id == "\(own)" { throw SpoolProblem("the address of the cluster leads to this spool", isOutage: false) }
         let known = cluster
         if known == id { return }
         if let known, id != accepted.map({ "\($0)" }) {
@@ -70,6 +67,9 @@ final class SpoolFile: Sendable {
         }
         try set(Self.clusterMember, id)
     }
+
+    /// Names of all routes in the cluster, sorted.
+    var names: [String] { members.withLock { $0.filter { $0.key != Self.clusterMember }.values.sorted() } }
 
     /// Name of the route in the cluster: its transactional id, and the topic or queue that has its progress.
     func name(of route: Route) throws -> String { try members.withLock { $0["\(route)"] } ?? rename(route) }

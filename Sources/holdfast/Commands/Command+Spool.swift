@@ -30,8 +30,8 @@ extension Command {
             the cluster. The spool runs until it receives SIGTERM or SIGINT (Ctrl-C).
 
             An acknowledgement means: the record is fsynced on this machine's disk. If that disk is lost before the
-            record is delivered, the record is lost. With --through, it means: the cluster has the record. From when the
-            cluster is away until the spool has caught up, the local disk acknowledges then, too.
+            record is delivered, the record is lost. With --through, it means: the cluster has stored or refused the
+            record. But from when the cluster is away until the spool has caught up, the local disk acknowledges.
 
             Consumers with isolation.level=read_committed get each record once, in the order of its partition. Records
             that the cluster refuses for good stay in the spool's topic holdfast.spool.dead, with the reason.
@@ -45,7 +45,8 @@ extension Command {
             // A forwarder's thread may still run, so the process must end without exit handlers.
             endProcess(code: try Spool(node, settings).run())
         } catch {
-            throw .failed("\(error)")
+            guard case ServerFault.system = error else { throw .failed("\(error)") }
+            throw .failed("\(error)\nThe flags --listen, --admin-listen and --amqp-listen choose the spool's ports.")
         }
     }
 
@@ -53,6 +54,7 @@ extension Command {
         guard arguments.has("bootstrap") || arguments.has("context") else {
             throw .usage("--to is required: the Kafka addresses of the cluster")
         }
+        if let text = arguments.given("bootstrap") { _ = try Arguments.addresses(text, "--to") }
         let cluster = try KafkaCluster(arguments)
         var settings = SpoolSettings()
         (settings.cluster, settings.client) = (cluster.bootstrap, cluster.settings)
@@ -94,7 +96,7 @@ extension Command {
             "--node-id=1", "--peers=1=127.0.0.1:1", "--kafka-listen=\(try arguments.text("listen"))",
             "--amqp-listen=\(spool.amqpCluster.isEmpty ? "off" : try arguments.text("amqp-listen"))",
             "--segment-bytes=\(spool.segmentBytes)", "--max-request-bytes=\(spool.segmentBytes)",
-            "--snapshot-bytes=\(2 * spool.segmentBytes)", "--cache-bytes=\(16 << 20)", "--rewrite-check-ms=2000",
+            "--snapshot-bytes=\(spool.segmentBytes / 2)", "--cache-bytes=\(16 << 20)", "--rewrite-check-ms=2000",
             "--election-ms=50", "--heartbeat-ms=10",
         ]
         for flag in ["data", "default-partitions", "auto-create-topics", "amqp-vhosts", "admin-listen", "log-level"] {

@@ -6,6 +6,7 @@ enum SpoolText {
         func count(_ value: JSONValue?) -> String { Figures.grouped(Int(value?.int ?? 0)) }
         func size(_ value: JSONValue?) -> String { Figures.bytes(value?.int ?? 0) }
         let (waiting, refused) = (spool["waiting"] ?? .null, spool["refused"] ?? .null)
+        if waiting == .null { return "the spool is starting, and does not know yet what waits\n" }
         var rows = [["cluster", state(spool) + (spool["cluster"]?.text.map { " (id \($0))" } ?? "")]]
         rows += spool["problems"]?.elements.map { ["problem", $0.text ?? ""] } ?? []
         rows.append(["acknowledged by", acknowledgement(spool)])
@@ -17,10 +18,15 @@ enum SpoolText {
         }
         rows.append(["delivering", "\(count(spool["recordsPerSecond"])) records a second"])
         let fullness = spool["full"]?.flag == true ? "; FULL: producers are refused and try again" : ""
-        rows.append(["disk", "\(size(spool["logBytes"])) of \(size(spool["maxBytes"]))\(fullness)"])
+        rows.append(["files", "\(size(spool["logBytes"])) of \(size(spool["maxBytes"]))\(fullness)"])
         let place = refused["records"]?.int == 0 ? "" : ", in the spool's topic \(refused["topic"]?.text ?? "")"
         rows.append(["refused", "\(count(refused["records"])) records\(place)"])
         if let reason = refused["lastReason"]?.text { rows.append(["last refusal", reason]) }
+        if refused["records"]?.int != 0 {
+            let place = "\(refused["topic"]?.text ?? "") --bootstrap \(spool["listen"]?.text ?? "")"
+            rows.append(["to read them", "holdfast consume \(place)"])
+        }
+        rows += spool["names"]?.elements.map { ["progress is in", $0.text ?? ""] } ?? []
         return TextTable(rows: rows).text
     }
 
@@ -30,7 +36,7 @@ enum SpoolText {
     }
 
     private static func acknowledgement(_ spool: JSONValue) -> String {
-        if spool["acknowledgedBy"]?.text == "cluster" { return "the cluster: a majority of its nodes has the record" }
+        if spool["acknowledgedBy"]?.text == "cluster" { return "the cluster: it has stored or refused the record" }
         let end = spool["through"]?.flag == true ? ", until the spool has caught up" : ""
         return "this machine's disk alone (fsynced)\(end)"
     }
