@@ -297,6 +297,14 @@ def test_values_appear_live_as_json_text_or_hex_whatever_the_compression(cluster
     expect(value).to_contain_text("7b 22 69 64")
 
 
+def test_json_that_is_cut_or_begins_with_blanks_is_shown(cluster, tab):
+    create_topic(kafka_ports(cluster), "odd", 1)
+    produce(cluster, "odd", {"value": json.dumps({"quotes": '"' * 200_000})}, {"value": " " * 200 + "{}"})
+    tab.open(cluster.leader(), "topic?name=odd&open=0-0")
+    tab.shows_offsets([1, 0])
+    tab.sees("aside h3", "first 256 KiB of 391 KiB")
+
+
 def test_a_change_needs_a_confirmation_and_the_admin_token(cluster, tab):
     tab.open(follower(cluster), "topics")
     tab.press("Create topic")

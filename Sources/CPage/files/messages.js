@@ -124,19 +124,22 @@ function position(source, page, isOldestFirst) {
 const preview = (data, absent) => (data ? payloadOf(data).preview || muted("empty") : muted(absent));
 
 function list(source, { data, problem }) {
-  const { find, open } = route();
+  const { find, open, partition } = route();
   if (problem?.status || !data) return empty(problem ? sentence(problem.message) : "Reading…");
   if (!data.messages.length) {
     if (data.more) return empty("Nothing found so far", "There is more to search.");
+    if (source.partitions > MOST_PARTITIONS && !partition) {
+      return empty(`Nothing found in the first ${MOST_PARTITIONS} partitions`, "Choose a partition to see the others.");
+    }
     return find ? empty("No message matches") : empty("No messages", source.queue && "Acked messages are not shown.");
   }
   const mark = ({ transaction }) => transaction && transaction !== "committed" && [badge(transaction, "warning"), " "];
   const reason = ({ death }) => death && badge(death.reason, "critical");
-  const partition = (row) => muted(h("span.narrow-only", "p"), row.partition);
+  const place = (row) => muted(h("span.narrow-only", "p"), row.partition);
   const address = (message) => changed({ open: idOf(message) });
   return table([
     { title: "Offset", cell: (row) => h("a", { href: address(row) }, row.offset) },
-    source.partitions > 1 && { title: "Partition", look: "number", cell: partition },
+    source.partitions > 1 && { title: "Partition", look: "number", cell: place },
     { title: `Time (${ZONE})`, look: "time", cell: (row) => muted(recent(row.timestamp)) },
     data.messages.some((row) => row.key) && { title: "Key", look: "key mono", cell: (row) => preview(row.key, "none") },
     data.messages.some(reason) && { title: "Reason", cell: reason },

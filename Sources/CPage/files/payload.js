@@ -5,7 +5,8 @@ import { h } from "./dom.js";
 // Longer JSON gets no colours, because each token is an element.
 const MOST_TOKENS = 20_000;
 const DEEPEST_INDENT = 40;
-const TOKEN = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g;
+// A value may be cut inside a string. If the closing quote were required, each escaped quote would start a new search.
+const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}[\],:]|[^\s{}[\],:"]+/g;
 
 export class Payload {
   /** `bytes` is a Uint8Array. `isCut` says that the node has sent only the beginning. */
@@ -19,8 +20,8 @@ export class Payload {
   /** The beginning, for one line of a table. */
   get preview() {
     if (this.format === "hex") return h("span.muted", hex(this.bytes.subarray(0, 48)));
-    const start = this.text.slice(0, 200);
-    return this.format === "json" ? coloured(start.match(TOKEN), () => "") : start;
+    if (this.format === "text") return this.text.slice(0, 200);
+    return coloured(this.text.trimStart().slice(0, 200).match(TOKEN), () => "");
   }
 
   get hex() {
