@@ -80,11 +80,13 @@ final class Forwarder {
         while true {
             let work = store.awaitWork(after: last)
             try sender.prepare(for: work)
+            // After a failure, only a whole round shows that its cause has gone.
+            if failures == 0 { noteSuccess() }
             let now = SystemClock.monotonicNanoseconds
             let lanes = work.lanes.filter { postponed[$0.key]?.due ?? 0 <= now }
             if lanes.isEmpty { last = work.lanes.last?.key ?? last }
             let bytes = lanes.isEmpty ? 0 : try deliver(lanes, by: sender)
-            if failures.take() != nil { store.report(nil) }
+            noteSuccess()
             reportHoldUp(now: now)
             let isInHurry = settings.isThrough || !cautions.isEmpty || bytes >= min(Self.lingerBytes, budget / 2)
             if !work.lanes.isEmpty, lanes.isEmpty || !isInHurry {
@@ -92,6 +94,8 @@ final class Forwarder {
             }
         }
     }
+
+    private func noteSuccess() { if failures.take() != nil { store.report(nil) } }
 
     private func reportHoldUp(now: UInt64) {
         // A partition that was not tried again for long has been deleted or emptied here.
