@@ -7,6 +7,7 @@ makes the requests in `POLLS`.
 import http.client
 import json
 import multiprocessing
+import operator
 import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -21,6 +22,8 @@ from wire import Connection, batch, create_topic, produce_to_leader
 
 POLL_SECONDS = 2
 PAGES = 50
+# Time in which the nodes do all work for one poll, also what they begin after the answer.
+WINDOW_SECONDS = 0.6
 # Requests that each view repeats, by the view's address. {topic} is a topic; {end} is where its last answer ended.
 POLLS = {
     "overview": ("overview", "groups?sort=lag&limit=4", "queues?sort=messages&limit=4"),
@@ -61,17 +64,29 @@ def processor_nanoseconds(node):
     return sum(int(path.read_text().split()[0]) for path in Path(f"/proc/{node.pid}/task").glob("*/schedstat"))
 
 
-def percent_of_a_core(cluster, page, rounds):
-    """Load of each node while `page` is open, if it is not None. New records arrive before each poll."""
+def nanoseconds_used(cluster, action):
+    """Processor time of each node in a window that begins with `action`."""
+    before, end = list(map(processor_nanoseconds, cluster.nodes)), time.monotonic() + WINDOW_SECONDS
+    action()
+    time.sleep(max(0, end - time.monotonic()))
+    return [processor_nanoseconds(node) - used for node, used in zip(cluster.nodes, before)]
+
+
+def load_of(cluster, page, rounds):
+    """(Idle load, load that `page` adds) of each node, in percent of a core. New records arrive before each poll.
+
+    The idle load of a node drifts by more than a page costs. So each poll is compared with the moment before it.
+    """
     ports, records = [node.kafka_port for node in cluster.nodes], batch([bytes(200)] * 50)
-    before, began = list(map(processor_nanoseconds, cluster.nodes)), time.monotonic()
-    for number in range(rounds):
+    idle, busy = [], []
+    for _ in range(rounds):
         produce_to_leader(ports, TOPIC, 0, records)
-        if page is not None:
-            page.poll()
-        time.sleep(max(0, began + (number + 1) * POLL_SECONDS - time.monotonic()))
-    seconds = time.monotonic() - began
-    return [(processor_nanoseconds(node) - used) / seconds / 1e7 for node, used in zip(cluster.nodes, before)]
+        time.sleep(POLL_SECONDS - 2 * WINDOW_SECONDS)
+        idle.append(nanoseconds_used(cluster, lambda: None))
+        busy.append(nanoseconds_used(cluster, page.poll))
+    return [(statistics.median(calm) / WINDOW_SECONDS / 1e7,
+             statistics.median(map(operator.sub, polled, calm)) / POLL_SECONDS / 1e7)
+            for calm, polled in zip(zip(*idle), zip(*busy))]
 
 
 def replay(node, closing):
@@ -142,21 +157,19 @@ class OpenPages:
         """Load of each node, by view. The page is open on a follower, so that questions to the leader count, too."""
         rounds, leader = self.scaled(5, 1), leader_of(cluster)
         follower = next(node for node in cluster.nodes if node is not leader)
-        # The nodes first finish what the new topics have started, such as a snapshot.
-        percent_of_a_core(cluster, None, rounds)
-        load = {"": percent_of_a_core(cluster, None, rounds)}
+        load = {}
         for view in POLLS:
             page = Page(follower, view)
-            load[view] = percent_of_a_core(cluster, page, rounds)
+            load[view] = load_of(cluster, page, rounds)
             page.close()
         return load
 
     def row_o(self):
         seen = self.raw["o"]
         for view in POLLS:
-            ours, calm = max(zip(seen["load"][view], seen["load"][""]), key=lambda pair: pair[0] - pair[1])
+            idle, added = max(seen["load"][view], key=lambda pair: pair[1])
             self.row(f"(o) {seen['topics']:,} topics, one page on {view.partition('?')[0]}: load added",
-                     f"{ours - calm:.2f} % of a core", "< 1 %", ours - calm < 1, f"{calm:.2f} %", ours / calm)
+                     f"{added:.2f} % of a core", "< 1 %", added < 1, f"{idle:.2f} %", (idle + added) / idle)
         for label, key, most in (("median", "median_us", 1.1), ("99th percentile", "p99_us", 1.25)):
             ours, calm = (statistics.median(result[key] for result in seen[name]) for name in ("with", "without"))
             self.row(f"(o) producer beside {PAGES} pages: {label}", f"{ours:.0f} µs", f"≤ {most} × without",
