@@ -20,6 +20,7 @@ extension Flag {
     /// Like `kafkaCluster`, for a spool: it has no default cluster, and never gives up.
     static let spoolCluster = about([Flag("bootstrap", "HOST:PORT,...", "Kafka addresses of some nodes", alias: "to")])
         + kafkaCluster.filter { $0.name != "bootstrap" && $0.name != "timeout" }
+        + about([Flag("timeout", "SECONDS", "longest wait for an answer; the spool then connects again [10]")])
 
     /// Flags for commands that use the admin ports of a cluster. These ports have no TLS.
     static let adminCluster = about([

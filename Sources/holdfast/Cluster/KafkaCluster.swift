@@ -4,7 +4,7 @@ struct KafkaCluster {
     let bootstrap: [BrokerAddress]
     let settings: ClientSettings
     /// Value of `--timeout`; nil if it is not given.
-    private let timeoutMilliseconds: Int?
+    let timeoutMilliseconds: Int?
 
     init(_ arguments: Arguments) throws(CommandFailure) {
         let choice = try ClusterChoice(arguments, .kafka)

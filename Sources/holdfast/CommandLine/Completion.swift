@@ -33,7 +33,8 @@ struct Completion {
             !rest[place].hasPrefix("-") && !(place > 0 && flag(rest[place - 1], of: command)?.placeholder != nil)
         }
         let flags = command.flags.filter { $0.need == .repeated || !rest.contains("--" + $0.name) }
-        return (operands.indices.contains(given) ? values(of: operands[given], command, rest) : [])
+        // A command may also be the first word of another one, as "spool" is of "spool status".
+        return next(words) + (operands.indices.contains(given) ? values(of: operands[given], command, rest) : [])
             + flags.map { Candidate(word: "--" + $0.name, help: $0.help) }
     }
 

@@ -60,6 +60,7 @@ extension Command {
         (settings.cluster, settings.client) = (cluster.bootstrap, cluster.settings)
         (settings.client.clientID, settings.client.onRetry) = ("holdfast-spool", nil)
         settings.client.connectTimeoutMilliseconds = 2_000
+        if let limit = cluster.timeoutMilliseconds { settings.client.requestTimeoutMilliseconds = limit }
         settings.maximumBytes = try arguments.integer("max-bytes", in: (64 << 20)...(1 << 50))
         settings.isThrough = arguments.has("through")
         settings.awayMilliseconds = try arguments.integer("away-ms", in: 100...600_000)
@@ -111,10 +112,12 @@ extension Command {
 
     static let spoolStatus = Command(
         "spool status", "show what waits in a spool, and whether it reaches the cluster",
-        flags: [Flag("admin", "HOST:PORT", "the spool's --admin-listen", default: spoolAdmin), .json],
+        flags: [
+            Flag("admin-listen", "HOST:PORT", "the spool's admin address", default: spoolAdmin, alias: "admin"), .json,
+        ],
         details: "The exit code is 0 if the spool delivers and is not full, otherwise 1."
     ) { arguments throws(CommandFailure) in
-        let address = try arguments.addresses("admin")[0]
+        let address = try arguments.addresses("admin-listen")[0]
         let report = ClusterStatus.ask([address], token: nil, timeoutMilliseconds: 5_000)[0]
         if case .unreachable(_, let reason) = report { throw .failed("no spool answers: \(reason)") }
         guard let spool = report.document?["spool"], spool != .null else {
