@@ -60,8 +60,10 @@ def unserved(expression, text, pages):
     selectors = re.findall(r"\b(up|holdfast_\w+)\b(?:\{(.*?)\})?", expression)
     missing = [name for name, _ in selectors if name not in served] if selectors else ["any metric"]
     for name, matchers in selectors:
-        for label, value in re.findall(rf"(\w+) *[=!~]+ *({STRING})", matchers):
-            if label not in ADDED_LABELS and value[1:-1] not in served.get(name, {}).get(label, ()):
+        for label, operator, value in re.findall(rf"(\w+) *([=!~]+) *({STRING})", matchers):
+            pattern = value[1:-1] if "~" in operator else re.escape(value[1:-1])
+            values = served.get(name, {}).get(label, ())
+            if label not in ADDED_LABELS and not any(re.fullmatch(pattern, one) for one in values):
                 missing.append(f"{label}={value}")
     grouping = " ".join(re.findall(r"\b(?:by|on|without|ignoring) *\((.*?)\)", expression))
     used = re.findall(r"\w+", grouping) + re.findall(r"\{\{ *(?:\$labels\.)?(\w+) *\}\}", text)
@@ -73,6 +75,7 @@ def unserved(expression, text, pages):
     ('sum by (job, a) (holdfast_x{a="1"})', "{{ $labels.a }} {{ $value }}", []),
     ("holdfast_x + holdfast_y", "", ["holdfast_y"]),
     ("holdfast_x{a='2'}", "", ["a='2'"]),
+    ("holdfast_x{a=~'[0-9]'} + holdfast_x{a!~'[a-z]'}", "", ["a='[a-z]'"]),
     ("sum by(b)(holdfast_x)", "{{c}} {{ $labels.d }}", ["b", "c", "d"]),
     ("holdfats_x", "", ["any metric"]),
 ])
@@ -86,7 +89,9 @@ def test_every_metric_and_label_of_rules_and_dashboard_is_served(cluster, topic,
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "monitored"})
     consumer.commit(offsets=[TopicPartition(name, 0, 1)], asynchronous=False)
     consumer.close()
-    amqp.queue()
+    # Some rules leave out the queues in which spools keep their progress.
+    amqp.names.append("holdfast.spool.monitored")
+    amqp.channel.queue_declare(amqp.names[-1], durable=True)
     pages = [metrics_of(node) for node in cluster.nodes]
     spool = Spool(cluster)
     try:
