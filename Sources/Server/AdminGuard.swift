@@ -81,8 +81,8 @@ struct AdminGuard {
         }
         guard let text = Self.bearer(of: request) else {
             return AdminProblem(
-                401, "no-token", "this request needs the header 'Authorization: Bearer TOKEN'; 'holdfast token' prints "
-                    + "one, and the other commands take --key-file or --token-file")
+                401, "no-token", "this request needs a token ('holdfast help token'): give a command --key-file or "
+                    + "--token-file, or send the header 'Authorization: Bearer TOKEN'")
         }
         let token = AdminToken(text)
         if token == tokens.admin { return nil }

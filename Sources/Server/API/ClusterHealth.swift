@@ -75,7 +75,8 @@ struct ClusterHealth {
         let id = member.id
         guard let report = member.report, let status = report["status"] else {
             // Only a leader can remove a node.
-            let removal = hasLeader ? " If its machine is lost, run 'holdfast cluster remove --node \(id)'." : ""
+            let removal = hasLeader
+                ? " Only if its data is lost for good, run 'holdfast cluster remove --node \(id)'." : ""
             let advice = member.isConnected
                 ? "It is connected, so it hangs or runs an older build. Read its log."
                 : "Start it, or check the network." + removal
