@@ -372,7 +372,8 @@ def test_through_acknowledges_by_the_cluster_and_by_the_local_disk_only_while_it
     one.wait_for(lambda figures: figures["delivering"] and figures["acknowledgedBy"] == "cluster", "the cluster")
     node.signal(signal.SIGSTOP)
     write(one, "t", [b"local"])
-    assert one.figures()["acknowledgedBy"] == "local-disk" and one.metric("holdfast_spool_acknowledges_locally") == 1
+    one.wait_for(lambda figures: figures["acknowledgedBy"] == "local-disk", "the local disk to acknowledge")
+    assert one.metric("holdfast_spool_acknowledges_locally") == 1
     node.signal(signal.SIGCONT)
     one.wait_for(lambda figures: figures["acknowledgedBy"] == "cluster", "the cluster to acknowledge again")
     assert values(cluster, "t") == [b"held", b"local"]
