@@ -32,7 +32,7 @@ struct AdminGuard {
         browserProblem(request) ?? tokenProblem(request, isLocal: isLocal)
     }
 
-    /// What the token of `request` allows, for `/api/v1/access`.
+    /// Rights of the token in `request`, for `/api/v1/access`.
     func access(of request: HTTPRequest, isLocal: Bool) -> Document {
         let token = Self.bearer(of: request).flatMap { AdminToken($0) }
         let kind = token == nil ? "none" : token == tokens?.admin ? "admin" : token == tokens?.read ? "read" : "none"

@@ -35,7 +35,7 @@ class Spool(Node):
         return self
 
     def figures(self):
-        """What `holdfast spool status --json` prints."""
+        """Figures of the spool, as `holdfast spool status --json` prints them."""
         return wait_until(self.status, 30, "the status of the spool")["spool"]
 
     def metric(self, name):

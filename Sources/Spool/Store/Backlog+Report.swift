@@ -78,7 +78,7 @@ extension Backlog: SpoolReporter {
         return figures
     }
 
-    /// What keeps records from leaving, for each route that has a problem.
+    /// Reasons why records cannot leave: one for each route that has a problem.
     private var problems: [(route: Route, problem: SpoolProblem)] {
         if routes.isEmpty { return [(.topics, SpoolProblem("the spool is starting"))] }
         return routes.sorted { "\($0.key)" > "\($1.key)" }.compactMap { route, state in
