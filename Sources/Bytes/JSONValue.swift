@@ -51,33 +51,55 @@ package enum JSONValue: Equatable, Sendable {
 extension JSONValue {
     /// The value as JSON text without spaces.
     package var encoded: String {
+        var bytes: [UInt8] = []
+        encode(into: &bytes)
+        return String(decoding: bytes, as: UTF8.self)
+    }
+
+    private func encode(into bytes: inout [UInt8]) {
         switch self {
-        case .null: "null"
-        case .bool(let value): value ? "true" : "false"
-        case .integer(let value): "\(value)"
-        case .double(let value): "\(value)"
-        case .string(let value): Self.quoted(value)
-        case .array(let values): "[" + values.map(\.encoded).joined(separator: ",") + "]"
+        case .null: bytes += "null".utf8
+        case .bool(let value): bytes += value.description.utf8
+        case .integer(let value): bytes += value.description.utf8
+        case .double(let value): bytes += value.description.utf8
+        case .string(let value): Self.quote(value, into: &bytes)
+        case .array(let values):
+            bytes.append(UInt8(ascii: "["))
+            for (place, value) in values.enumerated() {
+                if place > 0 { bytes.append(UInt8(ascii: ",")) }
+                value.encode(into: &bytes)
+            }
+            bytes.append(UInt8(ascii: "]"))
         case .object(let members):
-            "{" + members.map { Self.quoted($0.0) + ":" + $0.1.encoded }.joined(separator: ",") + "}"
+            bytes.append(UInt8(ascii: "{"))
+            for (place, (name, value)) in members.enumerated() {
+                if place > 0 { bytes.append(UInt8(ascii: ",")) }
+                Self.quote(name, into: &bytes)
+                bytes.append(UInt8(ascii: ":"))
+                value.encode(into: &bytes)
+            }
+            bytes.append(UInt8(ascii: "}"))
         }
     }
 
-    private static func quoted(_ text: String) -> String {
-        var result = "\""
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\"": result += "\\\""
-            case "\\": result += "\\\\"
-            case "\n": result += "\\n"
-            case "\r": result += "\\r"
-            case "\t": result += "\\t"
-            case _ where scalar.value < 0x20:
-                let digits = String(scalar.value, radix: 16)
-                result += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-            default: result.unicodeScalars.append(scalar)
-            }
+    /// Escape sequence of each byte inside a string (RFC 8259, section 7); empty if the byte stands for itself.
+    private static let escapes: [[UInt8]] = (0...UInt8.max).map { byte in
+        switch Unicode.Scalar(byte) {
+        case "\"": Array("\\\"".utf8)
+        case "\\": Array("\\\\".utf8)
+        case "\n": Array("\\n".utf8)
+        case "\r": Array("\\r".utf8)
+        case "\t": Array("\\t".utf8)
+        default: byte < 0x20 ? Array("\\u00\(byte >> 4)\(String(byte & 15, radix: 16))".utf8) : []
         }
-        return result + "\""
+    }
+
+    private static func quote(_ text: String, into bytes: inout [UInt8]) {
+        let escapes = escapes
+        bytes.append(UInt8(ascii: "\""))
+        for byte in text.utf8 {
+            if escapes[Int(byte)].isEmpty { bytes.append(byte) } else { bytes += escapes[Int(byte)] }
+        }
+        bytes.append(UInt8(ascii: "\""))
     }
 }

@@ -12,6 +12,13 @@ import Testing
         #expect(value["a"]?.int == -9_007_199_254_740_993)
     }
 
+    @Test func onlyQuotesBackslashesAndControlCharactersAreEscaped() throws {
+        let value = JSONValue.array([.string("\0\u{1f} \"\\/\n\r\té"), .object([("a", .double(1.5)), ("", .null)])])
+        #expect(value.encoded == #"["\u0000\u001f \"\\/\n\r\té",{"a":1.5,"":null}]"#)
+        let all = JSONValue.string(String((0...UInt8.max).map { Character(Unicode.Scalar($0)) }))
+        #expect(try JSONValue(parsing: all.encoded) == all)
+    }
+
     @Test func escapesAndNumbersAreParsed() throws {
         #expect(try JSONValue(parsing: #" [ "\u0041\ud83d\ude00\/" , 1.5e1 ] "#)
             == .array([.string("A😀/"), .double(15)]))
