@@ -290,7 +290,8 @@ def test_a_group_shows_its_members_and_lag_and_is_reset(api, cluster, topic, too
         clients = api.until(lambda answer: not answer["missing"], "/connections", search=name)["connections"]
         assert any(one["node"] == cluster.leader().number and one["protocol"] == "kafka" and one["client"] == name
                    and one["bytesIn"] > 0 and one["bytesOut"] > 0 for one in clients), clients
-        assert "has members" in api("/group/reset-offsets", 409, **place, to="earliest")["error"]
+        for is_dry in (True, False):
+            assert "has members" in api("/group/reset-offsets", 409, **place, to="earliest", dryRun=is_dry)["error"]
         api("/group/delete", 409, name=group)
     finally:
         consumer.close()

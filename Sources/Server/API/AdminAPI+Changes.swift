@@ -108,6 +108,7 @@ extension AdminAPI {
         var offsets = try numbers.map { number throws(AdminProblem) in
             try Self.offset(target ?? .string("latest"), in: topic.partitions[number], number)
         }
+        if isDryRun, broker.group(named: group)?.memberCount ?? 0 > 0 { throw AdminProblem(.nonEmptyGroup, nil) }
         let commit = { [self] in
             let rows = zip(numbers, offsets).map { ["topic": name, "partition": $0, "nextOffset": $1] as Document }
             let response = (["offsets": rows] as Document).response
