@@ -249,7 +249,7 @@ def test_the_overview_names_a_group_that_falls_behind(cluster, tab):
         tab.page.route("**/api/v1/groups?*", pass_three_seconds)
         try:
             tab.open(leader)
-            tab.sees(".verdict.ok", "1 backlog needs attention", "Group drowningFalling behind")
+            tab.sees(".verdict.warning", "1 backlog needs attention", "Group drowningFalling behind")
         finally:
             tab.page.unroute_all(behavior="wait")
 

@@ -59,15 +59,17 @@ const withCommands = (text) => text.split(/'(holdfast [^']*)'/).map((part, at) =
 /** The node judges the cluster. `concerns` are about its consumers, and come from the rates that this page measures. */
 function verdict(overview, concerns) {
   const { health, summary, alarms } = overview;
-  const headline = health !== "green" || !concerns.length ? summary
+  const isAboutNodes = health !== "green" || !concerns.length;
+  const tone = isAboutNodes ? TONES[health] : "warning";
+  const headline = isAboutNodes ? summary
     : `${capital(summary.replace(/^Everything is all right: /, ""))} `
       + `${plural(concerns.length, "backlog needs", "backlogs need")} attention.`;
   const alarm = ({ level, code, node, text, advice }) => h("li", { key: `${code} ${node}`, class: TONES[level] },
     h("strong", summary.startsWith(text) ? "What to do" : text), h("p", withCommands(advice)));
   const concern = ({ label, address, text }) =>
     h("li.warning", { key: address }, h("a.state", { href: address }, h("span.dot"), label), h("p", text));
-  return h("section.notice.verdict", { class: TONES[health] },
-    h("header", icon(TONES[health]),
+  return h("section.notice.verdict", { class: tone },
+    h("header", icon(tone),
       h("div", h("h1", { "aria-live": "polite" }, headline), h("p.muted", leadership(overview)))),
     h("ul.alarms", alarms.map(alarm), concerns.map(concern)));
 }
