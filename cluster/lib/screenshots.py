@@ -51,7 +51,7 @@ def take_pictures(cluster, folder, seconds):
     leader = cluster.leader()
     first, second = (node for node in cluster.nodes if node is not leader)
     with chromium() as browser:
-        with open_shop(cluster):
+        with open_shop(cluster, lasting=(leader, first)):
             tabs = {name: new_tab(browser) for name, _, _ in VIEWS}
             for name, view, _ in VIEWS:
                 tabs[name].goto(address(first, view))

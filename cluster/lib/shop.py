@@ -62,8 +62,9 @@ BACKLOG_SECONDS = 40
 
 
 class Shop:
-    def __init__(self, cluster):
+    def __init__(self, cluster, lasting):
         self.cluster = cluster
+        self.lasting = lasting
         self.closing = threading.Event()
         self.failures = []
 
@@ -73,7 +74,7 @@ class Shop:
             yield 1 + 0.25 * math.sin(time.monotonic() / 6) + 0.12 * math.sin(time.monotonic() / 1.7)
 
     def channel(self, name, number=0):
-        node = self.cluster.nodes[number % len(self.cluster.nodes)]
+        node = self.lasting[number % len(self.lasting)]
         parameters = pika.ConnectionParameters(node.host, node.amqp_port, client_properties={"connection_name": name})
         return pika.BlockingConnection(parameters).channel()
 
@@ -143,9 +144,12 @@ class Shop:
 
 
 @contextmanager
-def open_shop(cluster):
-    """Runs the shop's clients during the body. Raises ClusterError at the end if one of them has failed."""
-    shop = Shop(cluster)
+def open_shop(cluster, lasting):
+    """Runs the shop's clients during the body. Raises ClusterError at the end if one of them has failed.
+
+    AMQP clients do not connect again. So they use only the nodes in `lasting`, which the body must not stop.
+    """
+    shop = Shop(cluster, lasting)
     shop.declare()
     clients = [(shop.produce,), (shop.publish,)]
     clients += [(shop.consume, group, number) for group, (_, members, _) in GROUPS.items() for number in range(members)]
