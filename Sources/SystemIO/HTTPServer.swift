@@ -10,10 +10,33 @@ package struct HTTPServerSettings: Sendable {
     package var requestNanoseconds: UInt64 = 5_000_000_000
     /// Time after which a connection that is kept open without a request is closed.
     package var idleNanoseconds: UInt64 = 30_000_000_000
+    /// Most bytes in answers that clients have not read completely, over all connections. One answer may be larger.
+    package var unreadLimit = 128 << 20
 
     package init(host: String, port: UInt16) {
         self.host = host
         self.port = port
+    }
+}
+
+/// Answers that wait in the buffers of all connections. If they take too much memory, the oldest lose their connections.
+final class UnreadAnswers {
+    private let limit: Int
+    /// Oldest first. An answer counts in full, because its memory is only freed when all of it is sent.
+    private var answers: [(connection: Connection, bytes: Int)] = []
+
+    init(limit: Int) { self.limit = limit }
+
+    /// Makes room for an answer of `bytes`. Call this before the answer is given to `connection`.
+    func add(bytes: Int, for connection: Connection) {
+        answers.removeAll { $0.connection.queuedBytes == 0 }
+        var total = answers.reduce(bytes) { $0 + $1.bytes }
+        while total > limit, !answers.isEmpty {
+            let oldest = answers.removeFirst()
+            total -= oldest.bytes
+            oldest.connection.close(.closedLocally("too many answers are unread"))
+        }
+        answers.append((connection, bytes))
     }
 }
 
@@ -31,8 +54,9 @@ package final class HTTPServer {
         let listenerSettings = ListenerSettings(
             host: settings.host, port: settings.port, maximumConnections: settings.maximumConnections,
             connection: connection)
+        let unread = UnreadAnswers(limit: settings.unreadLimit)
         listener = try Listener(loop: loop, settings: listenerSettings) { connection in
-            HTTPSession(connection, loop, settings, route)
+            HTTPSession(connection, loop, settings, unread, route)
         }
     }
 

@@ -5,6 +5,7 @@ final class HTTPSession: ConnectionHandler {
     let connection: Connection
     private let settings: HTTPServerSettings
     private let loop: EventLoop
+    private let unread: UnreadAnswers
     private let route: (HTTPRequest, HTTPReply) -> Void
     /// Received bytes that are not parsed yet.
     private var buffer: [UInt8] = []
@@ -12,12 +13,13 @@ final class HTTPSession: ConnectionHandler {
     private var deadline: TimerID?
 
     init(
-        _ connection: Connection, _ loop: EventLoop, _ settings: HTTPServerSettings,
+        _ connection: Connection, _ loop: EventLoop, _ settings: HTTPServerSettings, _ unread: UnreadAnswers,
         _ route: @escaping (HTTPRequest, HTTPReply) -> Void
     ) {
         self.connection = connection
         self.loop = loop
         self.settings = settings
+        self.unread = unread
         self.route = route
         awaitRequest(within: settings.requestNanoseconds)
     }
@@ -95,6 +97,7 @@ final class HTTPSession: ConnectionHandler {
     func answer(_ response: HTTPResponse) {
         guard let answered = request, connection.isOpen else { return }
         request = nil
+        unread.add(bytes: response.body.count, for: connection)
         connection.send(response.head(keepsAlive: answered.keepsAlive))
         if answered.method != "HEAD", response.status != 304 { connection.send(response.body) }
         guard answered.keepsAlive else {

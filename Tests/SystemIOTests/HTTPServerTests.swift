@@ -77,6 +77,35 @@ import Testing
         server.close()
     }
 
+    @Test func theOldestUnreadAnswerLosesItsConnectionWhenAllTogetherAreTooLarge() throws {
+        let (loop, size) = (try EventLoop(), 20 << 20)
+        var served = 0
+        let document = HTTPResponse.text(String(repeating: "x", count: size))
+        let server = try HTTPServer(loop: loop, settings: settings { $0.unreadLimit = 2 * size }) { _ in
+            served += 1
+            return document
+        }
+        func ask() throws -> RawClient {
+            let (client, before) = (try RawClient(port: server.port), served)
+            client.send(Array("GET / HTTP/1.1\r\n\r\n".utf8), loop)
+            #expect(turn(loop) { served > before })
+            return client
+        }
+        func getsAnswer(_ client: RawClient) -> Bool {
+            #expect(turn(loop) {
+                client.poll()
+                return client.isAtEnd || client.received.count > size
+            })
+            return !client.isAtEnd
+        }
+        // Answers that were read do not count, so the first client keeps its connection.
+        let patient = try ask()
+        for _ in 0..<2 { #expect(getsAnswer(try ask())) }
+        #expect(getsAnswer(patient))
+        #expect(try [ask(), ask(), ask()].map(getsAnswer) == [false, true, true])
+        server.close()
+    }
+
     @Test(arguments: [
         ("GET\r\n\r\n", 400), ("\r\n\r\n", 400), ("GET  / HTTP/1.1\r\n\r\n", 400), ("G\u{1}T / HTTP/1.1\r\n\r\n", 400),
         ("GET / HTTP/2.0\r\n\r\n", 505), ("GET / FTP\r\n\r\n", 505), ("GET * HTTP/1.1\r\n\r\n", 400),
