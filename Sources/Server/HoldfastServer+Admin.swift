@@ -32,12 +32,7 @@ extension HoldfastServer {
                 node.replica.compute({ document.encoded + "\n" }) { reply.send(.json($0)) }
             }
         }
-        if request.path == "/metrics" {
-            let type = "text/plain; version=0.0.4; charset=utf-8"
-            return countQueues { [unowned self] in
-                reply.send(HTTPResponse(contentType: type, body: ByteSlice(utf8: metricsText($0))))
-            }
-        }
+        if request.path == "/metrics" { return answerMetrics(reply) }
         reply.send(answerAdmin(request))
     }
 

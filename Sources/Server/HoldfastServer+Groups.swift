@@ -2,40 +2,26 @@ import Broker
 import Bytes
 import Node
 
-/// Figures about consumer groups, from the state that this node has applied.
-extension HoldfastServer {
-    /// Adds the metrics of the first groups, on the leader only: the state of another node may be older.
-    func groupMetrics(into page: inout MetricsPage) {
-        guard node.replica.isLeader else { return }
-        let broker = node.replica.broker
-        // A name is repeated for each partition, and may have 32 KiB.
-        let groups = broker.allGroups.filter { $0.name.utf8.count <= 255 }.sorted { $0.name < $1.name }
-            .prefix(configuration.groupsInMetrics)
-        for group in groups {
-            page.gauge(
-                "holdfast_group_members", "members of a consumer group", group.memberCount,
-                labels: "group=\"\(MetricsPage.escaped(group.name))\"")
-        }
-        for group in groups {
-            for offset in broker.offsets(ofGroup: group.name) {
-                guard let lag = api.lag(behind: offset), let topic = broker.topic(number: offset.key.topic) else {
-                    continue
-                }
-                page.gauge(
-                    "holdfast_group_lag", "records of a partition that a group has not yet committed", lag,
-                    labels: "group=\"\(MetricsPage.escaped(group.name))\",topic=\"\(topic.name)\","
-                        + "partition=\"\(offset.key.partition)\"")
-            }
+/// Figures of consumer groups for `/metrics`. There may be very many, so another thread makes their text.
+struct GroupMetrics: Sendable {
+    fileprivate typealias PartitionLag = (topic: String, partition: UInt32, lag: GroupLag)
+
+    /// In `lags`, the partitions of a topic are side by side.
+    fileprivate var groups: [(name: String, members: Int, lags: [PartitionLag])] = []
+
+    func add(to page: inout MetricsPage) {
+        let labels = groups.map { "group=\"\(MetricsPage.escaped($0.name))\"" }
+        for (group, labels) in zip(groups, labels) {
+            page.gauge("holdfast_group_members", "members of a consumer group", group.members, labels: labels)
         }
         var sums: [(labels: String, lag: GroupLag)] = []
-        for group in groups {
-            var offsets = broker.offsets(ofGroup: group.name)[...]
-            while let topic = offsets.first?.key.topic {
-                let own = offsets.prefix { $0.key.topic == topic }
-                offsets = offsets.dropFirst(own.count)
-                let name = broker.name(ofTopic: topic) ?? ""
-                let labels = "group=\"\(MetricsPage.escaped(group.name))\",topic=\"\(name)\""
-                sums.append((labels, api.lag(of: Array(own))))
+        for (group, labels) in zip(groups, labels) {
+            for (topic, partition, lag) in group.lags {
+                let labels = "\(labels),topic=\"\(topic)\""
+                page.gauge(
+                    "holdfast_group_lag", "records of a partition that a group has not yet committed", lag.records,
+                    labels: "\(labels),partition=\"\(partition)\"")
+                sums.append((labels, sums.last?.labels == labels ? sums.removeLast().lag + lag : lag))
             }
         }
         for (labels, lag) in sums {
@@ -44,6 +30,30 @@ extension HoldfastServer {
         for (labels, lag) in sums {
             guard let age = lag.milliseconds else { continue }
             page.gauge("holdfast_group_topic_lag_seconds", "age of the oldest unread batch", age / 1000, labels: labels)
+        }
+    }
+}
+
+/// Figures about consumer groups, from the state that this node has applied.
+extension HoldfastServer {
+    /// Measures the first groups, on the leader only: the state of another node may be older.
+    func measureGroups(_ done: @escaping (GroupMetrics) -> Void) {
+        guard node.replica.isLeader else { return done(GroupMetrics()) }
+        api.sortGroupNames { [unowned self] all in
+            // A name is repeated for each partition, and may have 32 KiB.
+            let names = all.lazy.filter { $0.utf8.count <= 255 }.prefix(configuration.groupsInMetrics)
+            var metrics = GroupMetrics()
+            metrics.groups = names.compactMap(api.broker.group(named:)).map { ($0.name, $0.memberCount, []) }
+            let offsets = metrics.groups.map { api.broker.offsets(ofGroup: $0.name) }
+            let places = offsets.indices.lazy.flatMap { group in offsets[group].lazy.map { (group, $0) } }
+            api.scans.run(places) { [unowned self] group, offset in
+                guard let lag = api.lag(of: offset), let topic = api.broker.name(ofTopic: offset.key.topic) else {
+                    return
+                }
+                metrics.groups[group].lags.append((topic, offset.key.partition, lag))
+            } then: {
+                done(metrics)
+            }
         }
     }
 

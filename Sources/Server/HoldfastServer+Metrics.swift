@@ -7,8 +7,27 @@ import Raft
 import SystemIO
 
 extension HoldfastServer {
-    /// All metrics in Prometheus text format 0.0.4.
-    func metricsText(_ queues: QueueTotals?) -> String {
+    /// Answers with all metrics in Prometheus text format 0.0.4. Requests that wait at the same time share one answer.
+    func answerMetrics(_ reply: HTTPReply) {
+        metricsWaiters.append(reply)
+        guard metricsWaiters.count == 1 else { return }
+        measureGroups { [unowned self] groups in
+            countQueues { [unowned self] queues in
+                node.replica.compute({ [page = metricsPage(queues)] in
+                    var page = page
+                    groups.add(to: &page)
+                    return page.response
+                }) { [unowned self] response in
+                    let waiters = metricsWaiters
+                    metricsWaiters = []
+                    for waiter in waiters { waiter.send(response) }
+                }
+            }
+        }
+    }
+
+    /// All metrics but those of groups.
+    private func metricsPage(_ queues: QueueTotals?) -> MetricsPage {
         var page = MetricsPage()
         let status = node.status
         for role in [Role.follower, .preCandidate, .candidate, .leader] {
@@ -42,7 +61,6 @@ extension HoldfastServer {
         clientMetrics(into: &page)
         kafkaMetrics(into: &page)
         topicMetrics(into: &page)
-        groupMetrics(into: &page)
         amqpMetrics(into: &page)
         queueMetrics(queues, into: &page)
         spool?.addMetrics(to: &page)
@@ -52,7 +70,7 @@ extension HoldfastServer {
         page.gauge("holdfast_start_time_seconds", "start of the process, since 1970", api.started.wall / 1000)
         page.gauge("holdfast_resident_bytes", "resident memory", ProcessMetrics.residentBytes ?? 0)
         page.gauge("holdfast_open_descriptors", "open file descriptors", ProcessMetrics.openDescriptors ?? 0)
-        return page.text
+        return page
     }
 
     private func diskMetrics(into page: inout MetricsPage) {
@@ -244,9 +262,13 @@ enum HistogramScale {
 }
 
 /// Builds the metrics page for Prometheus. The lines HELP and TYPE appear once for each metric, before its values.
-package struct MetricsPage {
+package struct MetricsPage: Sendable {
     private(set) var text = ""
     private var described = ""
+
+    var response: HTTPResponse {
+        HTTPResponse(contentType: "text/plain; version=0.0.4; charset=utf-8", body: ByteSlice(utf8: text))
+    }
 
     package mutating func gauge(_ name: String, _ help: String, _ value: some BinaryInteger, labels: String = "") {
         line(name, "gauge", help, "\(value)", labels)

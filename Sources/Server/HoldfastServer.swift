@@ -30,6 +30,8 @@ package final class HoldfastServer {
     var adminRefusals = RefusalFilter()
     /// Requests that wait for the running count of all queues.
     var censusWaiters: [(QueueTotals?) -> Void] = []
+    /// Requests that wait for the next answer of `/metrics`.
+    var metricsWaiters: [HTTPReply] = []
     /// Time of the request to stop, in monotonic nanoseconds; nil while the node serves.
     private var stoppingSince: UInt64?
     private var hadLeadership = false

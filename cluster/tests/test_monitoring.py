@@ -4,13 +4,16 @@ import json
 import re
 import subprocess
 from collections import defaultdict
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import yaml
 from confluent_kafka import Consumer, TopicPartition
 
+from costs import commit
 from nodes import REPOSITORY, require_binary
 from spools import Spool
+from wire import Connection, batch, produce_to_leader
 
 MONITORING = REPOSITORY / "docker" / "monitoring"
 RULES = MONITORING / "holdfast-alerts.yml"
@@ -109,6 +112,23 @@ def test_all_nodes_serve_the_same_buckets(cluster):
                for node in cluster.nodes]
     assert ("holdfast_commit_seconds_bucket", "+Inf") in buckets[0]
     assert buckets[0] == buckets[1] == buckets[2]
+
+
+def test_scrapes_at_the_same_time_all_get_the_lag_of_each_partition_and_topic(cluster, topic):
+    leader, wide, narrow = cluster.leader(), topic(100), topic(1)
+    group = f"reads-{wide}"
+    for name, partition, count in ((wide, 0, 2), (wide, 99, 103), (narrow, 0, 5)):
+        produce_to_leader([leader.kafka_port], name, partition, batch([b"x"] * count))
+    with Connection(leader.kafka_port) as connection:
+        # The offset of each partition is its number.
+        commit(connection, group, wide, 100, 0)
+        commit(connection, group, narrow, 1, 0)
+    with ThreadPoolExecutor(8) as pool:
+        for page in pool.map(metrics_of, [leader] * 24):
+            assert page.count(f'holdfast_group_lag{{group="{group}",') == 101
+            assert f'holdfast_group_lag{{group="{group}",topic="{wide}",partition="99"}} 4\n' in page
+            sums = re.findall(rf'holdfast_group_topic_lag{{group="{group}",topic="(.*)"}} (\d+)', page)
+            assert sorted(sums) == sorted([(wide, "6"), (narrow, "5")])
 
 
 def test_the_scrape_configuration_fits_the_rules():

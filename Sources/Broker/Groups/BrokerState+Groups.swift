@@ -40,4 +40,7 @@ extension Broker {
             ConsumerGroup(name: $0.name, emptySince: $0.createdAt)
         }
     }
+
+    /// Names of `allGroups`, not sorted. A name may appear twice, which makes this much faster.
+    package var groupNames: [String] { state.groups.elements.map { $0.name } + state.offsets.elements.map { $0.name } }
 }

@@ -19,7 +19,7 @@ extension AdminAPI {
             let isCut = documents.contains { $0?["cut"]?.flag == true }
             replica.compute({ all.sorted { ($0["client"]?.text ?? "") < ($1["client"]?.text ?? "") } }) { [self] rows in
                 let weigh = { (position: Int) -> Int64? in isByName ? 0 : rows[position]["count"]?.int }
-                list(rows.count, paging, perStep: 1000, weigh: weigh, row: { Document(rows[$0]) }) {
+                list(rows.count, paging, weigh: weigh, row: { Document(rows[$0]) }) {
                     self.send(["total": $0, "missing": missing, "cut": isCut, "connections": $1], answer)
                 }
             }
@@ -32,8 +32,7 @@ extension AdminAPI {
         let links = server.gateways.clients { _ in true }
         var rows: [[ClientLink]] = []
         var places: [[String]: Int] = [:]
-        inSteps(links.count, perStep: 250) { position in
-            let link = links[position]
+        scans.run(links) { link in
             let (client, summary) = (link.client, link.summary)
             let words = [summary.name ?? "", client.user, client.host, client.listener.name]
             guard words.contains(where: { search.matches($0) }) else { return }

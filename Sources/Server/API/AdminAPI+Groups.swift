@@ -10,6 +10,11 @@ struct GroupLag {
     /// Age of the oldest unread batch; nil if the age in one of the partitions is not known yet.
     var milliseconds: Int64? = 0
 
+    static func + (left: GroupLag, right: GroupLag) -> GroupLag {
+        let oldest = left.milliseconds.flatMap { age in right.milliseconds.map { max($0, age) } }
+        return GroupLag(end: left.end + right.end, records: left.records + right.records, milliseconds: oldest)
+    }
+
     var document: Document {
         ["committed": end - records, "end": end, "lag": records, "lagMilliseconds": milliseconds]
     }
@@ -55,8 +60,8 @@ extension AdminAPI {
         let offsets = { [self] (name: String) in
             broker.offsets(ofGroup: name).filter { only == nil || $0.key.topic == only }
         }
-        replica.compute({ [names = broker.allGroups.map { $0.name }] in names.sorted() }) { [self] names in
-            list(names.count, paging, perStep: 2) { [self] position in
+        sortGroupNames { [self] names in
+            list(names.count, paging) { [self] position in
                 guard search.matches(names[position]) else { return nil }
                 let own = offsets(names[position])
                 if only != nil, own.isEmpty { return nil }
@@ -73,6 +78,11 @@ extension AdminAPI {
         }
     }
 
+    /// Calls `done` with the names of all groups. Another thread sorts them.
+    func sortGroupNames(_ done: @escaping ([String]) -> Void) {
+        replica.compute({ [names = broker.groupNames] in Set(names).sorted() }, done)
+    }
+
     func group(_ given: inout Parameters, _ answer: @escaping Answer) throws(AdminProblem) {
         let (name, paging) = (try given.required("name"), try Paging(&given))
         try given.finish()
@@ -84,9 +94,9 @@ extension AdminAPI {
         let keys = offsets.map { $0.key } + members.flatMap { $0.partitions }
         var names: [UInt32: String] = [:]
         var sum = GroupLag()
-        inSteps(keys.count, perStep: 1000) { [self] position in
+        scans.run(keys.indices) { [self] position in
             names[keys[position].topic] = broker.name(ofTopic: keys[position].topic)
-            if position < offsets.count { add(offsets[position], to: &sum) }
+            if position < offsets.count, let lag = lag(of: offsets[position]) { sum = sum + lag }
         } then: { [self] in
             replica.compute({ [names] in GroupLayout(keys, members, names: names) }) { [self] layout in
                 let progress = layout.keys[paging.rows(of: layout.keys.count)].map { key in
@@ -151,21 +161,15 @@ extension AdminAPI {
         return markers[place] ?? false
     }
 
-    func lag(of offsets: [CommittedOffset]) -> GroupLag {
-        var sum = GroupLag()
-        for offset in offsets { add(offset, to: &sum) }
-        return sum
+    private func lag(of offsets: [CommittedOffset]) -> GroupLag {
+        offsets.compactMap(lag(of:)).reduce(GroupLag(), +)
     }
 
-    private func add(_ offset: CommittedOffset, to sum: inout GroupLag) {
-        guard let records = lag(behind: offset), let end = broker.partition(offset.key)?.endOffset else {
-            return
-        }
-        sum.end += end
-        sum.records += records
-        guard records > 0 else { return }
-        let age = age(ofBatchAt: end - records, offset.key)
-        sum.milliseconds = age.flatMap { age in sum.milliseconds.map { max($0, age) } }
+    /// Nil if there is no such partition.
+    func lag(of offset: CommittedOffset) -> GroupLag? {
+        guard let records = lag(behind: offset), let end = broker.partition(offset.key)?.endOffset else { return nil }
+        let age = records > 0 ? age(ofBatchAt: end - records, offset.key) : 0
+        return GroupLag(end: end, records: records, milliseconds: age)
     }
 
     /// Age in milliseconds. If the index is on disk, this begins to read it for the next caller, and returns nil.

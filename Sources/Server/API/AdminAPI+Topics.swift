@@ -6,15 +6,13 @@ import Node
 
 /// Reads of topics and queues.
 extension AdminAPI {
-    private static let topicsPerStep = 1000
-
     func topics(_ given: inout Parameters, _ answer: @escaping Answer) throws(AdminProblem) {
         let (paging, search) = (try Paging(&given), try NameSearch(&given))
         let order = try given.choice("sort", "name", "records", "bytes")
         try given.finish()
         let numbers = broker.topicCount > broker.queueCount ? broker.topicNumbers : []
         var (records, bytes): (Int64, Int64) = (0, 0)
-        list(numbers.count, paging, perStep: Self.topicsPerStep) { [self] position in
+        list(numbers.count, paging) { [self] position in
             let (broker, number) = (broker, numbers[position])
             guard broker.isQueue(topic: number) == false, search.matches(broker.name(ofTopic: number) ?? "") else {
                 return nil
@@ -94,7 +92,7 @@ extension AdminAPI {
             return broker.queue(ofTopic: numbers[position])?.declaration.name
         }
         var messages: Int64 = 0
-        list(numbers.count + exclusive.count, paging, perStep: Self.topicsPerStep) { [self] position in
+        list(numbers.count + exclusive.count, paging) { [self] position in
             let isStored = position < numbers.count
             guard !isStored || broker.isQueue(topic: numbers[position]) == true,
                 search.matches(name(position).map { $0.host.description + " " + $0.name.description } ?? "")

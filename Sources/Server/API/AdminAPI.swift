@@ -46,7 +46,7 @@ final class AdminAPI {
     /// Longest wait for another node's own figures. Reads that ask all nodes may take twice as long.
     private static let peerNanoseconds: UInt64 = 1_000_000_000
     private static let changeNanoseconds: UInt64 = 12_000_000_000
-    /// Most requests that wait for `inSteps` or for a search of messages.
+    /// Most requests that wait for a scan or for a search of messages.
     private static let maximumWaiting = 256
 
     unowned let server: HoldfastServer
@@ -55,8 +55,7 @@ final class AdminAPI {
     /// Time of the last change of the leader or of this node's role, in milliseconds since 1970.
     private(set) var roleSince: Int64
     private var shared: [String: SharedAnswer] = [:]
-    /// Work of `inSteps`. Each call does one step, and returns whether more follow.
-    private var steps: [() -> Bool] = []
+    let scans: Scans
     /// Searches of messages. Only the first one runs.
     var searches: [MessageSearch] = []
     /// Number of reads from disk that are under way for the lags of groups.
@@ -68,6 +67,7 @@ final class AdminAPI {
 
     init(_ server: HoldfastServer) {
         self.server = server
+        scans = Scans(server.loop)
         started = (server.loop.monotonicNanoseconds, server.loop.wallMilliseconds)
         roleSince = started.wall
     }
@@ -182,7 +182,7 @@ final class AdminAPI {
             case "/outcome": return server.answerOutcome(body, answer)
             default: break
             }
-            guard steps.count + searches.count < Self.maximumWaiting else {
+            guard scans.count + searches.count < Self.maximumWaiting else {
                 throw AdminProblem(503, "busy", "node \(own) has too many requests of this kind; ask again")
             }
             switch path {
@@ -236,25 +236,6 @@ final class AdminAPI {
     var nodes: [NodeID] { Set(server.knownMembers + [own]).sorted() }
 
     func isVoter(_ node: NodeID) -> Bool { replica.raft.membership.voters.contains(node.rawValue) }
-
-    /// Calls `visit` for each number below `count`, then `done`. All requests together take one step in a turn.
-    func inSteps(_ count: Int, perStep: Int, _ visit: @escaping (Int) -> Void, then done: @escaping () -> Void) {
-        var rest = 0..<count
-        steps.append {
-            for position in rest.prefix(perStep) { visit(position) }
-            rest = rest.dropFirst(perStep)
-            if rest.isEmpty { done() }
-            return !rest.isEmpty
-        }
-        if steps.count == 1 { server.loop.soon(takeStep) }
-    }
-
-    private func takeStep() {
-        let step = steps[0]
-        if step() { steps.append(step) }
-        steps.removeFirst()
-        if !steps.isEmpty { server.loop.soon(takeStep) }
-    }
 }
 
 extension HTTPResponse {

@@ -33,18 +33,18 @@ extension AdminAPI {
     /// Makes one page of a list with `count` items, in steps. `weigh` returns nil for items to leave out. Heavy items
     /// come first, and equal ones keep their order. `row` returns nil if the item was deleted meanwhile.
     func list(
-        _ count: Int, _ paging: Paging, perStep: Int, weigh: @escaping (Int) -> Int64?,
-        row: @escaping (Int) -> Document?, then done: @escaping (_ total: Int, _ rows: [Document]) -> Void
+        _ count: Int, _ paging: Paging, weigh: @escaping (Int) -> Int64?, row: @escaping (Int) -> Document?,
+        then done: @escaping (_ total: Int, _ rows: [Document]) -> Void
     ) {
         var items: [(position: Int, weight: Int64)] = []
-        inSteps(count, perStep: perStep) { position in
+        scans.run(0..<count) { position in
             if let weight = weigh(position) { items.append((position, weight)) }
         } then: { [self] in
             let (all, wanted) = (items, paging.rows(of: items.count))
             replica.compute({ all.sorted { $0.weight > $1.weight }[wanted].map { $0.position } }) { [self] positions in
                 var rows: [Document] = []
-                inSteps(positions.count, perStep: min(perStep, 50)) { place in
-                    if let document = row(positions[place]) { rows.append(document) }
+                scans.run(positions) { position in
+                    if let document = row(position) { rows.append(document) }
                 } then: {
                     done(all.count, rows)
                 }

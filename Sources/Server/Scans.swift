@@ -1,0 +1,50 @@
+import SystemIO
+
+/// Long loops of the admin port. They run in short steps, one step in a turn of the event loop, so that clients are
+/// served in between. Only the event loop uses it.
+final class Scans {
+    /// The closures are in a struct because Swift wraps a bare closure each time that it is put into an array. Each
+    /// step would then take more time and more stack than the one before.
+    private struct Scan {
+        /// Visits the next item; false if there is none.
+        let advance: () -> Bool
+        let done: () -> Void
+    }
+
+    /// A request takes several turns, and waits for one step in each of them.
+    static let shortestStepNanoseconds: UInt64 = 25_000
+    private static let longestStepNanoseconds: UInt64 = 2_500_000
+
+    private unowned let loop: EventLoop
+    private let now: () -> UInt64
+    /// The first scan takes the next step.
+    private var waiting: [Scan] = []
+
+    /// `now` reads a monotonic clock, in nanoseconds.
+    init(_ loop: EventLoop, now: @escaping () -> UInt64 = { SystemClock.monotonicNanoseconds }) {
+        self.loop = loop
+        self.now = now
+    }
+
+    var count: Int { waiting.count }
+
+    /// Calls `visit` for each of `items`, then `done`. Neither runs inside this call.
+    func run<Item>(_ items: some Sequence<Item>, _ visit: @escaping (Item) -> Void, then done: @escaping () -> Void) {
+        var rest = items.makeIterator()
+        waiting.append(Scan(advance: { rest.next().map(visit) != nil }, done: done))
+        if waiting.count == 1 { scheduleStep() }
+    }
+
+    private func scheduleStep() { loop.soon { [self, since = now()] in takeStep(waitingSince: since) } }
+
+    /// A step lasts a quarter of the time that it has waited. So scans also end soon on a busy loop with long turns.
+    private func takeStep(waitingSince since: UInt64) {
+        let (scan, start) = (waiting[0], now())
+        let end = start + min(max((start - since) / 4, Self.shortestStepNanoseconds), Self.longestStepNanoseconds)
+        var hasMore = scan.advance()
+        while hasMore, now() < end { hasMore = scan.advance() }
+        if hasMore { waiting.append(scan) } else { scan.done() }
+        waiting.removeFirst()
+        if !waiting.isEmpty { scheduleStep() }
+    }
+}
