@@ -8,6 +8,7 @@ import http.client
 import json
 import multiprocessing
 import operator
+import os
 import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -89,13 +90,17 @@ def load_of(cluster, page, rounds):
             for calm, polled in zip(zip(*idle), zip(*busy))]
 
 
-def replay(node, closing):
+def replay(node, showing, closing, polls):
+    # Browsers run on other machines, so the replay only gets processor time that nodes and producer do not want.
+    os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
     views = list(POLLS)
 
     def keep_open(number):
         page, due = Page(node, views[number % len(views)]), time.monotonic() + POLL_SECONDS * number / PAGES
         while not closing.wait(max(0, due - time.monotonic())):
-            page.poll()
+            if showing.is_set():
+                page.poll()
+                polls[number] += 1
             due += POLL_SECONDS
 
     with ThreadPoolExecutor(PAGES) as pool:
@@ -104,18 +109,35 @@ def replay(node, closing):
 
 @contextmanager
 def many_pages(node):
-    """Keeps pages open in another process, so that they do not share the producer's interpreter."""
-    closing = multiprocessing.Event()
-    process = multiprocessing.Process(target=replay, args=(node, closing), daemon=True)
+    """Yields (event that shows the pages, polls of each page). Another process keeps them open, hidden at first."""
+    showing, closing, polls = multiprocessing.Event(), multiprocessing.Event(), multiprocessing.RawArray("i", PAGES)
+    process = multiprocessing.Process(target=replay, args=(node, showing, closing, polls), daemon=True)
     process.start()
     try:
-        time.sleep(POLL_SECONDS)
-        yield
+        yield showing, polls
     finally:
         closing.set()
         process.join()
     if process.exitcode != 0:
         raise ClusterError("a replayed page has failed")
+
+
+def beside_pages(cluster, other, rounds):
+    """Figures of a producer of `cluster`: without pages, with pages on its leader, and with pages on that of `other`.
+
+    The third case tells what the same work costs the producer only because it runs on the same machine. The latency
+    of a disk changes within seconds, and by more than the pages add. So the cases alternate, and each is short.
+    """
+    with many_pages(leader_of(cluster)) as (here, polls), many_pages(leader_of(other)) as (elsewhere, _):
+        cases = [("without", multiprocessing.Event()), ("with", here), ("elsewhere", elsewhere)]
+        seen = {name: [] for name, _ in cases}
+        for _ in range(rounds):
+            for name, showing in cases:
+                showing.set()
+                seen[name].append(produce_for(cluster, POLL_SECONDS))
+                showing.clear()
+            cases.append(cases.pop(0))
+    return {**seen, "polls_done": sum(polls) / (rounds * PAGES)}
 
 
 def fill(cluster, topics):
@@ -140,16 +162,19 @@ class OpenPages:
     """Part of `Bench`."""
 
     def section_o(self):
-        cluster, topics = self.own_cluster("pages"), self.scaled(10_000, 500)
+        topics = self.scaled(10_000, 500)
+        with self.filled("pages", topics) as cluster:
+            load = self.load_of_one_page(cluster)
+            with self.filled("other-pages", topics) as other:
+                latency = beside_pages(cluster, other, self.arguments.runs * self.scaled(15, 1))
+        self.raw["o"] = {"topics": topics, "load": load, **latency}
+
+    @contextmanager
+    def filled(self, name, topics):
+        cluster = self.own_cluster(name)
         try:
             fill(cluster, topics)
-            self.raw["o"] = {"topics": topics, "load": self.load_of_one_page(cluster), "with": [], "without": []}
-            for _ in range(self.arguments.runs):
-                self.raw["o"]["without"].append(produce_for(cluster, self.scaled(6, 1)))
-                with many_pages(leader_of(cluster)):
-                    self.raw["o"]["with"].append(produce_for(cluster, self.scaled(6, 2)))
-            self.raw["o"]["without"].append(produce_for(cluster, self.scaled(6, 1)))
-            self.note(f"  {json.dumps(self.raw['o'])}")
+            yield cluster
         finally:
             self.discard(cluster)
 
@@ -171,6 +196,9 @@ class OpenPages:
             self.row(f"(o) {seen['topics']:,} topics, one page on {view.partition('?')[0]}: load added",
                      f"{added:.2f} % of a core", "< 1 %", added < 1, f"{idle:.2f} %", (idle + added) / idle)
         for label, key, most in (("median", "median_us", 1.1), ("99th percentile", "p99_us", 1.25)):
-            ours, calm = (statistics.median(result[key] for result in seen[name]) for name in ("with", "without"))
-            self.row(f"(o) producer beside {PAGES} pages: {label}", f"{ours:.0f} µs", f"≤ {most} × without",
-                     ours <= most * calm, f"{calm:.0f} µs", ours / calm)
+            for case, words in (("without", "no pages"), ("elsewhere", "pages on another cluster")):
+                ours, peer = (statistics.median(result[key] for result in seen[name]) for name in ("with", case))
+                self.row(f"(o) producer beside {PAGES} pages, against {words}: {label}", f"{ours:.0f} µs",
+                         f"≤ {most} ×", ours <= most * peer, f"{peer:.0f} µs", ours / peer)
+        self.row("(o) polls that the pages made, of those due", f"{seen['polls_done']:.0%}", "≥ 95 %",
+                 seen["polls_done"] >= 0.95)
