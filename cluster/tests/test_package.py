@@ -114,6 +114,8 @@ def checks(level):
             [ "$(holdfast consume orders | xargs)" = 'first second third' ]
             [ "$(ssh root@node3 'ps -o user= -p "$(cat node)"')" = holdfast ]
             until curl -fsS http://127.0.0.1:9091/api/v1/query?query=holdfast_ready | grep -q node1; do sleep 0.2; done
+            # The test runs as root. Other users cannot write to the folder that Debian's Prometheus has by default.
+            [ -d prometheus.data/wal ]
             scp shop.password root@node3:/etc/holdfast/
             ssh root@node3 "chown holdfast /etc/holdfast/shop.password; sed -i s/^#FLAGS/FLAGS/ /etc/holdfast/spool.env"
             holdfast acl add --user shop --prefix --transactional-id holdfast.spool. --operation write
