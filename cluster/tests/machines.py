@@ -3,9 +3,9 @@
 A machine has a network of its own, and its own /etc, /usr, /var and /run: overlays in memory on those of this system.
 So the real dpkg installs the real package. The commands of the page run on a fourth machine, called desk.
 
-This file also stands in for three programs, because neither sshd nor systemd runs here:
+This file also stands in for four programs, because neither sshd nor systemd runs here:
 
-- `ssh` and `scp` enter the namespaces of a machine.
+- `ssh` and `scp` enter the namespaces of a machine. They refuse a replaced machine until `ssh-keygen -R` names it.
 - `systemctl` reads the installed unit. It starts ExecStart as User and Group, with Environment, the words of
   EnvironmentFile, UMask, NoNewPrivileges and the empty CapabilityBoundingSet. As ProtectSystem=strict demands, it makes
   those four folders read-only, except StateDirectory. It stops the process with SIGTERM, and fails unless that ends
@@ -25,7 +25,7 @@ from pathlib import Path
 NODES = ("node1", "node2", "node3")
 ADDRESSES = {name: f"10.78.0.{number}" for number, name in enumerate((*NODES, "desk"), 1)}
 SYSTEM = ("/etc", "/usr", "/var")
-STAND_INS = ("ssh", "scp", "systemctl", "replace-machine")
+STAND_INS = ("ssh", "scp", "ssh-keygen", "systemctl", "replace-machine")
 PATH = "/run/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 PATIENCE = 60
 
@@ -98,15 +98,29 @@ def replace_machine(name):
     subprocess.run(["nsenter", "--target=1", "--net", "ip", "link", "delete", name], capture_output=True)
     home(name).rename(home(f"lost-{name}"))
     subprocess.run(["nsenter", "--target=1", "--mount", sys.executable, __file__, "boot", name], check=True)
+    (home(name) / "changed-host-key").touch()
+
+
+def log_in(target):
+    """Words that run a command on root@NAME."""
+    name = target.removeprefix("root@")
+    if (home(name) / "changed-host-key").exists():
+        sys.exit(f"the host key of {name} has changed")
+    return enter(name)
+
+
+def ssh_keygen(flag, name):
+    assert flag == "-R"
+    (home(name) / "changed-host-key").unlink()
 
 
 def ssh(target, *words):
-    os.execvp("nsenter", [*enter(target.removeprefix("root@")), "sh", "-c", " ".join(words)])
+    os.execvp("nsenter", [*log_in(target), "sh", "-c", " ".join(words)])
 
 
 def scp(*words):
     target, path = words[-1].split(":")
-    subprocess.run([*enter(target.removeprefix("root@")), "cp", *map(os.path.abspath, words[:-1]), path], check=True)
+    subprocess.run([*log_in(target), "cp", *map(os.path.abspath, words[:-1]), path], check=True)
 
 
 def start_unit(name):
@@ -167,5 +181,5 @@ def run(folder):
 
 # The umask of the desk must not reach other machines.
 os.umask(0o022)
-{"run": run, "boot": boot, "ssh": ssh, "scp": scp, "systemctl": systemctl,
+{"run": run, "boot": boot, "ssh": ssh, "scp": scp, "ssh-keygen": ssh_keygen, "systemctl": systemctl,
  "replace-machine": replace_machine}[sys.argv[1]](*sys.argv[2:])
