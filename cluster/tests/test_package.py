@@ -75,6 +75,12 @@ def test_systemd_accepts_the_unit_and_finds_it_hardened(name, packages, scratch)
     output("systemd-analyze", "security", "--offline=true", "--threshold=16", unit)
 
 
+@pytest.mark.parametrize("name", ["holdfast.service", "holdfast-spool.service"])
+def test_the_unit_starts_again_after_a_fault_or_sighup_but_not_after_a_wrong_setting(name, packages):
+    lines = (packages.files / UNIT).with_name(name).read_text().splitlines()
+    assert {"Restart=on-failure", "RestartForceExitStatus=SIGHUP", "RestartPreventExitStatus=2"} <= set(lines)
+
+
 def test_the_archive_has_the_same_program_and_a_unit_for_usr_local(packages):
     with tarfile.open(packages.archive) as archive:
         files = {member.name.split("/", 1)[1]: archive.extractfile(member).read()
