@@ -123,15 +123,21 @@ def checks(level):
             # The test runs as root. Other users cannot write to the folder that Debian's Prometheus has by default.
             [ -d prometheus.data/wal ]
             scp shop.password root@node3:/etc/holdfast/
-            ssh root@node3 "chown holdfast /etc/holdfast/shop.password; sed -i s/^#FLAGS/FLAGS/ /etc/holdfast/spool.env"
+            ssh root@node3 'cd /etc/holdfast && chown holdfast-spool shop.password && chmod a+r ca.crt'
+            ssh root@node3 sed -i s/^#FLAGS/FLAGS/ /etc/holdfast/spool.env
             holdfast acl add --user shop --prefix --transactional-id holdfast.spool. --operation write
             holdfast acl add --user shop --prefix --topic holdfast.spool. --operation all
             ssh root@node3 systemctl stop holdfast
             ssh root@node3 systemctl enable --now holdfast-spool
             ssh root@node3 'echo fourth | holdfast produce orders --bootstrap 127.0.0.1:9192 --timeout 60'
             [ "$(holdfast consume orders --from 3 --follow --count 1)" = fourth ]
+            spool_user="$(ssh root@node3 'ps -o user:32= -p "$(cat node)"')"
+            [ "$spool_user" = holdfast-spool ]
+            for key in /var/lib/holdfast/cluster.key /etc/holdfast/node.key; do
+                ssh root@node3 "test -f $key && runuser -u $spool_user -- test ! -r $key"
+            done
             ssh root@node3 systemctl stop holdfast-spool
-            data='find /var/lib/holdfast /var/lib/holdfast-spool -type f -user holdfast -printf "%p %s %T@\\n"'
+            data='find /var/lib/holdfast /var/lib/holdfast-spool -type f ! -nouser -printf "%p %u %s %T@\\n"'
             before="$(ssh root@node3 "$data")"
             ssh root@node3 'dpkg --purge holdfast && ! [ -e /usr/bin/holdfast ]'
             [[ "$before" = *.log* && "$(ssh root@node3 "$data")" = "$before" ]]""",
