@@ -19,7 +19,7 @@ package struct HTTPServerSettings: Sendable {
     }
 }
 
-/// Answers that wait in the buffers of all connections. If they take too much memory, the oldest lose their connections.
+/// Answers that wait in the buffers of all connections. If they are too large, the oldest lose their connections.
 final class UnreadAnswers {
     private let limit: Int
     /// Oldest first. An answer counts in full, because its memory is only freed when all of it is sent.
