@@ -76,7 +76,14 @@ package final class BlockingConnection {
 
     /// Sends some of `bytes` and returns their number. If the socket is full, waits for room and returns 0.
     private func sendSome(_ bytes: ByteSlice, until limit: UInt64) throws(BlockingError) -> Int {
-        if let tls { return try moved(tls, bytes.withUnsafeBytes { tls.write($0) }, "sending", until: limit) }
+        if let tls {
+            let progress = bytes.withUnsafeBytes { tls.write($0) }
+            // The server may have sent the reason before it closed the connection, for example a missing certificate.
+            if case .failed = progress, tls.isCutOff, let reason = tls.readAlert() {
+                throw .brokenTLS(target: target, reason: reason)
+            }
+            return try moved(tls, progress, "sending", until: limit)
+        }
         let sent = bytes.withUnsafeBytes { bytes in
             var vector = holdfast_piece(base: bytes.baseAddress, length: bytes.count)
             return holdfast_send(descriptor, &vector, 1, 0)

@@ -14,6 +14,7 @@ import pytest
 from aiokafka.helpers import create_ssl_context
 
 from certificates import SASL, SASL_SSL, SSL, make_certificates, secure_options
+from faults.storage import why_no_strace
 from nodes import wait_until
 from test_commands import run
 from test_quotas import metric
@@ -168,6 +169,15 @@ def test_commands_connect_through_every_listener(secure, certificates, scratch):
         assert code == 1 and all(words in err for words in expected), (flags, err)
     insecure = ("--bootstrap", tls, "--tls-insecure", *shown)
     assert run("topic", "list", *insecure)[0] == 0
+
+
+def test_a_command_that_writes_after_its_refusal_still_reads_the_reason(secure, certificates):
+    if reason := why_no_strace():
+        pytest.skip(reason)
+    slowly = ["strace", "-f", "-o", "/dev/null", "-e", "trace=write", "-e", "inject=write:delay_enter=100000"]
+    done = subprocess.run([*slowly, secure.binary, "topic", "list", "--bootstrap", addresses(secure, SSL), "--tls-ca",
+                           certificates / "ca.crt"], capture_output=True, text=True, timeout=60)
+    assert "certificate required" in done.stderr
 
 
 def assert_login_is_refused(settings):

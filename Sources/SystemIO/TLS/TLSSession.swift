@@ -52,6 +52,13 @@ final class TLSSession {
         return progress(SSL_write(session, bytes.baseAddress, Int32(clamping: bytes.count)))
     }
 
+    /// Reason in the alert that ended the connection; nil if none waits. Call this only after a write was cut off.
+    func readAlert() -> String? {
+        let progress = withUnsafeTemporaryAllocation(byteCount: 1, alignment: 1) { read(into: $0) }
+        guard case .failed(let reason) = progress, !isCutOff else { return nil }
+        return reason
+    }
+
     /// Announces the end of the output, if the socket has room for it.
     func sayGoodbye() {
         ERR_clear_error()
