@@ -58,6 +58,19 @@ import Testing
         #expect(events.count == 4, "one line for each change: \(events)")
     }
 
+    @Test func aLowEstimateEndsWithAReadingAtTheMark() {
+        var room = DiskRoom(of: NodeID(1), minimumFreeBytes: 800)
+        func isLow(afterReading free: UInt64) -> Bool {
+            _ = room.beginReading()
+            _ = room.onRead(DiskSpace(free: free, total: 10_000))
+            return room.isLow(NodeID(1))
+        }
+        #expect(!isLow(afterReading: 900))
+        _ = room.take(101)
+        #expect(room.isLow(NodeID(1)))
+        #expect([800, 799, 999, 1000].map(isLow) == [false, true, true, false])
+    }
+
     @Test func withoutAWatermarkNothingIsRefused() throws {
         var settings = NodeSettings()
         settings.log.segmentBytes = 16 << 10

@@ -258,10 +258,8 @@ def test_a_full_spool_refuses_with_a_retriable_error_and_drops_nothing(cluster, 
     sent = [b"%d " % number + bytes(100_000) for number in range(800)]
     for value in sent:
         writer.send(name, value)
-    # The spool stops when it estimates that less than two files of 4 MiB fit. It goes on if it then measures a quarter
-    # more than that.
-    resumes_at = bound - 2 * (4 << 20) * 5 // 4
-    one.wait_for(lambda figures: figures["full"] and figures["logBytes"] > resumes_at, "a full spool")
+    # The spool may stop early for a moment, until it has measured its files again.
+    one.wait_for(lambda figures: figures["full"] and figures["logBytes"] > bound - (8 << 20), "a full spool")
     assert bound * 0.6 < one.figures()["waiting"]["bytes"] < one.disk_bytes() <= bound
     with Connection(one.kafka_port) as connection:
         assert connection.produce(name, 0, batch([b"refused"]))[0] == KAFKA_STORAGE_ERROR

@@ -22,6 +22,8 @@ struct DiskRoom {
     private var others: [NodeID: SpaceReport] = [:]
     private(set) var isIntakeStopped = false
     private var isReading = false
+    /// Whether the last reading itself was low, without `takenBytes`.
+    private var wasReadLow = false
     private var hasFailed = false
     /// Ticks from which leadership may be handed over again, and a snapshot taken again, while this disk is low.
     var nextHandOver = 0
@@ -47,11 +49,13 @@ struct DiskRoom {
         return true
     }
 
-    /// Returns an event if the disk has become low, or has room again. It has room again only when a quarter more than
-    /// `minimumFreeBytes` is free: otherwise a single file could stop and start all producers again and again.
+    /// Returns an event if the disk has become low, or has room again. After a low reading, a quarter more than
+    /// `minimumFreeBytes` must be free: otherwise a single file could stop and start all producers again and again.
+    /// That does not hold after a low estimate, which may have been wrong.
     mutating func onRead(_ space: DiskSpace) -> ReplicaEvent? {
         isReading = false
         hasFailed = false
+        wasReadLow = space.free < minimumFreeBytes + (wasReadLow ? minimumFreeBytes / 4 : 0)
         return judge(space.less(takenBytes))
     }
 
@@ -63,8 +67,7 @@ struct DiskRoom {
 
     private mutating func judge(_ space: DiskSpace) -> ReplicaEvent? {
         let wasLow = isLow(node)
-        let enough = wasLow ? minimumFreeBytes + minimumFreeBytes / 4 : minimumFreeBytes
-        let isLow = space.free < enough
+        let isLow = wasReadLow || space.free < minimumFreeBytes
         own = SpaceReport(space: space, isLow: isLow)
         return isLow == wasLow ? nil : isLow ? .diskLow(space) : .diskHasRoom(space)
     }
