@@ -31,6 +31,13 @@ def classes():
     return found
 
 
+def failures(done):
+    """The failed rounds of a run with their reasons, or else the end of its output."""
+    rounds = re.findall(r"^.* FAILED .*\n(?: {5}.*\n)*", done.stdout, re.MULTILINE)
+    # Spaces are joined, because the summary of cluster/test shows only the first 300 characters.
+    return (re.sub(" +", " ", "".join(rounds))[:6000] or done.stdout[-6000:]) + done.stderr[-2000:]
+
+
 @pytest.fixture(scope="module")
 def known():
     found = classes()
@@ -47,7 +54,7 @@ def test_every_class_passes(known, part):
     done = subprocess.run(command("--brief", *(word for name in mine for word in ("--only", name))),
                           capture_output=True, text=True, timeout=390)
     print(done.stdout, done.stderr)
-    assert done.returncode == 0, done.stdout[-6000:] + done.stderr[-2000:]
+    assert done.returncode == 0, failures(done)
     played = re.findall(r"^ *\d+/\d+ (\S+) .* ok ", done.stdout, re.MULTILINE)
     assert sorted(set(played) - {"read-again"}) == sorted(mine)
 
@@ -62,7 +69,7 @@ def test_classes_pass_over_the_proxy(known):
     """Users other than root always have the proxy."""
     done = subprocess.run(command("--proxy", "--brief", "--only", "isolate-leader", "--only", "one-way-2-1", "--only",
                                   "leader-and-clients"), capture_output=True, text=True, timeout=200)
-    assert done.returncode == 0, done.stdout[-6000:] + done.stderr[-2000:]
+    assert done.returncode == 0, failures(done)
 
 
 def test_a_lying_disk_is_noticed(known):
