@@ -99,7 +99,7 @@ package final class Node {
         switch decoded.frame {
         case .forward(let channel, let id, let request): answerForward(id: id, request, on: channel, from: peer)
         case .forwardReply(let id, let reply): forwards.take(id: id, from: peer)?(reply)
-        case .relay(let message): relay?.receive(message, from: peer)
+        case .relay(let message, let position): relay?.receive(message, at: position, from: peer)
         default:
             guard decoded.group == replica.group else {
                 rejectedFrames += 1

@@ -12,13 +12,15 @@ extension PeerFrame {
         guard let kind = PeerFrameKind(rawValue: rawKind) else {
             throw .badValue("peer frame kind", Int64(rawKind))
         }
-        let group = GroupID(try reader.uint32())
-        let decoded = try decodeBody(kind, &reader)
+        let group = try reader.uint32()
+        let decoded = try decodeBody(kind, group, &reader)
         try reader.requireEnd()
-        return (group, decoded)
+        return (GroupID(group), decoded)
     }
 
-    private static func decodeBody(_ kind: PeerFrameKind, _ reader: inout ByteReader) throws(DecodeError) -> PeerFrame {
+    private static func decodeBody(
+        _ kind: PeerFrameKind, _ group: UInt32, _ reader: inout ByteReader
+    ) throws(DecodeError) -> PeerFrame {
         switch kind {
         case .preVoteRequest: .raft(.preVoteRequest(try voteRequest(&reader)), entries: [])
         case .voteRequest: .raft(.voteRequest(try voteRequest(&reader)), entries: [])
@@ -45,7 +47,7 @@ extension PeerFrame {
         case .introduction: .introduction(try Introduction(reading: &reader))
         case .starts: .starts(try StartReport(reading: &reader))
         case .level: .level(ClusterLevel(rawValue: try reader.uint16()))
-        case .relay: .relay(try RelayMessage(reading: &reader))
+        case .relay: .relay(try RelayMessage(reading: &reader), position: RelayPosition(rawValue: group))
         case .notMember: .notMember(configuration: try reader.uint64())
         case .otherData: .otherData(configuration: try reader.uint64())
         case .forwardReply: .forwardReply(id: try reader.uint64(), reply: try reader.bytes(reader.remaining))

@@ -8,7 +8,7 @@ extension PeerFrame {
     func encode(group: GroupID) -> [ByteSlice] {
         var writer = FrameWriter()
         writer.bytes.uint8(kind.rawValue)
-        writer.bytes.uint32(group.rawValue)
+        writer.bytes.uint32(relayPosition?.rawValue ?? group.rawValue)
         switch self {
         case .raft(let message, let entries): Self.encode(message, entries, &writer)
         case .snapshotOffer(let offer, let chain):
@@ -26,7 +26,7 @@ extension PeerFrame {
         case .introduction(let introduction): introduction.encode(into: &writer.bytes)
         case .starts(let report): report.encode(into: &writer)
         case .level(let level): writer.bytes.uint16(level.rawValue)
-        case .relay(let message): message.encode(into: &writer)
+        case .relay(let message, _): message.encode(into: &writer)
         case .notMember(let number), .otherData(let number): writer.bytes.uint64(number)
         case .snapshotRead(let snapshot, let offset, let length):
             writer.bytes.uint64(snapshot)
@@ -55,6 +55,8 @@ extension PeerFrame {
         }
         return writer.finish()
     }
+
+    private var relayPosition: RelayPosition? { if case .relay(_, let position) = self { position } else { nil } }
 
     private var kind: PeerFrameKind {
         switch self {

@@ -35,7 +35,8 @@ enum PeerFrame {
     case starts(StartReport)
     /// The cluster's level, for a receiver that does not support it.
     case level(ClusterLevel)
-    case relay(RelayMessage)
+    /// The relay belongs to no group, so `position` takes the place of the group in the frame.
+    case relay(RelayMessage, position: RelayPosition)
 
     /// Term that the receiver may enter because of this frame; 0 if the frame has none.
     var term: Term {

@@ -16,6 +16,28 @@ package enum RelayMessage: Equatable {
     case arrived(count: UInt32)
     /// Asks the leader to tell the sender's clients that their node stops, and to close their streams.
     case stopping
+
+    /// Stream that the message belongs to; nil if it concerns the whole link.
+    package var stream: UInt64? {
+        switch self {
+        case .open(let stream, _, _), .bytes(let stream, _), .credit(let stream, _), .close(let stream, _, _): stream
+        case .arrived, .stopping: nil
+        }
+    }
+}
+
+/// Place of a message among those that one side of a stream sends, counted from 1. It shows the receiver whether a
+/// message was lost, repeated or overtaken.
+package struct RelayPosition: RawRepresentable, Equatable {
+    package let rawValue: UInt32
+
+    package init(rawValue: UInt32) { self.rawValue = rawValue }
+
+    /// Position of a message outside a stream. The first builds with a relay gave it to all messages.
+    package static var unknown: Self { Self(rawValue: 0) }
+    package static var first: Self { Self(rawValue: 1) }
+
+    package var next: Self { rawValue == .max ? .first : Self(rawValue: rawValue + 1) }
 }
 
 /// Facts about a client that only the node with its socket knows.
@@ -104,12 +126,14 @@ extension RelayMessage {
 
 /// Receives what other nodes send to the relay.
 package protocol RelayReceiver: AnyObject {
-    func receive(_ message: RelayMessage, from peer: NodeID)
+    func receive(_ message: RelayMessage, at position: RelayPosition, from peer: NodeID)
     /// Called when the link to `peer` has broken. Messages may be lost in both directions.
     func onDisconnected(_ peer: NodeID)
 }
 
 extension Node {
     /// Sends a message, or drops it if the link is down. The relay itself limits the bytes on the link.
-    package func send(_ message: RelayMessage, to peer: NodeID) { replica.send(.relay(message), to: peer) }
+    package func send(_ message: RelayMessage, at position: RelayPosition, to peer: NodeID) {
+        replica.send(.relay(message, position: position), to: peer)
+    }
 }

@@ -225,6 +225,60 @@ struct RelayTests {
         #expect(session.hasEnded && socket.closeReason == "the link to node \(nodes.leader.id) has broken")
     }
 
+    /// Orders of three frames in which the second one is overtaken, lost or preceded by a repetition.
+    private static let wrongOrders = [[0, 2, 1], [0, 2], [0, 0, 1, 2]]
+
+    @Test(arguments: wrongOrders, [false, true])
+    func aSessionGetsNothingAfterAFrameOutOfOrder(order: [Int], isThirdAClose: Bool) throws {
+        let nodes = try RelayNodes()
+        let (socket, session) = try nodes.relayed()
+        let other = try nodes.relayed()
+        socket.write([1])
+        socket.write([2])
+        if isThirdAClose { socket.input?.connectionEnded() } else { socket.write([3]) }
+        try #require(nodes.cluster.network.framesUnderWay == 3)
+        nodes.cluster.network.rearrange(order)
+        other.socket.write([4])
+        nodes.settle()
+        #expect(session.received == [1] && session.hasEnded && nodes.follower.gateways?.relayedCount == 1)
+        #expect(socket.closeReason == (isThirdAClose ? nil : RelayStream.outOfOrder))
+        #expect(other.session.received == [4] && !other.session.hasEnded)
+    }
+
+    @Test(arguments: wrongOrders) func aClientGetsNothingAfterAFrameOutOfOrder(order: [Int]) throws {
+        let nodes = try RelayNodes()
+        let (socket, session) = try nodes.relayed()
+        for byte: UInt8 in 1...3 {
+            session.send([byte])
+            nodes.leader.endTurn()
+        }
+        try #require(nodes.cluster.network.framesUnderWay == 3)
+        nodes.cluster.network.rearrange(order)
+        nodes.settle()
+        #expect(socket.received == [1] && socket.closeReason == RelayStream.outOfOrder && session.hasEnded)
+    }
+
+    @Test func aRepeatedOpenLeavesNoSessionBehind() throws {
+        let nodes = try RelayNodes()
+        let socket = nodes.connect(to: nodes.follower)
+        nodes.cluster.network.rearrange([0, 0])
+        nodes.settle()
+        #expect(nodes.allSessions.map(\.hasEnded) == [true] && socket.closeReason == RelayStream.outOfOrder)
+    }
+
+    @Test func messagesWithoutPositionsAreTakenAsTheyCome() throws {
+        let nodes = try RelayNodes()
+        let (_, session) = try nodes.relayed()
+        let stream = UInt64(nodes.follower.id.rawValue) << 32 | 1
+        for byte: UInt8 in 1...2 {
+            nodes.follower.node?.send(.bytes(stream: stream, [ByteSlice([byte])]), at: .unknown, to: nodes.leader.id)
+        }
+        nodes.settle()
+        #expect(session.received == [1, 2] && !session.hasEnded)
+    }
+
+    @Test func positionsBeginAgainAtOne() { #expect(RelayPosition(rawValue: .max).next == .first) }
+
     @Test func theOldLeaderHasTheLastWord() throws {
         let nodes = try RelayNodes()
         let (socket, session) = try nodes.relayed()

@@ -26,8 +26,8 @@ IN_LINK_GRAPHS = {"no-pre-vote", "no-check-quorum"}
 IN_QUEUES = {
     "acks-and-dead-letters", "closes-before-acks", "confirms-by-channel-number", "confirms-too-many", "drops-unsettled",
     "expires-by-own-clock", "forgets-expiry", "forgets-handed-out", "gives-when-deposed", "hands-out-uncommitted",
-    "keeps-settled", "moves-in-two-entries", "routes-before-binding", "settles-on-delivery", "settles-unrouted",
-    "shows-open-transaction", "snapshot-forgets-settled", "splits-publish", "stamps-by-own-clock",
+    "keeps-settled", "moves-in-two-entries", "relays-out-of-order", "routes-before-binding", "settles-on-delivery",
+    "settles-unrouted", "shows-open-transaction", "snapshot-forgets-settled", "splits-publish", "stamps-by-own-clock",
 }
 
 

@@ -3,7 +3,8 @@ import Node
 import Ports
 
 /// Serves clients whose protocol has no redirects. Their sessions run on the leader, and the other nodes pass their
-/// bytes on over the links between the nodes. A relayed connection ends with its link, and with the leader's term.
+/// bytes on over the links between the nodes. A relayed connection ends with its link, with the leader's term, and when
+/// one of its messages is out of order.
 final class Relay: RelayReceiver {
     /// Time for which the last bytes of a client that has closed wait for a session that does not read.
     static let lingerNanoseconds: UInt64 = 30_000_000_000
@@ -79,10 +80,11 @@ final class Relay: RelayReceiver {
             let gateway = hub.gateways.first(where: { $0.channel == client.channel })
         else { return link.send(.close(stream: number, isAbort: true, reason: "this node does not lead")) }
         servedTerm = term
-        link.send(.credit(stream: number, count: UInt32(RelayStream.window)))
         let connection = RelayedConnection(self, host: client.host)
         connection.stream = RelayStream(
             number: number, term: term, credit: RelayStream.window, on: link, end: connection)
+        connection.stream?.admit(.first)
+        link.send(.credit(stream: number, count: UInt32(RelayStream.window)))
         let listener = ClientListener(name: client.listener, usesTLS: client.usesTLS, needsLogin: client.needsLogin)
         connection.link = hub.open(connection, by: listener, of: gateway, user: client.user)
         connection.link?.summary.node = link.peer
@@ -104,15 +106,13 @@ final class Relay: RelayReceiver {
 
     // MARK: Events
 
-    func receive(_ message: RelayMessage, from peer: NodeID) {
+    func receive(_ message: RelayMessage, at position: RelayPosition, from peer: NodeID) {
         let link = link(to: peer)
+        if case .bytes(_, let pieces) = message { for piece in pieces { link.noteArrival(of: piece.count) } }
+        if link.stream(of: message)?.admit(position) == false { return }
         switch message {
         case .open(let number, let term, let client): accept(number, term: term, client, over: link)
-        case .bytes(let number, let pieces):
-            for piece in pieces {
-                link.noteArrival(of: piece.count)
-                link.streams[number]?.onBytes(piece)
-            }
+        case .bytes(let number, let pieces): for piece in pieces { link.streams[number]?.onBytes(piece) }
         case .credit(let number, let count): link.streams[number]?.onCredit(Int(count))
         case .close(let number, let isAbort, let reason):
             link.streams[number]?.onClosed(isAbort: isAbort, reason: reason)

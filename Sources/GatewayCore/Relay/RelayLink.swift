@@ -28,7 +28,12 @@ final class RelayLink {
         streams.values.filter(isWanted).sorted { $0.number < $1.number }
     }
 
-    func send(_ message: RelayMessage) { node.send(message, to: peer) }
+    func send(_ message: RelayMessage) {
+        node.send(message, at: stream(of: message)?.takeSendPosition() ?? .unknown, to: peer)
+    }
+
+    /// Nil if the message concerns the whole link, or if its stream is not open on this side.
+    func stream(of message: RelayMessage) -> RelayStream? { message.stream.flatMap { streams[$0] } }
 
     func enqueue(_ stream: RelayStream) {
         ready.append(stream)

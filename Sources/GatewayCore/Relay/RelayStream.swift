@@ -22,6 +22,7 @@ protocol RelayEnd: AnyObject {
 final class RelayStream {
     /// Most bytes that a side sends before the other side has passed them on.
     static let window = 256 << 10
+    static let outOfOrder = "messages between the nodes have arrived out of order"
 
     let number: UInt64
     /// Term in which the stream was opened. It ends with that term.
@@ -36,6 +37,9 @@ final class RelayStream {
     private var isInLine = false
     /// Bytes that were received and not yet given back as credit.
     private var owedBytes = 0
+    /// Positions of the next message that this side sends, and of the next one that it expects.
+    private var sendPosition = RelayPosition.first
+    private var expectedPosition = RelayPosition.first
     /// Reason and time limit (monotonic nanoseconds) of a close that waits for `output`; nil while the stream is open.
     private var closing: (reason: String, deadline: UInt64)?
 
@@ -60,6 +64,11 @@ final class RelayStream {
             queuedBytes += piece.count
         }
         getInLine()
+    }
+
+    func takeSendPosition() -> RelayPosition {
+        defer { sendPosition = sendPosition.next }
+        return sendPosition
     }
 
     func onCredit(_ count: Int) {
@@ -102,6 +111,17 @@ final class RelayStream {
     }
 
     // MARK: Receiving
+
+    /// Counts a message of the other side. Returns false, and ends the stream, if it is not the next one. Otherwise a
+    /// commit could overtake its publishes, and the client would take them for stored.
+    @discardableResult func admit(_ position: RelayPosition) -> Bool {
+        guard position == expectedPosition || position == .unknown else {
+            fail(Self.outOfOrder)
+            return false
+        }
+        expectedPosition = expectedPosition.next
+        return true
+    }
 
     func onBytes(_ bytes: ByteSlice) {
         owedBytes += bytes.count

@@ -21,17 +21,17 @@ extension Simulation: FrameCarrier {
         let direction = link.direction(from: from)
         let isGreeting = Self.greetings.contains(bytes[0])
         if link.blocks[direction] > 0 {
-            if isStream(bytes) || isGreeting { link.held[direction].append(bytes) }
+            if isNeverLost(bytes) || isGreeting { link.held[direction].append(bytes) }
             return
         }
         // As on a real link, the first frame of a connection is never lost, and arrives before all others.
-        if isGreeting, !isStream(bytes) {
+        if isGreeting, !plan.isStream {
             return queue.add(.frame(from: from, to: to, generation: connection, bytes), at: now + 1)
         }
         guard passes(bytes, link, direction) else { return coverage[.loss] += 1 }
-        if !isStream(bytes), networkRandom.chance(perMille: link.lossPerMille) { return coverage[.loss] += 1 }
+        if !isNeverLost(bytes), networkRandom.chance(perMille: link.lossPerMille) { return coverage[.loss] += 1 }
         carry(bytes, from: from, to: to, link, connection)
-        if !isStream(bytes), networkRandom.chance(perMille: link.duplicationPerMille) {
+        if !plan.isStream, networkRandom.chance(perMille: link.duplicationPerMille) {
             coverage[.duplication] += 1
             carry(bytes, from: from, to: to, link, connection)
         }
@@ -40,11 +40,11 @@ extension Simulation: FrameCarrier {
     /// Kinds of the first frames on a connection: a node introduces itself, reports its starts, or refuses the peer.
     private static let greetings: ClosedRange<UInt8> = 37...40
 
-    /// Kind of the relay's frames. They carry the byte streams of clients, so they need a link that behaves like TCP.
+    /// Kind of the relay's frames. The relay sends nothing again, so it leaves losses to TCP.
     private static let relay: UInt8 = 42
 
-    /// Whether the frame arrives once and in order, unless its connection breaks.
-    private func isStream(_ frame: ByteSlice) -> Bool { plan.isStream || frame[0] == Self.relay }
+    /// Whether the frame arrives, unless its connection breaks.
+    private func isNeverLost(_ frame: ByteSlice) -> Bool { plan.isStream || frame[0] == Self.relay }
 
     /// Size in bytes of the longest frame that `LinkPair.narrowings` does not drop: heartbeats pass, records do not.
     private static let longestNarrowed = 160
@@ -66,7 +66,7 @@ extension Simulation: FrameCarrier {
             coverage[.delay] += 1
             arrival += networkRandom.between(0...link.extraDelay)
         }
-        if isStream(bytes) {
+        if plan.isStream {
             arrival = max(arrival, latest)
         } else if networkRandom.chance(perMille: link.reorderingPerMille) {
             arrival += networkRandom.between(0...50_000)
