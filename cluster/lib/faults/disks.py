@@ -47,6 +47,10 @@ def disk_full(round_):
     round_.hold(0.2, 1)
     round_.await_failover()
     storage.free(node)
+    # A write that has just failed may still end the node. Healing must not take that node for a running one.
+    known = wait_until(lambda: round_.leader().status(), 30, "the status of the leader")["last"]
+    wait_until(lambda: node.pid is None or (node.status() or {}).get("flushed", 0) > known, 30,
+               f"node {node.number} to end or to flush a new entry")
 
 
 @fault("disk-low", "two or three disks get low on space: records have to wait, but no node ends",
