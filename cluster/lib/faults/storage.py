@@ -1,5 +1,6 @@
 """Storage for the nodes of a stage: the machine's disk, small file systems, or one that loses unsynced data."""
 
+import errno
 import os
 import shutil
 import signal
@@ -64,11 +65,16 @@ class SmallStorage(PlainStorage):
         return self.points[node.number] / "ballast"
 
     def fill(self, node, leave):
-        """Fills the disk of a node until `leave` bytes are free."""
+        """Fills the disk of a node until at most `leave` bytes are free."""
         status = os.statvfs(self.points[node.number])
         size = max(status.f_bavail * status.f_frsize - leave, 4096)
         with open(self.ballast(node), "wb") as handle:
-            os.posix_fallocate(handle.fileno(), 0, size)
+            try:
+                os.posix_fallocate(handle.fileno(), 0, size)
+            except OSError as error:
+                # The file system may need more than `leave` for itself. It then keeps the blocks that it could get.
+                if error.errno != errno.ENOSPC:
+                    raise
 
     def free(self, node):
         self.ballast(node).unlink(missing_ok=True)
