@@ -2,6 +2,9 @@ import Bytes
 
 /// Visits the fields of a message in the order of the protocol: `KafkaDecoder` reads them, `KafkaEncoder` writes them.
 /// One description of a structure serves both.
+///
+/// Their methods for single values are `@inline(never)`. Otherwise the compiler copies them into each of several
+/// hundred fields, and this module takes twice as long to compile.
 package protocol KafkaCoder {
     /// Version of the request; its response has this version, too.
     var version: Int16 { mutating get set }

@@ -26,12 +26,12 @@ package struct KafkaDecoder: KafkaCoder {
     /// Whether the structure has no tagged fields, like most structures: the next byte, their count, is 0.
     private var isUntagged: Bool { reader.remaining > 0 && reader.slice[reader.position] == 0 }
 
-    private mutating func fail(_ error: DecodeError) {
+    @inline(never) private mutating func fail(_ error: DecodeError) {
         if failure == nil { failure = error }
         reader.position = reader.slice.count
     }
 
-    package mutating func integer<Value: FixedWidthInteger>(_ value: inout Value) {
+    @inline(never) package mutating func integer<Value: FixedWidthInteger>(_ value: inout Value) {
         do throws(DecodeError) {
             // Not `reader.integer`, which is slow: the compiler does not specialise generic code of other modules.
             value =
@@ -44,15 +44,15 @@ package struct KafkaDecoder: KafkaCoder {
         } catch { fail(error) }
     }
 
-    package mutating func string(_ value: inout String?, nullable: Bool) {
+    @inline(never) package mutating func string(_ value: inout String?, nullable: Bool) {
         do { value = try reader.kafkaString(flexible: isFlexible, nullable: nullable) } catch { fail(error) }
     }
 
-    package mutating func name(_ name: inout ByteSlice) {
+    @inline(never) package mutating func name(_ name: inout ByteSlice) {
         do { name = try reader.kafkaName(flexible: isFlexible) ?? .empty } catch { fail(error) }
     }
 
-    package mutating func bytes(_ value: inout ByteSlice?, nullable: Bool) {
+    @inline(never) package mutating func bytes(_ value: inout ByteSlice?, nullable: Bool) {
         do { value = try reader.kafkaBytes(flexible: isFlexible, nullable: nullable) } catch { fail(error) }
     }
 
@@ -146,7 +146,7 @@ package struct KafkaDecoder: KafkaCoder {
         return false
     }
 
-    package mutating func endStructure() {
+    @inline(never) package mutating func endStructure() {
         guard isFlexible else { return }
         if isUntagged { return reader.position += 1 }
         do { try reader.skipKafkaTags() } catch { fail(error) }

@@ -19,7 +19,7 @@ package struct KafkaEncoder: KafkaCoder {
         self.cuts = cuts
     }
 
-    package mutating func integer<Value: FixedWidthInteger>(_ value: inout Value) {
+    @inline(never) package mutating func integer<Value: FixedWidthInteger>(_ value: inout Value) {
         switch MemoryLayout<Value>.size {
         case 1: writer.uint8(UInt8(truncatingIfNeeded: value))
         case 2: writer.uint16(UInt16(truncatingIfNeeded: value))
@@ -28,13 +28,13 @@ package struct KafkaEncoder: KafkaCoder {
         }
     }
 
-    package mutating func string(_ value: inout String?, nullable: Bool) {
+    @inline(never) package mutating func string(_ value: inout String?, nullable: Bool) {
         writer.kafkaNullableString(value ?? (nullable ? nil : ""), flexible: isFlexible)
     }
 
-    package mutating func name(_ name: inout ByteSlice) { writer.kafkaName(name, flexible: isFlexible) }
+    @inline(never) package mutating func name(_ name: inout ByteSlice) { writer.kafkaName(name, flexible: isFlexible) }
 
-    package mutating func bytes(_ value: inout ByteSlice?, nullable: Bool) {
+    @inline(never) package mutating func bytes(_ value: inout ByteSlice?, nullable: Bool) {
         writer.kafkaCount(value?.count, flexible: isFlexible)
         if let value { writer.bytes(value) }
     }
@@ -83,7 +83,7 @@ package struct KafkaEncoder: KafkaCoder {
         return true
     }
 
-    package mutating func endStructure() {
+    @inline(never) package mutating func endStructure() {
         guard isFlexible else { return }
         guard var fields = tagged else { return writer.uint8(0) }
         tagged = nil
