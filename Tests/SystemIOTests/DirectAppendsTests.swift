@@ -48,7 +48,8 @@ import Testing
             operations.append(.sync(files[target]))
             _ = writer.execute([DiskBatch(token: UInt64(round), operations: operations)])
             for (file, bytes) in zip(files, expected) {
-                try #require(try disk.read(file, offset: 0, count: size).array == bytes, "round \(round)")
+                // Slices are compared by optimised code. Comparing arrays here would take a minute in total.
+                try #require(try disk.read(file, offset: 0, count: size) == ByteSlice(bytes), "round \(round)")
             }
         }
         #expect(metrics.directWrites.load(ordering: .relaxed) > 0 || !hasDirectWrites(disk.root))
