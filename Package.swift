@@ -6,6 +6,7 @@ let package = Package(
     name: "Holdfast",
     products: [
         .executable(name: "holdfast", targets: ["holdfast"]),
+        .executable(name: "holdfast-devtools", targets: ["holdfast-devtools"]),
         .library(name: "HoldfastClient", targets: ["HoldfastClient"]),
     ],
     targets: [
@@ -34,11 +35,16 @@ let package = Package(
         .target(name: "Digests", dependencies: ["COpenSSL", "Bytes"]),
         .target(name: "SystemIO", dependencies: ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"]),
         .target(name: "CPage", exclude: ["files"]),
-        .target(name: "Server", dependencies: ["CPage", "Digests", "Compression", "SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "KafkaWire", "Node", "LogStore", "Broker", "Records", "Raft", "Ports", "Bytes"]),
+        .target(name: "CPageAccess", dependencies: ["CPage"]),
+        .target(name: "Server", dependencies: ["CPageAccess", "Digests", "Compression", "SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "KafkaWire", "Node", "LogStore", "Broker", "Records", "Raft", "Ports", "Bytes"]),
         .target(name: "HoldfastClient", dependencies: ["KafkaWire", "Records", "Compression", "SystemIO", "Digests", "Bytes"]),
         .target(name: "Spool", dependencies: ["Server", "HoldfastClient", "SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "KafkaWire", "AMQPWire", "Node", "LogStore", "Broker", "Compression", "Records", "Raft", "Ports", "Bytes"]),
-        .target(name: "Simulator", dependencies: ["Bytes", "Ports", "Raft", "Records", "Compression", "Broker", "LogStore", "Node", "KafkaWire", "GatewayCore", "KafkaGateway", "AMQPWire", "AMQPGateway"]),
-        .executableTarget(name: "holdfast", dependencies: ["Server", "Spool", "HoldfastClient", "Simulator", "Node", "Raft", "Broker", "LogStore", "SystemIO", "Bytes", "Ports", "KafkaWire", "Records"]),
+        .target(name: "SimulatedIO", dependencies: ["Bytes", "Ports", "LogStore"]),
+        .target(name: "Simulator", dependencies: ["SimulatedIO", "Bytes", "Ports", "Raft", "Records", "Compression", "Broker", "LogStore", "Node", "KafkaWire", "GatewayCore", "KafkaGateway", "AMQPWire", "AMQPGateway"]),
+        .target(name: "CLICore", dependencies: ["HoldfastClient", "KafkaWire", "SystemIO", "Ports", "Bytes"]),
+        .target(name: "CLI", dependencies: ["CLICore", "Server", "Spool", "HoldfastClient", "Node", "Raft", "Broker", "LogStore", "SystemIO", "Bytes", "Ports"]),
+        .executableTarget(name: "holdfast", dependencies: ["CLI"]),
+        .executableTarget(name: "holdfast-devtools", dependencies: ["CLICore", "Simulator", "Node", "SystemIO"]),
         .target(name: "TestSupport", dependencies: ["Bytes", "Records"], path: "Tests/TestSupport"),
         .testTarget(name: "BytesTests", dependencies: ["Bytes", "CSystem", "TestSupport"]),
         .testTarget(name: "RaftTests", dependencies: ["Raft", "TestSupport"], exclude: ["Scripts"]),
@@ -48,15 +54,16 @@ let package = Package(
         .testTarget(name: "CompactionTests", dependencies: ["Compaction", "Compression", "Records", "Bytes", "TestSupport"]),
         .testTarget(name: "CompressionTests", dependencies: ["Compression", "Records", "Bytes"]),
         .testTarget(name: "BrokerTests", dependencies: ["Broker", "Records", "Bytes", "TestSupport"]),
-        .testTarget(name: "LogStoreTests", dependencies: ["LogStore", "Simulator", "SystemIO", "Ports", "Bytes"]),
-        .testTarget(name: "NodeTests", dependencies: ["Node", "Simulator", "Raft", "Broker", "LogStore", "Ports", "Bytes", "Records", "TestSupport"]),
+        .testTarget(name: "LogStoreTests", dependencies: ["LogStore", "SimulatedIO", "SystemIO", "Ports", "Bytes"]),
+        .testTarget(name: "NodeTests", dependencies: ["Node", "Simulator", "SimulatedIO", "Raft", "Broker", "LogStore", "Ports", "Bytes", "Records", "TestSupport"]),
         .testTarget(name: "KafkaWireTests", dependencies: ["KafkaWire", "Records", "Bytes", "TestSupport"]),
         .testTarget(name: "GatewayCoreTests", dependencies: ["GatewayCore", "KafkaGateway", "KafkaWire", "Node", "Simulator", "Broker", "Records", "Bytes", "Ports"]),
-        .testTarget(name: "KafkaGatewayTests", dependencies: ["KafkaGateway", "GatewayCore", "KafkaWire", "Node", "Simulator", "Broker", "Records", "Digests", "Bytes", "Ports", "TestSupport"]),
+        .testTarget(name: "KafkaGatewayTests", dependencies: ["KafkaGateway", "GatewayCore", "KafkaWire", "Node", "Simulator", "SimulatedIO", "Broker", "Records", "Digests", "Bytes", "Ports", "TestSupport"]),
         .testTarget(name: "AMQPWireTests", dependencies: ["AMQPWire", "Records", "Bytes", "TestSupport"]),
         .testTarget(name: "AMQPGatewayTests", dependencies: ["AMQPGateway", "AMQPWire", "GatewayCore", "Node", "Simulator", "Broker", "Records", "Digests", "Bytes", "TestSupport"]),
         .testTarget(name: "SystemIOTests", dependencies: ["SystemIO", "Bytes", "Ports", "TestSupport"]),
-        .testTarget(name: "HoldfastClientTests", dependencies: ["HoldfastClient", "holdfast", "KafkaWire", "Records", "Compression", "Digests", "SystemIO", "Server", "Bytes", "TestSupport"]),
+        .testTarget(name: "HoldfastClientTests", dependencies: ["HoldfastClient", "KafkaWire", "Records", "Compression", "Digests", "SystemIO", "Bytes", "TestSupport"]),
+        .testTarget(name: "CLITests", dependencies: ["CLI", "CLICore", "Server", "HoldfastClient", "SystemIO", "Bytes"]),
         .testTarget(
             name: "SimulatorTests",
             dependencies: ["Simulator", "KafkaGateway", "KafkaWire", "Node", "Records", "Ports", "Bytes", "TestSupport"]),
@@ -65,3 +72,32 @@ let package = Package(
     ],
     swiftLanguageModes: [.v6]
 )
+
+/// Names of the targets that `target` depends on, directly or through others.
+func allDependencies(of target: Target, in package: Package) -> Set<String> {
+    var names: Set<String> = []
+    for dependency in target.dependencies {
+        guard case .byNameItem(let name, _) = dependency, let other = package.targets.first(where: { $0.name == name })
+        else { fatalError("\(target.name): \(dependency) is not the name of a target") }
+        if !names.contains(name) { names.formUnion(allDependencies(of: other, in: package).union([name])) }
+    }
+    return names
+}
+
+// CLUSTER_TARGETS names the targets that a script in cluster/ needs, with spaces between them. The package then has
+// only these and their dependencies. Without it, SwiftPM could not run the tests of one module without building all.
+if let wanted = Context.environment["CLUSTER_TARGETS"]?.split(separator: " ").map(String.init) {
+    let chosen = package.targets.filter { wanted.contains($0.name) }
+    let needed = Set(wanted + chosen.flatMap { allDependencies(of: $0, in: package) })
+    package.targets.removeAll { !needed.contains($0.name) }
+    package.products.removeAll { !needed.contains($0.name) }
+}
+
+// SwiftPM compiles a module again only if one of its direct dependencies has changed. That is not enough: a new stored
+// property of a type in A changes the size of the types in B that contain it, but not B's module file. A module that
+// uses only B would keep the old sizes. So each target lists all that it depends on; cluster/check-incremental tests it.
+// CPage is the exception, because Swift code does not see its contents.
+for target in package.targets where target.name != "CPageAccess" && !target.dependencies.isEmpty {
+    let names = allDependencies(of: target, in: package).subtracting(["CPage"])
+    target.dependencies = names.sorted().map { .byName(name: $0) }
+}

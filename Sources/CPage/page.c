@@ -78,7 +78,7 @@ static const unsigned char trace_js[] = {
 
 #define FILE_OF(name, bytes) {name, bytes, sizeof bytes}
 
-static const holdfast_page_file files[] = {
+const holdfast_page_file holdfast_page_files[] = {
     FILE_OF("actions.js", actions_js),
     FILE_OF("api.js", api_js),
     FILE_OF("app.js", app_js),
@@ -105,6 +105,4 @@ static const holdfast_page_file files[] = {
     FILE_OF("trace.js", trace_js),
 };
 
-const holdfast_page_file *holdfast_page_file_at(size_t position) {
-    return position < sizeof files / sizeof files[0] ? &files[position] : NULL;
-}
+const size_t holdfast_page_file_count = sizeof holdfast_page_files / sizeof holdfast_page_files[0];

@@ -94,6 +94,8 @@ int64_t holdfast_seek_data(int fd, uint64_t offset) { RETRY(int64_t, lseek(fd, (
 int64_t holdfast_seek_hole(int fd, uint64_t offset) { RETRY(int64_t, lseek(fd, (off_t)offset, SEEK_HOLE)) }
 
 int holdfast_is_written(int fd, uint64_t offset, uint64_t length, uint64_t *end) {
+    // The kernel writes the extents directly after the header.
+#pragma clang diagnostic ignored "-Wgnu-variable-sized-type-not-at-end"
     struct { struct fiemap map; struct fiemap_extent extent; } query = {
         .map = { .fm_start = offset, .fm_length = length, .fm_flags = FIEMAP_FLAG_SYNC, .fm_extent_count = 1 } };
     if (ioctl(fd, FS_IOC_FIEMAP, &query)) {

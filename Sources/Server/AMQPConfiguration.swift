@@ -1,6 +1,7 @@
 import AMQPGateway
 import Bytes
 import GatewayCore
+import SystemIO
 
 /// Settings of the ports for RabbitMQ clients.
 struct AMQPConfiguration: Sendable {

@@ -1,11 +1,12 @@
 import AMQPGateway
 import Broker
-import Glibc
 import GatewayCore
+import Glibc
 import KafkaGateway
 import LogStore
 import Node
 import Raft
+import SystemIO
 
 extension Configuration {
     var nodeSettings: NodeSettings {

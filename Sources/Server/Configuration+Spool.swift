@@ -1,4 +1,5 @@
 import Bytes
+import SystemIO
 
 /// Adds the figures of a spool to the answers of the admin port.
 package protocol SpoolReporter: AnyObject {

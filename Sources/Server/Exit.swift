@@ -1,10 +1,5 @@
 import Glibc
-
-/// Ends the process without exit handlers and destructors: they would destroy data that other threads may still use.
-package func endProcess(code: Int32) -> Never {
-    fflush(nil)
-    _exit(code)
-}
+import SystemIO
 
 /// While the process starts, lets `signals` end it with exit code 0. `EventLoop.handleSignals` changes this later.
 func endProcess(on signals: [Int32]) {

@@ -1,6 +1,7 @@
 import Bytes
 import Node
 import Ports
+import SystemIO
 
 /// Request of the admin port that changes the membership, the leader or the cluster level.
 enum MembershipRequest {

@@ -46,8 +46,9 @@ package struct SettingValues: Sendable {
     /// Compares whole words: a search with `String.contains` would add a megabyte of Swift's libraries to the program.
     private static func isOfService(_ name: String, _ value: String) -> Bool {
         let words = name.split(separator: "_")
-        let isNamed = zip(words, words.dropFirst()).contains { word, next in
-            word == "SERVICE" && (next == "HOST" || next == "PORT") || word == "PORT" && next.allSatisfy(\.isNumber)
+        let isNamed = zip(words, words.dropFirst()).contains { (word: Substring, next: Substring) in
+            if word == "SERVICE" { return next == "HOST" || next == "PORT" }
+            return word == "PORT" && next.allSatisfy(\.isNumber)
         }
         let isURL = value.split(separator: ":").dropFirst().first?.hasPrefix("//") == true
         return isNamed || words.last == "PORT" && isURL

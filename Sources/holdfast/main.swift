@@ -1,6 +1,4 @@
-import Glibc
-import Server
+import CLI
+import CLICore
 
-// Ignore SIGPIPE: otherwise, writing to a closed pipe or connection would end the process without a message.
-signal(SIGPIPE, SIG_IGN)
-endProcess(code: CommandLineTool(commands: Command.all).run(Array(CommandLine.arguments.dropFirst())))
+CommandLineTool.holdfast.main()

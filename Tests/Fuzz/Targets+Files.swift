@@ -2,7 +2,7 @@ import Broker
 import Bytes
 import Ports
 import Raft
-import Simulator
+import SimulatedIO
 
 @testable import LogStore
 @testable import Node

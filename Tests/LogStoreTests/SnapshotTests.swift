@@ -1,6 +1,6 @@
 import Bytes
 import Ports
-import Simulator
+import SimulatedIO
 import Testing
 
 @testable import LogStore

@@ -3,6 +3,7 @@ import Bytes
 import LogStore
 import Ports
 import Raft
+import SimulatedIO
 import Simulator
 import Testing
 

@@ -3,6 +3,7 @@ import Bytes
 import Node
 import Ports
 import Records
+import SimulatedIO
 import Simulator
 import Testing
 

@@ -2,6 +2,7 @@ import Broker
 import Bytes
 import Ports
 import Raft
+import SimulatedIO
 import Simulator
 import Testing
 

@@ -1,4 +1,5 @@
 import Bytes
+import SimulatedIO
 import Simulator
 import Testing
 

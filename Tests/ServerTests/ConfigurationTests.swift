@@ -1,4 +1,5 @@
 import Ports
+import SystemIO
 import Testing
 
 @testable import Server

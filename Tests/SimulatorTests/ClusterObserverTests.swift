@@ -1,5 +1,6 @@
 import Bytes
 import Ports
+import SimulatedIO
 import Testing
 
 @testable import Node

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaGateway
 import Node
+import SimulatedIO
 import Testing
 
 @testable import Simulator

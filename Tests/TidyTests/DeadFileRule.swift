@@ -9,6 +9,8 @@ enum DeadFileRule {
         "borrowing", "consuming", "indirect", "lazy", "unowned", "weak", "override", "class",
     ]
 
+    private static let foundByName = ["conftest.py", "pytest.ini", "__init__.py", "README.md"]
+
     /// Declarations of a file that others can use.
     private struct Offer {
         /// Names declared at the top level, or directly inside an extension.
@@ -93,8 +95,8 @@ enum DeadFileRule {
         return outside.indices.compactMap { index in
             let file = outside[index]
             guard ["cluster", "docker"].contains(file.components[0]) else { return nil }
-            // pytest and Python find these by their names.
-            if file.name.hasPrefix("test_") || ["conftest.py", "__init__.py"].contains(file.name) { return nil }
+            // pytest, Python and readers find these by their names.
+            if file.name.hasPrefix("test_") || foundByName.contains(file.name) { return nil }
             // cluster/planted applies each of these.
             if file.name.hasSuffix(".patch") { return nil }
             let isCommand = file.components.count == 2 && !file.name.contains(".")

@@ -11,6 +11,7 @@ enum Layers {
     static let own: [String: Set<String>] = [
         "CSystem": [],
         "CPage": [],
+        "CPageAccess": ["CPage"],
         "Bytes": ["CSystem"],
         "Ports": ["Bytes"],
         "Raft": [],
@@ -34,18 +35,22 @@ enum Layers {
         "RocketMQGateway": ["RocketMQWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node"],
         "SystemIO": ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"],
         "Server": cores.union(codecs).union(gateways).union([
-            "GatewayCore", "SystemIO", "Digests", "Compression", "CPage",
+            "GatewayCore", "SystemIO", "Digests", "Compression", "CPageAccess",
         ]),
         "HoldfastClient": codecs.union(["SystemIO", "Digests", "Compression", "Bytes", "Records"]),
         "Spool": cores.union(codecs).union(gateways).union([
             "GatewayCore", "Compression", "SystemIO", "Server", "HoldfastClient",
         ]),
-        "Simulator": cores.union(codecs).union(gateways).union(["GatewayCore", "Compression"]),
-        "holdfast": cores.union(codecs).union(["Server", "Spool", "SystemIO", "HoldfastClient", "Simulator"]),
+        "SimulatedIO": ["Bytes", "Ports", "LogStore"],
+        "Simulator": cores.union(codecs).union(gateways).union(["GatewayCore", "Compression", "SimulatedIO"]),
+        "CLICore": codecs.union(["HoldfastClient", "SystemIO", "Records", "Ports", "Bytes"]),
+        "CLI": cores.union(codecs).union(["CLICore", "Server", "Spool", "SystemIO", "HoldfastClient"]),
+        "holdfast": ["CLI", "CLICore"],
+        "holdfast-devtools": ["CLICore", "Simulator", "Node", "SystemIO"],
     ]
 
     /// Modules that may call the operating system.
-    static let withSystem: Set<String> = ["SystemIO", "Server", "holdfast"]
+    static let withSystem: Set<String> = ["SystemIO", "Server", "CLICore", "CLI"]
 
     static func mayImport(_ module: String) -> Set<String> {
         var allowed = own[module] ?? []

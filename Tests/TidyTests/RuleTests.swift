@@ -29,7 +29,7 @@ import Testing
         ("Sources/Raft/A.swift", "// import Foundation\nlet a = \"import Foundation\""),
         ("Sources/Node/A.swift", "import Raft\nimport Synchronization\n@preconcurrency import Broker"),
         ("Sources/Server/A.swift", "import Glibc\nimport struct Broker.Topic"),
-        ("Sources/holdfast/main.swift", "import Server\nimport Glibc"),
+        ("Sources/CLI/A.swift", "import Server\nimport Glibc"),
         ("Tests/RaftTests/A.swift", "import Foundation"),
     ])
     func importsWithinTheTableAreAccepted(path: String, text: String) {
@@ -148,6 +148,7 @@ import Testing
         let files = [
             file("// soon", "Sources/Raft/A.swift"), file("struct B {}", "Sources/Broker/B.swift"),
             file("struct B {}", "Sources/Node/Placeholder.swift"), file("int x;", "Sources/CSystem/x.c"),
+            file("run()", "Sources/holdfast/main.swift"),
         ]
         let found = TreeRule.checkPlaceholders(Repository(files: files)).map(\.path)
         #expect(found == ["Sources/Raft", "Sources/Node/Placeholder.swift"])

@@ -13,7 +13,7 @@ enum TreeRule {
         }
     }
 
-    /// A module or test target that declares nothing is a placeholder.
+    /// A module or test target that declares nothing and runs nothing is a placeholder.
     static func checkPlaceholders(_ repository: Repository) -> [Violation] {
         var folders: [String: [SourceFile]] = [:]
         for file in repository.files where file.components.count >= 3 {
@@ -26,7 +26,8 @@ enum TreeRule {
             // The module of a system library has only a header that includes the library's own.
             let isC = files.contains { $0.path.hasSuffix(".c") || $0.stem == "shim" }
             let declares = files.contains { $0.tokens.contains { declarations.contains($0.text) } }
-            if isC || declares { return nil }
+            let isProgram = files.contains { $0.name == "main.swift" && !$0.tokens.isEmpty }
+            if isC || declares || isProgram { return nil }
             return Violation(path: folder, line: 0, rule: "placeholder", words: "declares nothing")
         } + repository.files.filter { $0.stem == "Placeholder" || $0.bytes.isEmpty }.map {
             $0.violation(0, "placeholder", "an empty file or one that says it is a placeholder")

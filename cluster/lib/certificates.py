@@ -47,7 +47,7 @@ def secure_options(folder, *, needs_client=True):
             "--tls-certificate", str(folder / "server.crt"), "--tls-key", str(folder / "server.key"), *authority)
 
 
-SSL, SASL, SASL_SSL = 2000, 3000, 4000
+SSL, SASL, SASL_SSL = 10, 20, 30
 
 
 class TLSNode(Node):
@@ -55,7 +55,6 @@ class TLSNode(Node):
 
     @property
     def tls_port(self):
-        # `free_ports` leaves 20 ports to each cluster.
         return self.amqp_port + 10
 
     def amqp_options(self):

@@ -508,7 +508,7 @@ def ephemeral_cluster(name, offset, binary, nodes=3, prepare=None, **options):
         old.delete()
     elif directory.exists():
         shutil.rmtree(directory)
-    cluster = Cluster.create(directory, nodes, free_ports(nodes, offset), binary, ephemeral=True, **options)
+    cluster = Cluster.create(directory, nodes, free_ports(offset), binary, ephemeral=True, **options)
     try:
         if prepare is not None:
             prepare(cluster)
@@ -547,11 +547,11 @@ def running_as(name, *errors):
         sys.exit(130)
 
 
-def require_binary():
-    """Path of the holdfast program, which cluster/lib/needs.sh exports as CLUSTER_HOLDFAST."""
-    binary = os.environ.get("CLUSTER_HOLDFAST")
+def require_binary(variable="CLUSTER_HOLDFAST"):
+    """Path of the program that cluster/lib/needs.sh exports as `variable`: CLUSTER_HOLDFAST or CLUSTER_DEVTOOLS."""
+    binary = os.environ.get(variable)
     if not binary or not os.access(binary, os.X_OK):
-        raise ClusterError(f"CLUSTER_HOLDFAST={binary!r} is no executable file; the commands in cluster/ set it")
+        raise ClusterError(f"{variable}={binary!r} is no executable file; the commands in cluster/ set it")
     return Path(binary)
 
 

@@ -7,6 +7,9 @@ from errors import ClusterError
 
 # Names of the ports in messages, by field of `Ports`
 KINDS = {"kafka": "Kafka", "amqp": "AMQP", "peer": "peer", "admin": "admin"}
+# A temporary cluster has a block of consecutive ports, 10 for each of these: Kafka, Kafka with TLS, with logins, with
+# both, AMQP, AMQP with TLS, peers, admin. So clusters side by side only need different blocks.
+FIRST_PORT, BLOCK = 10000, 80
 
 
 def port_is_free(port):
@@ -49,10 +52,10 @@ class Ports:
             seen[port] = f"the {kind} port of node {node}"
 
 
-def free_ports(nodes, offset):
-    """Ports for `nodes` nodes on which nothing listens. Tries offsets from `offset` on in steps of 20."""
-    for candidate in range(offset, offset + 2000, 20):
-        ports = Ports(offset=candidate)
-        if all(port_is_free(port) for _, _, port in ports.all(nodes)):
-            return ports
+def free_ports(offset):
+    """Ports of a temporary cluster with up to 10 nodes: the first free block from FIRST_PORT + `offset` on."""
+    for candidate in range(offset, min(offset + 100 * BLOCK, 65536 - FIRST_PORT - BLOCK), BLOCK):
+        if all(map(port_is_free, range(FIRST_PORT + candidate, FIRST_PORT + candidate + BLOCK))):
+            return Ports(kafka=FIRST_PORT, amqp=FIRST_PORT + 40, peer=FIRST_PORT + 60, admin=FIRST_PORT + 70,
+                         offset=candidate)
     raise ClusterError(f"no free ports found from offset {offset} on; choose another --port-offset")

@@ -5,19 +5,18 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
-from amqp_client import Client  # noqa: E402
-from nodes import REPOSITORY, Cluster, default_root, ephemeral_cluster, require_binary  # noqa: E402
-from wire import create_topic  # noqa: E402
+from amqp_client import Client
+from clusters import follower, kafka_ports
+from nodes import REPOSITORY, Cluster, default_root, ephemeral_cluster, require_binary
+from port_blocks import SHARED_OFFSET, next_offset
+from wire import create_topic
 
-OFFSET = int(os.environ.get("CLUSTER_TEST_OFFSET") or 1000)
 # Members of the consumer protocol get these times from the broker. Classic members have the same in these tests.
 QUICK_MEMBERS = ("--group-consumer-session-ms", "6000", "--group-consumer-heartbeat-ms", "500")
 # Port of a RabbitMQ on this machine. The AMQP tests then run against it, which checks what they expect.
@@ -29,11 +28,15 @@ def pytest_configure():
     # SIGTERM and SIGHUP interrupt the run as Ctrl-C does, so that the fixtures stop their nodes.
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
+    # Tests start the programs in cluster/tools, which need this path; needs.sh sets the same.
+    os.environ["PYTHONPATH"] = f"{REPOSITORY}/cluster/lib:{REPOSITORY}/cluster/tools"
+    if worker := os.environ.get("PYTEST_XDIST_WORKER"):
+        os.environ["CLUSTER_ROOT"] = str(default_root() / "test-workers" / worker)
 
 
 def pytest_collection_modifyitems(items):
-    # The fuzzer is built while the other tests run, so its tests come last.
-    items.sort(key=lambda item: item.path.name == "test_fuzz.py")
+    # The longest tests come first, so that all workers end at about the same time.
+    items.sort(key=lambda item: -max((mark.kwargs.get("seconds", 0) for mark in item.iter_markers("slow")), default=0))
 
 
 def pytest_runtest_setup(item):
@@ -55,7 +58,7 @@ def pytest_runtest_makereport(item, call):
 @pytest.fixture(scope="session")
 def shared_cluster():
     options = (*QUICK_MEMBERS, "--amqp-vhosts", "/;odd host")
-    cluster = ephemeral_cluster("test", OFFSET, require_binary(), serve_options=options)
+    cluster = ephemeral_cluster("test", SHARED_OFFSET, require_binary(), serve_options=options)
     yield cluster
     codes = cluster.stop_all()
     assert all(code == 0 for code in codes.values()), f"a clean stop must exit 0; exit codes: {codes}"
@@ -71,24 +74,14 @@ def cluster(shared_cluster):
     return shared_cluster
 
 
-@pytest.fixture(scope="session")
-def own_ports():
-    """Port offset of the next cluster, above all that were used before.
-
-    A client that an earlier test has left behind still connects to its old ports, and would write to the new nodes.
-    """
-    return {"offset": OFFSET + 500}
-
-
 @pytest.fixture
-def new_cluster(own_ports):
+def new_cluster():
     """Function that starts a cluster for this test alone. It takes the arguments of `ephemeral_cluster`."""
     started = []
 
     def make(**options):
         name = f"test-own-{len(started) + 1}"
-        cluster = ephemeral_cluster(name, own_ports["offset"], require_binary(), **options)
-        own_ports["offset"] = cluster.shape.ports.offset + 20
+        cluster = ephemeral_cluster(name, next_offset(), require_binary(), **options)
         started.append(cluster)
         return cluster
 
@@ -116,7 +109,7 @@ def packages(tmp_path_factory):
     if not shutil.which("dpkg-deb"):
         pytest.skip("packages are made with dpkg-deb, which this machine lacks")
     folder = tmp_path_factory.mktemp("packages")
-    done = subprocess.run([REPOSITORY / "docker" / "package", folder], capture_output=True, text=True, timeout=200)
+    done = subprocess.run([REPOSITORY / "docker" / "package", folder], capture_output=True, text=True, timeout=400)
     assert done.returncode == 0, done.stderr
     deb, archive = map(Path, done.stdout.splitlines())
     subprocess.run(["dpkg-deb", "--raw-extract", deb, folder / "files"], check=True)
@@ -127,9 +120,10 @@ def packages(tmp_path_factory):
 @pytest.fixture
 def prometheus():
     """Folder with the programs prometheus and promtool."""
-    if not os.environ.get("CLUSTER_PROMETHEUS"):
-        pytest.skip("CLUSTER_PROMETHEUS is not set; cluster/test sets it on Debian")
-    return Path(os.environ["CLUSTER_PROMETHEUS"])
+    folder = Path(os.environ.get("CLUSTER_PROMETHEUS") or REPOSITORY / ".build" / "prometheus" / "usr" / "bin")
+    if not folder.is_dir():
+        pytest.skip(f"{folder} is missing; cluster/test --install unpacks Prometheus there on Debian")
+    return folder
 
 
 @pytest.fixture
@@ -153,28 +147,6 @@ def small_disk(scratch):
         subprocess.run(["umount", "--lazy", str(point)], check=True)
 
 
-def on_small_disks(new_cluster, small_disk, megabytes, *serve_options):
-    """Starts a cluster with segments of 8 MiB and a small disk for each node. Returns it and the disks by node."""
-    segments = ("--segment-bytes", str(8 << 20))
-    disks = {}
-
-    def place(cluster):
-        for node in cluster.nodes:
-            disks[node.number] = small_disk(megabytes)
-            node.directory.mkdir(parents=True)
-            node.data.symlink_to(disks[node.number])
-
-    cluster = new_cluster(prepare=place, format_options=segments,
-                          serve_options=(*segments, "--max-request-bytes", str(4 << 20), *map(str, serve_options)))
-    return cluster, disks
-
-
-def leave_room(disk, megabytes):
-    """Changes the size of a small disk so that `megabytes` are free."""
-    size = (shutil.disk_usage(disk).used >> 20) + megabytes
-    subprocess.run(["mount", "-o", f"remount,size={size}m", str(disk)], check=True)
-
-
 @pytest.fixture
 def topic(cluster):
     """Function that creates a topic with a name of its own and returns the name."""
@@ -184,15 +156,6 @@ def topic(cluster):
         return name
 
     return make
-
-
-def kafka_ports(cluster):
-    return [node.kafka_port for node in cluster.running()]
-
-
-def follower(cluster):
-    leader = cluster.wait_ready(60, cluster.running())
-    return next(node for node in cluster.running() if node is not leader)
 
 
 @pytest.fixture

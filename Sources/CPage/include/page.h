@@ -11,7 +11,7 @@ typedef struct {
     size_t count;
 } holdfast_page_file;
 
-/// The file at `position`, counted from 0; NULL after the last one.
-const holdfast_page_file *_Nullable holdfast_page_file_at(size_t position);
+extern const holdfast_page_file holdfast_page_files[];
+extern const size_t holdfast_page_file_count;
 
 #endif

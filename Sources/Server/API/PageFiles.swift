@@ -1,5 +1,5 @@
 import Bytes
-import CPage
+import CPageAccess
 import SystemIO
 
 /// Files of the browser page. They tell nothing about the cluster, so they need no token.

@@ -1,3 +1,5 @@
+import SimulatedIO
+
 /// Topic of the workload. Producers write to the newest one. The others are checked and deleted, so the log can shrink.
 struct Stream {
     enum Phase: Comparable {

@@ -11,7 +11,7 @@ extension Nemesis {
             machine.noteDamage()
             fired(.damagedSidecar, in: simulation, "node \(machine.id), \(path), running")
             if random.chance(perMille: 500) {
-                machine.disk.tree.remove(path)
+                machine.disk.lose(path)
             } else {
                 machine.disk.flip(path, byte: random.below(size), mask: 1)
             }

@@ -1,5 +1,6 @@
 import Node
 import Ports
+import SimulatedIO
 
 /// Injects the faults of a run, and ends them.
 final class Nemesis {

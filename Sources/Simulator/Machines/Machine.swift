@@ -5,6 +5,7 @@ import LogStore
 import Node
 import Ports
 import Raft
+import SimulatedIO
 
 /// Simulated machine that runs the real code of a node. When the process ends, the disk and the clock remain.
 package final class Machine {

@@ -1,6 +1,7 @@
 import Node
 import Ports
 import Raft
+import SimulatedIO
 
 /// Cluster of production nodes on simulated disks, links and time, for tests that control each step. The same calls
 /// always give the same run.

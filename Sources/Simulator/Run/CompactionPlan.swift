@@ -1,5 +1,6 @@
 import Node
 import Records
+import SimulatedIO
 
 /// Random parameters of a run's compacted topic.
 package struct CompactionPlan: Sendable {

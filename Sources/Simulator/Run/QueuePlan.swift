@@ -1,5 +1,6 @@
 import Bytes
 import Records
+import SimulatedIO
 
 /// Arguments of a simulated queue.
 struct QueueRules: Sendable {

@@ -6,6 +6,7 @@ import LogStore
 import Node
 import Ports
 import Raft
+import SimulatedIO
 
 /// One run: production nodes on simulated machines, with clients, faults and checks. It depends only on the seed.
 package final class Simulation {

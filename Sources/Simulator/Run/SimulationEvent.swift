@@ -1,5 +1,6 @@
 import Bytes
 import Ports
+import SimulatedIO
 
 /// Future event of a simulation. An event for an ended process or a closed connection is dropped.
 enum SimulationEvent {
@@ -23,8 +24,4 @@ enum SimulationEvent {
     /// The next fault is due.
     case nemesis
     case heal(number: Int)
-}
-
-enum DiskThread: Int, CaseIterable {
-    case writer, reader, jobs
 }

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaWire
+import SimulatedIO
 import Simulator
 import TestSupport
 import Testing

@@ -2,6 +2,7 @@ import Bytes
 import GatewayCore
 import KafkaGateway
 import KafkaWire
+import SimulatedIO
 import Simulator
 import TestSupport
 

@@ -1,6 +1,7 @@
 import Bytes
 import GatewayCore
 import Node
+import SimulatedIO
 import Simulator
 
 /// Client connection in memory, as the gateway sees it.

@@ -2,6 +2,7 @@ import Bytes
 import Compression
 import KafkaWire
 import Records
+import SimulatedIO
 
 /// Client that writes records and delete markers to the compacted topic, with or without transactions.
 final class KeyWriter: KafkaClient {

@@ -1,4 +1,5 @@
 import KafkaWire
+import SimulatedIO
 
 /// The compacted topic of a run, with its writers and its reader.
 final class SimulatedCompaction {

@@ -1,4 +1,5 @@
 import KafkaWire
+import SimulatedIO
 
 /// Final checks of a group when all nodes are healthy: the group becomes stable, its committed offsets are what its
 /// members have processed, and a change of leader causes no rebalance.

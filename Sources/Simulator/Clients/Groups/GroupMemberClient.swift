@@ -1,5 +1,6 @@
 import Bytes
 import KafkaWire
+import SimulatedIO
 
 /// Process that is a member of a consumer group. The subclasses implement the two group protocols.
 class GroupMemberClient: KafkaClient {

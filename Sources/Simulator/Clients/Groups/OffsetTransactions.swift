@@ -1,4 +1,5 @@
 import KafkaWire
+import SimulatedIO
 
 /// Commits a member's offsets in transactions (KIP-447). After an abort, the member goes back to the last commit.
 final class OffsetTransactions: KafkaClient {

@@ -1,4 +1,5 @@
 import KafkaWire
+import SimulatedIO
 
 /// Consumer group of a run: its topic, the processes that join and leave it, and the conditions for a stable group.
 final class SimulatedGroup {

@@ -1,6 +1,7 @@
 import AMQPWire
 import Bytes
 import Records
+import SimulatedIO
 
 /// Client that publishes bursts of messages. It never sends a message twice.
 final class QueuePublisher: AMQPClient {

@@ -1,6 +1,7 @@
 import AMQPWire
 import Bytes
 import Records
+import SimulatedIO
 
 /// Client that takes messages from one queue.
 final class QueueReceiver: AMQPClient {

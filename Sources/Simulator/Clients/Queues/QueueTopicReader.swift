@@ -1,6 +1,7 @@
 import Bytes
 import KafkaWire
 import Records
+import SimulatedIO
 
 /// Kafka consumer of committed records that follows the topic of the queue `work`.
 final class QueueTopicReader: KafkaClient {

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaWire
 import Records
+import SimulatedIO
 
 /// Transactional Kafka producer that writes to the topic of the queue `work`.
 final class QueueTopicWriter: KafkaClient {

@@ -1,6 +1,7 @@
 import Broker
 import Bytes
 import Node
+import SimulatedIO
 
 /// The queues of a run, with their clients.
 final class SimulatedQueues {

@@ -1,0 +1,122 @@
+import Bytes
+import CLICore
+import LogStore
+import Node
+import Server
+import SystemIO
+
+/// Copies a cluster from one node at a time. If that node fails, the next one continues, at a newer log index.
+struct BackupRun {
+    /// Entries are written to a file when they have this many bytes, or after `partNanoseconds`.
+    private static let partBytes = 64 << 20
+    private static let partNanoseconds: UInt64 = 1_000_000_000
+
+    /// Failure after which another node or a later attempt can succeed.
+    private struct Interruption: Error {
+        let reason: String
+        var isReached = true
+    }
+
+    private var nodes: AdminNodes
+    private var writer: BackupWriter
+    private let bytesPerSecond: Int?
+    private let session = SystemEntropy().next()
+    /// Log index that includes everything acknowledged before this run; nil until the leader has told it.
+    private var leastIndex: UInt64?
+
+    init(_ nodes: AdminNodes, _ writer: BackupWriter, bytesPerSecond: Int?) {
+        self.nodes = nodes
+        self.writer = writer
+        self.bytesPerSecond = bytesPerSecond
+    }
+
+    mutating func run() throws -> BackupManifest {
+        nodes.restart()
+        while true {
+            var failures: [Interruption] = []
+            for node in nodes.addresses {
+                do {
+                    let manifest = try copy(from: node)
+                    Progress.show("verifying the backup")
+                    try writer.finish(manifest)
+                    return manifest
+                } catch let failure as Interruption {
+                    failures.append(failure)
+                }
+            }
+            let advice = writer.entryCount > 0 ? ["the same command continues this backup"] : []
+            let reason = (failures.map(\.reason) + advice).joined(separator: "; ")
+            try nodes.pause(reason, isReached: failures.contains(where: \.isReached))
+        }
+    }
+
+    private mutating func copy(from node: Address) throws -> BackupManifest {
+        guard let index = try leastIndex ?? UInt64(ask(node, "index").text) else {
+            throw CommandFailure.failed("\(node) is not the admin port of a Holdfast node")
+        }
+        leastIndex = index
+        let manifest = try BackupManifest(decoding: try ask(node, "begin", "&index=\(index)"))
+        var state: [ByteSlice] = []
+        var offset = 0
+        while offset < manifest.stateLength {
+            let piece = try ask(node, "state", "&offset=\(offset)")
+            if piece.isEmpty { throw Interruption(reason: "\(node) sent an incomplete state") }
+            state.append(piece)
+            offset += piece.count
+        }
+        for missing in try writer.begin(manifest, state: state) {
+            var next = missing.lowerBound
+            while next < missing.upperBound {
+                Progress.show("copying entry \(next) of \(manifest.last.index) from \(node)")
+                next = try copyPart(of: next..<missing.upperBound, from: node)
+                nodes.restart()
+            }
+        }
+        _ = try ask(node, "end")
+        return manifest
+    }
+
+    /// Copies the first entries of `range` into one file. Returns the index after them.
+    private mutating func copyPart(of range: Range<UInt64>, from node: Address) throws -> UInt64 {
+        let start = SystemClock.monotonicNanoseconds
+        var elapsed: UInt64 { SystemClock.monotonicNanoseconds - start }
+        let pieceBytes = bytesPerSecond.map { $0 / 4 } ?? Replica.backupPieceBytes
+        var pieces: [ByteSlice] = []
+        var (next, bytes) = (range.lowerBound, 0)
+        repeat {
+            let piece: ByteSlice
+            do {
+                piece = try ask(node, "entries", "&first=\(next)&last=\(range.upperBound - 1)&bytes=\(pieceBytes)")
+                next += UInt64(try BackupPart.decode(piece, first: next).count)
+            } catch {
+                // The entries before a failure are kept: the next node may have damage among them.
+                if !pieces.isEmpty { try writer.store(range.lowerBound..<next, pieces) }
+                throw error is DecodeError ? Interruption(reason: "\(node) sent damaged entries: \(error)") : error
+            }
+            pieces.append(piece)
+            bytes += piece.count
+            if let bytesPerSecond {
+                let due = UInt64(bytes) * 1_000_000_000 / UInt64(bytesPerSecond)
+                SystemClock.sleep(nanoseconds: due - min(due, elapsed))
+            }
+        } while next < range.upperBound && bytes < Self.partBytes && elapsed < Self.partNanoseconds
+        try writer.store(range.lowerBound..<next, pieces)
+        return next
+    }
+
+    private func ask(_ node: Address, _ action: String, _ parameters: String = "") throws -> ByteSlice {
+        let response: BlockingHTTP.Response
+        do throws(BlockingError) {
+            response = try BlockingHTTP.post(
+                host: node.host, port: node.port, path: "/backup/\(action)?session=\(session)\(parameters)", json: "{}",
+                token: nodes.token, connectMilliseconds: nodes.connectMilliseconds, timeoutMilliseconds: 15_000,
+                maximum: LogEntry.maximumPayload + (1 << 20))
+        } catch {
+            throw Interruption(reason: error.description, isReached: error.wasConnected)
+        }
+        if response.status == 200 { return response.body }
+        let words = ClusterChange.problem(response).words
+        if response.status >= 500 { throw Interruption(reason: words) }
+        throw CommandFailure.failed("\(node): \(words)")
+    }
+}

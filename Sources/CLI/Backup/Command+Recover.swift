@@ -1,0 +1,135 @@
+import Broker
+import CLICore
+import Glibc
+import LogStore
+import Node
+import Ports
+import Raft
+import SystemIO
+
+extension Command {
+    static let recover = Command(
+        "recover", "make a new cluster from one node, after a majority is lost",
+        flags: [
+            Flag("data", "DIR", "data directory of the surviving node, which must be stopped", need: .required),
+            Flag(switch: "accept-loss", "recover; without this flag, only print what may be lost"),
+            Flag("to", "DIR", "write the new cluster into this empty directory, and keep --data as it is"),
+            NewDirectory.segmentFlag,
+        ] + Flag.adminCluster,
+        details: """
+            Use this only if half of the voters or more are gone for good. Acknowledged records may be lost.
+              1. Stop one surviving node. Let the other survivors run.
+              2. Run this command on its machine. --admin lists all other nodes, also the lost ones. The command refuses
+                 if a majority answers, or a node with a newer log.
+              3. Run it again with --accept-loss. The log is copied, so the disk needs room for it.
+              4. Stop the other survivors, and start this node as before. It is now a cluster of one, with a new id.
+              5. Add empty nodes with 'holdfast format --join' and 'holdfast cluster add'.
+
+            If the command is interrupted, run it again. The exit code is 0 only if the node was recovered.
+            """
+    ) { arguments throws(CommandFailure) in
+        let path = try arguments.text("data")
+        let directory = try NewDirectory(arguments)
+        let identity = try working(on: path) {
+            let disk = try openStopped(path)
+            guard let pending = try ClusterImage.pendingIdentity(on: disk) else {
+                return try recover(disk, directory, arguments)
+            }
+            guard arguments.has("accept-loss"), !arguments.has("to") else {
+                throw BackupError("a recovery was interrupted; finish it with --accept-loss and without --to")
+            }
+            try ClusterImage.finishInterrupted(on: disk)
+            return pending
+        }
+        try Output.printAll("""
+            recovered \(arguments.given("to") ?? path) for node \(identity.node) of cluster \(identity.cluster)
+            Stop all other old nodes, then start this one. New nodes join with this cluster id and the same key.
+
+            """)
+        return 0
+    }
+
+    private static func openStopped(_ path: String) throws -> SystemDisk {
+        do {
+            return try SystemDisk(root: path, creating: false)
+        } catch where error.errno == EWOULDBLOCK {
+            throw BackupError("another process is using it; stop the node first")
+        }
+    }
+
+    private static func recover(
+        _ disk: SystemDisk, _ directory: NewDirectory, _ arguments: Arguments
+    ) throws -> NodeIdentity {
+        let entropy = SystemEntropy()
+        let key = try ClusterKey.read(inDirectory: disk.root)
+        Progress.show("reading \(disk.root)")
+        let survivor = try Survivor(disk, settings: directory.settings, entropy: entropy)
+        try requireBest(survivor, key: key, arguments)
+        try Output.printAll(losses(survivor.image.state))
+        guard arguments.has("accept-loss") else {
+            throw CommandFailure.failed("nothing was changed; add --accept-loss to recover from this node")
+        }
+        let node = survivor.identity.node
+        let identity = NodeIdentity(
+            cluster: ClusterID(high: entropy.next(), low: entropy.next()), node: node,
+            membership: Membership(voters: [node.rawValue]))
+        var target = disk
+        if let path = arguments.given("to") {
+            target = try SystemDisk(root: path)
+            try NewDirectory.requireUnused(target)
+            try key?.write(to: target)
+        }
+        do {
+            try directory.write(survivor.image, to: target, as: identity)
+        } catch LogStoreError.disk(let failure) where failure.errno == ENOSPC {
+            throw CommandFailure.failed("\(target.root) has no room for a copy of the log; use --to with another disk")
+        }
+        return identity
+    }
+
+    /// Asks the other nodes and prints their answers. Throws if they speak against the recovery.
+    private static func requireBest(_ survivor: Survivor, key: ClusterKey?, _ arguments: Arguments) throws {
+        let own = survivor.identity
+        let voters = survivor.voters.filter { $0 != own.node.rawValue }
+        if voters.isEmpty { throw BackupError("node \(own.node) is alone in cluster \(own.cluster); start it") }
+        let choice = try ClusterChoice(arguments, .admin)
+        let addresses = try choice.addresses()
+        // Silence at default addresses says nothing about this cluster.
+        guard arguments.has("admin") || arguments.has("context"), Set(addresses.map { "\($0)" }).count >= voters.count
+        else {
+            let names = voters.map { "\($0)" }.joined(separator: ", ")
+            throw CommandFailure.usage("--admin must list the admin addresses of nodes \(names), also of lost ones")
+        }
+        let others = OtherNodes(
+            of: survivor, at: addresses, token: try key.map { AdminToken(.read, key: $0) } ?? choice.adminToken(),
+            timeoutMilliseconds: try choice.timeoutMilliseconds() ?? 5_000)
+        let end = "whose log ends at entry \(survivor.image.last) of term \(survivor.lastTerm)"
+        try Output.printAll((["this is node \(own.node), \(end)"] + others.lines).joined(separator: "\n") + "\n")
+        if !others.objections.isEmpty { throw CommandFailure.failed(others.objections.joined(separator: "\n")) }
+    }
+
+    private static func losses(_ state: Broker) -> String {
+        var rows = [["TOPIC", "PARTITION", "KEPT OFFSETS", "MAY BE LOST"]]
+        for topic in state.topics.sorted(by: { $0.name < $1.name }) {
+            for (number, partition) in topic.partitions.enumerated() {
+                let (start, end) = (partition.logStartOffset, partition.endOffset)
+                // An open transaction may have been committed by entries that this node lacks. Now it will be aborted.
+                let stable = partition.lastStableOffset
+                let open = stable < end ? "; open transactions from \(stable) on" : ""
+                let kept = start < end ? "\(start) to \(end - 1)" : "none"
+                rows.append([topic.name, "\(number)", kept, "from \(end) on" + open])
+            }
+        }
+        var (seconds, date) = (time_t(state.clock / 1000), tm())
+        gmtime_r(&seconds, &date)
+        var text = [UInt8](repeating: 0, count: 64)
+        let length = Int(strftime(&text, 64, "%F %T UTC", &date))
+        return """
+
+            \(TextTable(rows: rows).text)
+            The last change on this node is from \(String(decoding: text[..<length], as: UTF8.self)).
+            Later changes may be lost, too: new topics, offsets of groups, users, ACLs and settings.
+
+            """
+    }
+}

@@ -1,0 +1,85 @@
+import Broker
+import Bytes
+import CLICore
+import LogStore
+import Node
+import Ports
+import Raft
+import Server
+import SystemIO
+
+extension Command {
+    static let restore = Command(
+        "restore", "make a node of a new cluster from a backup",
+        flags: [
+            Flag("from", "BACKUP", "directory that 'holdfast backup' has written", need: .required),
+            Flag("data", "DIR", "empty data directory; created if missing", need: .required),
+            Flag("node-id", "N", "number of this node, different on every node", need: .required),
+            Flag("peers", "1=HOST:PORT,...", "all nodes of the new cluster, this one included", need: .required),
+            Flag("key-file", "FILE", "cluster key to copy: cluster.key of the first new node [HOLDFAST_KEY_FILE]"),
+            Flag("cluster-id", "UUID", "id of the new cluster [computed from the backup and the flags]"),
+            Flag(switch: "keep-records", "set retention.ms of all topics to -1, so that old records stay"),
+            NewDirectory.segmentFlag,
+        ],
+        details: """
+            Run this instead of 'holdfast format', once for each node, with the same backup, --peers and --keep-records.
+            The first node creates DIR/cluster.key; give a copy to the others. Then start them with 'holdfast serve'.
+
+            The new cluster has a new id, and never contacts the old nodes. Its number of nodes may differ.
+            To replace a single node of a working cluster, use 'holdfast format --join' instead.
+            """
+    ) { arguments throws(CommandFailure) in
+        let (source, path) = (try arguments.text("from"), try arguments.text("data"))
+        let directory = try NewDirectory(arguments)
+        let given = try givenKey(arguments)
+        let backup = try working(on: source) {
+            try BackupFiles(try SystemDisk(root: source, creating: false, exclusive: false))
+        }
+        let (identity, peers) = try identity(arguments, cluster: try newCluster(arguments, from: backup.manifest))
+        var image = try working(on: source, backup.image)
+        if arguments.has("keep-records") { image.state.keepOldRecords() }
+        let origin = try working(on: "\(source) to \(path)") {
+            let disk = try SystemDisk(root: path)
+            let pending = try ClusterImage.pendingIdentity(on: disk)
+            if pending?.cluster == identity.cluster, pending?.node == identity.node {
+                try ClusterImage.finishInterrupted(on: disk)
+                return "kept the cluster key in \(path)/\(ClusterKey.fileName)"
+            }
+            try NewDirectory.requireUnused(disk)
+            let chosen = try given ?? defaultKey(path, identity.cluster, peers)
+            try chosen.key.write(to: disk)
+            try directory.write(image, to: disk, as: identity)
+            return chosen.origin
+        }
+        try Output.printAll("restored \(path) for node \(identity.node) of cluster \(identity.cluster)\n\(origin)\n")
+        warnOfRetention(image.state)
+        return 0
+    }
+
+    /// Id of the new cluster. The default depends on everything that must be equal on all its nodes. So nodes that were
+    /// restored from different backups refuse each other.
+    private static func newCluster(
+        _ arguments: Arguments, from manifest: BackupManifest
+    ) throws(CommandFailure) -> ClusterID {
+        if arguments.has("cluster-id") {
+            let given = try clusterID(arguments)
+            if given == manifest.cluster { throw .usage("--cluster-id \(given) is the old cluster's; leave it out") }
+            return given
+        }
+        let peers = try arguments.text("peers").split(separator: ",").sorted()
+        let flags = CRC32C.checksum(ByteSlice(utf8: peers.joined(separator: ",") + "\(arguments.has("keep-records"))"))
+        return ClusterID(
+            high: manifest.cluster.high ^ manifest.last.chain, low: manifest.cluster.low &+ UInt64(flags) &+ 1)
+    }
+
+    private static func warnOfRetention(_ state: Broker) {
+        let now = SystemClock.wallMilliseconds
+        let names = state.topics.filter {
+            state.retention(ofTopic: $0.number, at: now) != state.retention(ofTopic: $0.number, at: nil)
+        }.map(\.name)
+        if names.isEmpty { return }
+        Console.error(
+            "warning: retention will delete old records of \(names.joined(separator: ", ")) after the start. To keep "
+                + "them, restore into an empty directory with --keep-records")
+    }
+}

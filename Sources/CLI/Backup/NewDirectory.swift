@@ -1,0 +1,39 @@
+import CLICore
+import LogStore
+import Node
+import Ports
+import SystemIO
+
+/// Steps that `holdfast restore` and `holdfast recover` share when they write the data directory of a new cluster.
+struct NewDirectory {
+    static let segmentFlag = Flag("segment-bytes", "BYTES", "size of the log files", default: "134217728")
+
+    let settings: LogStoreSettings
+
+    init(_ arguments: Arguments) throws(CommandFailure) {
+        let bytes = try arguments.integer("segment-bytes", in: (1 << 20)...(1 << 31))
+        settings = LogStoreSettings(segmentBytes: UInt64(bytes))
+        do throws(SystemError) {
+            // A log keeps all its segments open.
+            try ProcessMetrics.raiseDescriptorLimit()
+        } catch {
+            Console.error("the limit of open files stays as it is: \(error)")
+        }
+    }
+
+    static func requireUnused(_ disk: SystemDisk) throws {
+        let names = NodeIdentity.fileNames + [Node.groupDirectory]
+        if try disk.list("").contains(where: { names.contains($0.name) }) || BackupFiles.exists(on: disk)
+            || ClusterImage.pendingIdentity(on: disk) != nil
+        {
+            throw CommandFailure.failed("\(disk.root) holds a node or a backup already; choose an empty directory")
+        }
+    }
+
+    func write(_ image: ClusterImage, to disk: SystemDisk, as identity: NodeIdentity) throws {
+        try image.install(on: disk, as: identity, settings: settings, entropy: SystemEntropy()) { index in
+            if index % 64 == 0 { Progress.show("writing entry \(index) of \(image.last)") }
+        }
+        Progress.show(nil)
+    }
+}

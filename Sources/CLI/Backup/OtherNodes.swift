@@ -1,0 +1,60 @@
+import Bytes
+import CLICore
+import Node
+import Ports
+import Server
+import SystemIO
+
+/// Answers of the other nodes of a survivor's cluster. They decide whether the survivor may become a new cluster.
+struct OtherNodes {
+    /// One line for each address.
+    private(set) var lines: [String] = []
+    /// Reasons against the recovery; empty if it may go on.
+    private(set) var objections: [String] = []
+    private var answering: Set<Int64>
+    private let survivor: Survivor
+
+    init(of survivor: Survivor, at addresses: [Address], token: AdminToken?, timeoutMilliseconds: Int) {
+        self.survivor = survivor
+        answering = [Int64(survivor.identity.node.rawValue)]
+        for address in addresses {
+            Progress.show("asking \(address)")
+            do {
+                let response = try BlockingHTTP.get(
+                    host: address.host, port: address.port, path: "/status", token: token,
+                    timeoutMilliseconds: timeoutMilliseconds)
+                guard response.status == 200 else { throw BackupError(ClusterChange.problem(response).words) }
+                try judge(try JSONValue(parsing: response.body.text), at: address)
+            } catch let error as BlockingError where !error.wasConnected {
+                lines.append("\(address): no answer (\(error))")
+            } catch {
+                objections.append("\(address) runs, but tells no status (\(error)); stop it, or correct --admin")
+            }
+        }
+        Progress.show(nil)
+        let left = survivor.voters.filter { answering.contains(Int64($0)) }
+        if left.count > survivor.voters.count / 2 {
+            objections = [
+                "a majority is left (\(left.count) of \(survivor.voters.count) voters, counting this node); start this "
+                    + "node again, and remove lost nodes with 'holdfast cluster remove'"
+            ]
+        }
+    }
+
+    private mutating func judge(_ status: JSONValue, at address: Address) throws(BackupError) {
+        guard let node = status["node"]?.int, let cluster = status["cluster"]?.text, let last = status["last"]?.int,
+            let term = status["lastTerm"]?.int
+        else { throw BackupError("the answer is not that of a Holdfast node") }
+        guard ClusterID(cluster) == survivor.identity.cluster else {
+            return lines.append("\(address): node \(node) of another cluster, \(cluster)")
+        }
+        lines.append("\(address): node \(node), whose log ends at entry \(last) of term \(term)")
+        if status["member"]?.flag == true { answering.insert(node) }
+        // The survivor's list of voters may be out of date, so a leader counts even without a majority of that list.
+        if let leader = status["leader"]?.int, leader != survivor.identity.node.rawValue {
+            objections.append("node \(node) says that node \(leader) leads a majority; see 'holdfast status'")
+        } else if (UInt64(clamping: term), UInt64(clamping: last)) > (survivor.lastTerm, survivor.image.last) {
+            objections.append("node \(node) has a newer log; stop it, and run 'holdfast recover' there")
+        }
+    }
+}

@@ -1,0 +1,152 @@
+import CLICore
+import Glibc
+import LogStore
+import Node
+import Ports
+import Raft
+import Server
+import SystemIO
+
+extension Command {
+    static let format = Command(
+        "format", "prepare the data directory of a new node",
+        flags: [
+            Flag("config", "FILE", "configuration file of the node; replaces --data, --node-id and --peers"),
+            Flag("data", "DIR", "data directory; created if missing, but its parent must exist"),
+            Flag("cluster-id", "UUID", "id of the cluster, equal on all nodes; 'uuidgen' makes one", need: .required),
+            Flag("node-id", "N", "number of this node, different on every node"),
+            Flag("peers", "1=HOST:PORT,...", "for a new cluster: addresses of all its nodes, this one included"),
+            Flag(switch: "join", "for a node that joins a running cluster, instead of --peers"),
+            Flag("key-file", "FILE", "cluster key to copy: cluster.key of another node [HOLDFAST_KEY_FILE]"),
+            Flag("segment-bytes", "BYTES", "size of the first log file", default: "134217728"),
+        ],
+        details: """
+            Run this once for each node, before its first 'holdfast serve'. A directory that is formatted already is not
+            changed. Run it as the user that runs the node.
+
+            All nodes need the same cluster key. Format the first node without --key-file: this creates DIR/cluster.key.
+            Give a copy of that file to the others. If all --peers are on loopback, a node takes the key of a directory
+            beside DIR that has the same cluster id and belongs to you.
+
+            Never format a node that has lost its data with --peers again: the other nodes rely on what it had stored.
+            Do this instead:
+              1. 'holdfast cluster remove' removes the node from the cluster.
+              2. 'holdfast format --join --key-file FILE' prepares an empty directory.
+              3. 'holdfast serve' starts the node.
+              4. 'holdfast cluster add' adds it again. It then copies all data from the other nodes.
+            """
+    ) { typed throws(CommandFailure) in
+        let arguments = try addingConfiguration(to: typed)
+        let path = try arguments.text("data")
+        let (identity, peers) = try identity(arguments, cluster: try clusterID(arguments))
+        let segmentBytes = try arguments.integer("segment-bytes", in: (1 << 20)...(1 << 31))
+        let given = try givenKey(arguments)
+        var origin = ""
+        Progress.show("formatting \(path)")
+        do {
+            let disk = try SystemDisk(root: path)
+            // The key comes first, so that a crash cannot leave a node without one.
+            let names = NodeIdentity.fileNames + [Node.groupDirectory]
+            if try !disk.list("").contains(where: { names.contains($0.name) }) {
+                let chosen = try given ?? defaultKey(path, identity.cluster, peers)
+                try chosen.key.write(to: disk)
+                origin = chosen.origin
+            }
+            try Node.format(
+                disk, identity: identity, settings: LogStoreSettings(segmentBytes: UInt64(segmentBytes)),
+                entropy: SystemEntropy())
+        } catch let failure as CommandFailure {
+            throw failure
+        } catch let fault as NodeFault {
+            guard case .badIdentity(let reason) = fault else { throw .failed("\(path): \(fault)") }
+            throw .failed("\(path): \(reason)")
+        } catch {
+            throw .failed("\(path): \(error)")
+        }
+        try Output.printAll("formatted \(path) for node \(identity.node) of cluster \(identity.cluster)\n\(origin)\n")
+        warnOfOtherOwner(path)
+        return 0
+    }
+
+    /// Adds the flags for which the file in `--config` has a value. Flags on the command line win.
+    private static func addingConfiguration(to arguments: Arguments) throws(CommandFailure) -> Arguments {
+        guard let file = arguments.given("config") else { return arguments }
+        var words: [String] = []
+        do throws(ConfigurationError) {
+            let values = try SettingValues(arguments: ["--config", file], environment: [:], readFile: readConfiguration)
+            let names = ["data", "node-id", "segment-bytes"] + (arguments.has("join") ? [] : ["peers"])
+            for name in names where !arguments.has(name) {
+                guard let value = try values.optionalText(name) else {
+                    throw ConfigurationError("\(file) does not set \(name)")
+                }
+                words += ["--\(name)", value]
+            }
+        } catch {
+            throw .usage(error.description)
+        }
+        return try Arguments(words + arguments.words, for: format)
+    }
+
+    /// Warns if the directory belongs to another user, whose node could not open the new files.
+    private static func warnOfOtherOwner(_ path: String) {
+        var details = stat()
+        guard stat(path, &details) == 0, details.st_uid != 0, details.st_uid != geteuid() else { return }
+        Console.error(
+            "warning: \(path) belongs to another user than the new files; if that user runs the node, run: "
+                + "chown -R \(details.st_uid):\(details.st_gid) \(path)")
+    }
+
+    /// Key for a new node, and a sentence that tells the user where it comes from.
+    typealias ChosenKey = (key: ClusterKey, origin: String)
+
+    static func givenKey(_ arguments: Arguments) throws(CommandFailure) -> ChosenKey? {
+        let variable = Environment.variables[ClusterChoice.variable("key-file")].flatMap { $0.isEmpty ? nil : $0 }
+        if let file = arguments.given("key-file") ?? variable {
+            return (try KeyFile.read(file), "copied the cluster key from \(file)")
+        }
+        if arguments.has("join") { throw .usage("--join needs --key-file: a copy of cluster.key of a running node") }
+        return nil
+    }
+
+    static func defaultKey(_ path: String, _ cluster: ClusterID, _ peers: [Address]) throws -> ChosenKey {
+        let own = path + "/" + ClusterKey.fileName
+        if let key = try ClusterKey.read(inDirectory: path) { return (key, "kept the cluster key in \(own)") }
+        let isLocal = peers.allSatisfy { isLoopbackAddress($0.host) }
+        if isLocal, let file = try KeyFile.ofSibling(of: path, cluster: cluster) {
+            return (try KeyFile.read(file), "copied the cluster key from \(file), which belongs to the same cluster")
+        }
+        return (.random(), "created the cluster key \(own); give all other nodes a copy of it (--key-file)")
+    }
+
+    static func clusterID(_ arguments: Arguments) throws(CommandFailure) -> ClusterID {
+        let text = try arguments.text("cluster-id")
+        guard let cluster = ClusterID(text) else {
+            throw .usage("--cluster-id '\(text)' is not a UUID (32 hexadecimal digits)")
+        }
+        return cluster
+    }
+
+    /// Identity of the new node, and the addresses in `--peers`.
+    static func identity(
+        _ arguments: Arguments, cluster: ClusterID
+    ) throws(CommandFailure) -> (NodeIdentity, [Address]) {
+        let node = NodeID(UInt32(try arguments.integer("node-id", in: 1...Int(Int32.max))))
+        if arguments.has("join") {
+            if arguments.has("peers") { throw .usage("give --join or --peers, not both") }
+            return (NodeIdentity(cluster: cluster, node: node, membership: Membership(voters: [])), [])
+        }
+        let peers: [NodeID: Address]
+        do {
+            peers = try SettingValues.parseAddresses(try arguments.text("peers"), setting: "--peers")
+        } catch let error as ConfigurationError {
+            throw .usage(error.description)
+        } catch let error as CommandFailure {
+            throw error
+        } catch {
+            throw .failed("\(error)")
+        }
+        guard peers[node] != nil else { throw .usage("--peers does not list node \(node) itself") }
+        let membership = Membership(voters: peers.keys.map(\.rawValue).sorted())
+        return (NodeIdentity(cluster: cluster, node: node, membership: membership), Array(peers.values))
+    }
+}

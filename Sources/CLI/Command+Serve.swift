@@ -1,0 +1,46 @@
+import CLICore
+import Server
+
+extension Command {
+    static let serve = Command(
+        "serve", "run a node",
+        flags: Setting.all.map { setting in
+            Flag(setting.name, setting.placeholder, setting.help, default: setting.defaultValue)
+        } + [Flag("config", "FILE", "configuration file")],
+        details: """
+            Before the first start, prepare the data directory with 'holdfast format'. The node runs until it receives
+            SIGTERM or SIGINT (Ctrl-C).
+
+            Every flag can also be an environment variable or a line of the configuration file: --node-id 1 is
+            HOLDFAST_NODE_ID=1 or 'node-id = 1'. Flags override the environment, and the environment overrides the file.
+            """
+    ) { arguments throws(CommandFailure) in
+        let configuration: Configuration
+        do throws(ConfigurationError) {
+            let values = try SettingValues(
+                arguments: arguments.words, environment: nodeEnvironment, readFile: readConfiguration)
+            configuration = try Configuration(values)
+        } catch {
+            throw .usage(error.description)
+        }
+        do throws(ServerFault) {
+            return try HoldfastServer(configuration).run()
+        } catch {
+            throw .failed(error.description)
+        }
+    }
+
+    static func readConfiguration(_ path: String) throws(ConfigurationError) -> String {
+        do throws(CommandFailure) {
+            return try TextFile.read(path)
+        } catch {
+            throw ConfigurationError("config file \(path): \(error.reason)")
+        }
+    }
+
+    /// Environment without the variables of the other commands. A node would refuse them as unknown settings.
+    private static var nodeEnvironment: [String: String] {
+        let others = ClusterChoice.variables
+        return Environment.variables.filter { !others.contains($0.key) }
+    }
+}

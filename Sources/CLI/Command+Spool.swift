@@ -1,0 +1,130 @@
+import Bytes
+import CLICore
+import HoldfastClient
+import Ports
+import Server
+import Spool
+import SystemIO
+
+extension Command {
+    private static let spoolAdmin = "127.0.0.1:8181"
+
+    static let spool = Command(
+        "spool", "take messages on this machine while the cluster is away, and deliver them later",
+        flags: [
+            Flag("data", "DIR", "directory for the messages; created if missing", need: .required),
+            Flag("listen", "HOST:PORT", "address for Kafka producers, on loopback", default: "127.0.0.1:9192"),
+            Flag(switch: "through", "acknowledge when the cluster has a record, unless the cluster is away"),
+            Flag("away-ms", "MS", "time without progress after which the cluster counts as away", default: "3000"),
+            Flag("max-bytes", "BYTES", "disk space for the messages", default: "\(10 << 30)"),
+            Flag("default-partitions", "N", "partitions of a new topic that the cluster does not have", default: "1"),
+            Flag("auto-create-topics", "true|false", "create the topics that producers ask for", default: "true"),
+            Flag("to-amqp", "HOST:PORT,...", "AMQP addresses of the cluster; needed to take RabbitMQ clients"),
+            Flag("amqp-listen", "HOST:PORT", "address for RabbitMQ publishers, on loopback", default: "127.0.0.1:5772"),
+            Flag("amqp-vhosts", "NAME;...", "virtual hosts that RabbitMQ clients may open", default: "/"),
+            Flag("accept-cluster", "UUID", "deliver to this cluster, although the spool has delivered to another"),
+            Flag("admin-listen", "HOST:PORT", "address for /metrics and 'holdfast spool status'", default: spoolAdmin),
+            Flag("log-level", "debug|info|warn|error", "least severe log line that is printed", default: "info"),
+        ] + Flag.spoolCluster,
+        details: """
+            Run it beside the application, and give the producers its address instead of the cluster's. Consumers use
+            the cluster. The spool runs until it receives SIGTERM or SIGINT (Ctrl-C).
+
+            An acknowledgement means: the record is fsynced on this machine's disk. If that disk is lost before the
+            record is delivered, the record is lost. With --through, it means: the cluster has stored or refused the
+            record. But from when the cluster is away until the spool has caught up, the local disk acknowledges.
+
+            Consumers with isolation.level=read_committed get each record once, in the order of its partition. Records
+            that the cluster refuses for good stay in the spool's topic holdfast.spool.dead, with the reason.
+
+            example: holdfast spool --to node1:9092,node2:9092,node3:9092 --data /var/lib/holdfast-spool
+            """
+    ) { arguments throws(CommandFailure) in
+        let settings = try spoolSettings(arguments)
+        let node = try spoolNode(arguments, settings)
+        do {
+            // A forwarder's thread may still run, so the process must end without exit handlers.
+            endProcess(code: try Spool(node, settings).run())
+        } catch {
+            guard case ServerFault.system = error else { throw .failed("\(error)") }
+            throw .failed("\(error)\nThe flags --listen, --admin-listen and --amqp-listen choose the spool's ports.")
+        }
+    }
+
+    private static func spoolSettings(_ arguments: Arguments) throws(CommandFailure) -> SpoolSettings {
+        guard arguments.has("bootstrap") || arguments.has("context") else {
+            throw .usage("--to is required: the Kafka addresses of the cluster")
+        }
+        if let text = arguments.given("bootstrap") { _ = try Arguments.addresses(text, "--to") }
+        let cluster = try KafkaCluster(arguments)
+        var settings = SpoolSettings()
+        (settings.cluster, settings.client) = (cluster.bootstrap, cluster.settings)
+        (settings.client.clientID, settings.client.onRetry) = ("holdfast-spool", nil)
+        settings.client.connectTimeoutMilliseconds = 2_000
+        if let limit = cluster.timeoutMilliseconds { settings.client.requestTimeoutMilliseconds = limit }
+        settings.maximumBytes = try arguments.integer("max-bytes", in: (64 << 20)...(1 << 50))
+        settings.isThrough = arguments.has("through")
+        settings.awayMilliseconds = try arguments.integer("away-ms", in: 100...600_000)
+        if let text = arguments.given("accept-cluster") {
+            settings.acceptedCluster = ClusterID(text)
+            if settings.acceptedCluster == nil { throw .usage("--accept-cluster '\(text)' is not a UUID") }
+        }
+        guard arguments.has("to-amqp") else {
+            if let flag = ["amqp-listen", "amqp-vhosts"].first(where: arguments.has) {
+                throw .usage("--\(flag) needs --to-amqp")
+            }
+            return settings
+        }
+        settings.amqpCluster = try arguments.addresses("to-amqp").map { BrokerAddress(host: $0.host, port: $0.port) }
+        settings.virtualHosts = try arguments.text("amqp-vhosts").split(separator: ";").map { ByteString(String($0)) }
+        if settings.virtualHosts.contains(where: { $0 == "*" || $0.count > 255 }) {
+            throw .usage("--amqp-vhosts must list names of at most 255 bytes; a spool does not take '*'")
+        }
+        return settings
+    }
+
+    /// Settings of the spool's node. It stays on loopback, because its clients get the spool's rights unchecked.
+    private static func spoolNode(
+        _ arguments: Arguments, _ spool: SpoolSettings
+    ) throws(CommandFailure) -> Configuration {
+        for flag in ["listen", "amqp-listen"] {
+            let text = try arguments.text(flag)
+            guard let address = Address(text) else { throw .usage("--\(flag) '\(text)' is not HOST:PORT") }
+            guard isLoopbackAddress(address.host) else {
+                throw .usage("--\(flag) \(address) is not on loopback; a spool serves only the programs of its machine")
+            }
+        }
+        var words = [
+            "--node-id=1", "--peers=1=127.0.0.1:1", "--kafka-listen=\(try arguments.text("listen"))",
+            "--amqp-listen=\(spool.amqpCluster.isEmpty ? "off" : try arguments.text("amqp-listen"))",
+            "--segment-bytes=\(spool.segmentBytes)", "--max-request-bytes=\(spool.segmentBytes)",
+            "--snapshot-bytes=\(spool.segmentBytes / 2)", "--cache-bytes=\(16 << 20)", "--rewrite-check-ms=2000",
+            "--election-ms=50", "--heartbeat-ms=10",
+        ]
+        for flag in ["data", "default-partitions", "auto-create-topics", "amqp-vhosts", "admin-listen", "log-level"] {
+            words.append("--\(flag)=\(try arguments.text(flag))")
+        }
+        do throws(ConfigurationError) {
+            return try Configuration(try SettingValues(arguments: words, environment: [:]) { _ in "" })
+        } catch {
+            throw .usage(error.description)
+        }
+    }
+
+    static let spoolStatus = Command(
+        "spool status", "show what waits in a spool, and whether it reaches the cluster",
+        flags: [
+            Flag("admin-listen", "HOST:PORT", "the spool's admin address", default: spoolAdmin, alias: "admin"), .json,
+        ],
+        details: "The exit code is 0 if the spool delivers and is not full, otherwise 1."
+    ) { arguments throws(CommandFailure) in
+        let address = try arguments.addresses("admin-listen")[0]
+        let report = ClusterStatus.ask([address], token: nil, timeoutMilliseconds: 5_000)[0]
+        if case .unreachable(_, let reason) = report { throw .failed("no spool answers: \(reason)") }
+        guard let spool = report.document?["spool"], spool != .null else {
+            throw .failed("\(address) is a node of a cluster, not a spool; use 'holdfast status'")
+        }
+        try Output.printAll(arguments.has("json") ? spool.encoded + "\n" : SpoolText.page(spool))
+        return spool["delivering"]?.flag == true && spool["full"]?.flag == false ? 0 : 1
+    }
+}

@@ -1,0 +1,96 @@
+import CLICore
+import Glibc
+import LogStore
+import Ports
+import SystemIO
+
+extension Command {
+    static let verify = Command(
+        "verify", "check the logs of stopped nodes, or backups, for damage", operands: "DIR [DIR...]",
+        details: """
+            DIR is the data directory of a stopped node (--data of 'holdfast serve'). The command changes nothing. It
+            prints the size of each log and a checksum of its whole history, or the first problem, with exit code 1.
+
+            Give the directories of several nodes to compare them: logs that end at the same entry must have the same
+            checksum. DIR may also be a directory that 'holdfast backup' has written.
+            """
+    ) { arguments throws(CommandFailure) in
+        guard !arguments.operands.isEmpty else { throw .usage("name at least one directory; see --help") }
+        var intact: [(path: String, summary: LogVerifier.Summary)] = []
+        for path in arguments.operands where try !verifyBackup(path) {
+            for log in try logs(in: path) {
+                Progress.show("checking \(log.path)")
+                intact.append((log.path, try check(log)))
+            }
+        }
+        Progress.show(nil)
+        var output = Output()
+        for (path, summary) in intact { try output.write("\(path): \(words(summary))\n") }
+        try output.flush()
+        for (position, log) in intact.enumerated() {
+            for other in intact[..<position] where other.summary.lastIndex == log.summary.lastIndex {
+                guard other.summary.chain == log.summary.chain || name(other.path) != name(log.path) else {
+                    let end = "both end at entry \(log.summary.lastIndex)"
+                    throw .failed("\(other.path) and \(log.path) \(end), with different histories")
+                }
+            }
+        }
+        return 0
+    }
+
+    /// Directory with the log of one Raft group, such as "group-0", inside a node's data directory.
+    private struct GroupLog {
+        let disk: SystemDisk
+        let name: String
+        var path: String { disk.root == "/" ? "/\(name)" : "\(disk.root)/\(name)" }
+    }
+
+    private static func logs(in path: String) throws(CommandFailure) -> [GroupLog] {
+        // `SystemDisk` would create a missing directory, so check first that it exists.
+        guard let directory = opendir(path) else {
+            throw .failed("\(path): \(String(cString: strerror(errno)))")
+        }
+        closedir(directory)
+        var trimmed = Substring(path)
+        while trimmed.count > 1 && trimmed.hasSuffix("/") { trimmed.removeLast() }
+        do {
+            let node = try SystemDisk(root: String(trimmed))
+            let names = try node.list("").filter { $0.isDirectory && $0.name.hasPrefix("group-") }.map(\.name)
+            if !names.isEmpty { return names.map { GroupLog(disk: node, name: $0) } }
+        } catch {
+            throw .failed("\(path): \(error)")
+        }
+        guard let log = try group(String(trimmed)) else {
+            throw .failed("\(path) is neither a node's data directory nor a group directory in one")
+        }
+        return [log]
+    }
+
+    private static func group(_ path: String) throws(CommandFailure) -> GroupLog? {
+        let slash = path.lastIndex(of: "/")
+        let parent = slash.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
+        let name = slash.map { String(path[path.index(after: $0)...]) } ?? path
+        do {
+            let disk = try SystemDisk(root: parent)
+            return try LogStore.isFormatted(disk, directory: name) ? GroupLog(disk: disk, name: name) : nil
+        } catch {
+            throw .failed("\(path): \(error)")
+        }
+    }
+
+    private static func check(_ log: GroupLog) throws(CommandFailure) -> LogVerifier.Summary {
+        switch LogVerifier().verify(log.disk, directory: log.name) {
+        case .intact(let summary): return summary
+        case .damaged(let problem): throw .failed("\(log.disk.root)/\(problem)")
+        }
+    }
+
+    private static func name(_ path: String) -> Substring { path.split(separator: "/").last ?? "" }
+
+    private static func words(_ summary: LogVerifier.Summary) -> String {
+        let digits = String(summary.chain, radix: 16)
+        let chain = String(repeating: "0", count: 16 - digits.count) + digits
+        return "\(summary.entryCount) entries (\(summary.firstIndex) to \(summary.lastIndex)), "
+            + "\(summary.segmentCount) segments, \(summary.snapshotCount) snapshots, chain checksum \(chain)"
+    }
+}

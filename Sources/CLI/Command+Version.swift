@@ -1,0 +1,11 @@
+import CLICore
+import Server
+
+extension Command {
+    static let version = Command(
+        "version", "print the version and the cluster levels that it supports"
+    ) { _ throws(CommandFailure) in
+        try Output.printAll("holdfast \(Version.text)\ncluster \(Version.levels)\n")
+        return 0
+    }
+}

@@ -1,0 +1,33 @@
+import CLICore
+import Glibc
+import Node
+import Ports
+import SystemIO
+
+extension KeyFile {
+    /// Key file of a data directory of `cluster` that is beside `directory` and belongs to this user; nil if there is
+    /// none. Directories that cannot be read do not count.
+    static func ofSibling(of directory: String, cluster: ClusterID) throws(CommandFailure) -> String? {
+        let parent = try TextFile.absolutePath(directory + "/..")
+        guard let stream = opendir(parent) else { return nil }
+        defer { closedir(stream) }
+        while let entry = readdir(stream) {
+            guard let start = entry.pointer(to: \.d_name) else { continue }
+            let name = String(cString: UnsafeRawPointer(start).assumingMemoryBound(to: CChar.self))
+            let sibling = parent + "/" + name
+            let file = sibling + "/" + ClusterKey.fileName
+            if name != ".", name != "..", isOwn(sibling), isOwn(file), clusterID(of: sibling) == cluster { return file }
+        }
+        return nil
+    }
+
+    /// Cluster of a data directory; nil if it has no readable identity. Changes nothing, because its node may run.
+    private static func clusterID(of directory: String) -> ClusterID? {
+        do {
+            let disk = try SystemDisk(root: directory, creating: false, exclusive: false)
+            return try NodeIdentity.read(NodeIdentity.fileNames[0], from: disk).cluster
+        } catch {
+            return nil
+        }
+    }
+}

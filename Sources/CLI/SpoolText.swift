@@ -1,0 +1,49 @@
+import Bytes
+import CLICore
+
+/// Text of `holdfast spool status`, made from the member "spool" of `/status`.
+enum SpoolText {
+    static func page(_ spool: JSONValue) -> String {
+        func count(_ value: JSONValue?) -> String { Figures.grouped(Int(value?.int ?? 0)) }
+        func size(_ value: JSONValue?) -> String { Figures.bytes(value?.int ?? 0) }
+        let (waiting, refused) = (spool["waiting"] ?? .null, spool["refused"] ?? .null)
+        if waiting == .null { return "the spool is starting, and does not know yet what waits\n" }
+        var rows = [["cluster", state(spool) + (spool["cluster"]?.text.map { " (id \($0))" } ?? "")]]
+        rows += spool["problems"]?.elements.map { ["problem", $0.text ?? ""] } ?? []
+        rows.append(["acknowledged by", acknowledgement(spool)])
+        rows.append(["waiting", "\(count(waiting["records"])) records, \(size(waiting["bytes"]))"])
+        if waiting["records"]?.int != 0 {
+            rows.append(["oldest", duration((waiting["oldestMs"]?.int ?? 0) / 1000)])
+            let estimate = spool["secondsUntilEmpty"]?.int.map(duration)
+            rows.append(["empty in", estimate ?? "unknown: the backlog does not shrink"])
+        }
+        rows.append(["delivering", "\(count(spool["recordsPerSecond"])) records a second"])
+        let fullness = spool["full"]?.flag == true ? "; FULL: producers are refused and try again" : ""
+        rows.append(["files", "\(size(spool["logBytes"])) of \(size(spool["maxBytes"]))\(fullness)"])
+        let place = refused["records"]?.int == 0 ? "" : ", in the spool's topic \(refused["topic"]?.text ?? "")"
+        rows.append(["refused", "\(count(refused["records"])) records\(place)"])
+        if let reason = refused["lastReason"]?.text { rows.append(["last refusal", reason]) }
+        if refused["records"]?.int != 0 {
+            let place = "\(refused["topic"]?.text ?? "") --bootstrap \(spool["listen"]?.text ?? "")"
+            rows.append(["to read them", "holdfast consume \(place)"])
+        }
+        rows += spool["names"]?.elements.map { ["progress is in", $0.text ?? ""] } ?? []
+        return TextTable(rows: rows).text
+    }
+
+    private static func state(_ spool: JSONValue) -> String {
+        if spool["delivering"]?.flag == true { return "reachable" }
+        return spool["reachable"]?.flag == true ? "reachable, but records cannot be delivered" : "not reachable"
+    }
+
+    private static func acknowledgement(_ spool: JSONValue) -> String {
+        if spool["acknowledgedBy"]?.text == "cluster" { return "the cluster: it has stored or refused the record" }
+        let end = spool["through"]?.flag == true ? ", until the spool has caught up" : ""
+        return "this machine's disk alone (fsynced)\(end)"
+    }
+
+    private static func duration(_ seconds: Int64) -> String {
+        if seconds < 120 { return "\(seconds) s" }
+        return seconds < 7200 ? "\(seconds / 60) min" : "\(seconds / 3600) h \(seconds % 3600 / 60) min"
+    }
+}

@@ -1,0 +1,66 @@
+import Bytes
+import SystemIO
+
+extension AdminNodes {
+    /// Encodes text for the query of a URL. Every byte except letters and digits becomes %XX.
+    static func encoded(_ text: String) -> String {
+        let digits = Array("0123456789ABCDEF")
+        return text.utf8.reduce(into: "") { encoded, byte in
+            let scalar = Unicode.Scalar(byte)
+            if scalar.isASCII, scalar.properties.isAlphabetic || (0x30...0x39).contains(byte) {
+                encoded.unicodeScalars.append(scalar)
+            } else {
+                encoded += "%\(digits[Int(byte >> 4)])\(digits[Int(byte & 15)])"
+            }
+        }
+    }
+
+    /// Asks the nodes in turn until one answers or the time limit is over. With a `body`, the request is a change. It
+    /// is not repeated if it may have been carried out.
+    mutating func ask(_ path: String, posting body: JSONValue? = nil) throws(CommandFailure) -> JSONValue {
+        restart()
+        var last = "no node answers"
+        Progress.show("waiting for the cluster")
+        defer { Progress.show(nil) }
+        while true {
+            var isReached = false
+            for admin in addresses {
+                do throws(BlockingError) {
+                    let response = try send(path, body, to: admin)
+                    isReached = true
+                    if response.status == 200 { return try Self.document(response) }
+                    let problem = ClusterChange.problem(response)
+                    last = problem.words
+                    let mayBeDone = body != nil && ClusterChange.uncertain.contains(problem.code)
+                    if response.status < 500 || mayBeDone { throw .badResponse(last) }
+                } catch {
+                    if case .badResponse(let words) = error { throw .failed(words) }
+                    if body != nil, error.wasConnected { throw .failed("\(error); the change may have been made") }
+                    isReached = isReached || error.wasConnected
+                    last = error.description
+                }
+            }
+            try pause(last, isReached: isReached)
+        }
+    }
+
+    private func send(
+        _ path: String, _ body: JSONValue?, to admin: Address
+    ) throws(BlockingError) -> BlockingHTTP.Response {
+        guard let body else {
+            return try BlockingHTTP.get(
+                host: admin.host, port: admin.port, path: path, token: token, connectMilliseconds: connectMilliseconds)
+        }
+        return try BlockingHTTP.post(
+            host: admin.host, port: admin.port, path: path, json: body.encoded, token: token,
+            connectMilliseconds: connectMilliseconds, timeoutMilliseconds: 15_000)
+    }
+
+    private static func document(_ response: BlockingHTTP.Response) throws(BlockingError) -> JSONValue {
+        do throws(JSONError) {
+            return try JSONValue(parsing: response.body.text)
+        } catch {
+            throw .badResponse("HTTP status \(response.status): \(response.body.text.prefix(200))")
+        }
+    }
+}

@@ -1,0 +1,206 @@
+import HoldfastClient
+import SystemIO
+
+/// Addresses, TLS and login for the cluster that a command uses. Each value comes from a flag, an environment variable,
+/// a cluster saved with `holdfast context`, or the default, in this order.
+package struct ClusterChoice {
+    package enum Port: String {
+        case kafka = "bootstrap"
+        case admin
+
+        /// Addresses of the cluster that `cluster/up` starts on this machine.
+        var local: String {
+            switch self {
+            case .kafka: "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"
+            case .admin: "127.0.0.1:8081,127.0.0.1:8082,127.0.0.1:8083"
+            }
+        }
+    }
+
+    static let passwordVariable = "HOLDFAST_PASSWORD"
+
+    /// Environment variable for a flag: HOLDFAST_TLS_CA for "tls-ca".
+    package static func variable(_ flag: String) -> String {
+        "HOLDFAST_" + String(flag.uppercased().map { $0 == "-" ? "_" : $0 })
+    }
+
+    /// Environment variables for all commands that use a cluster. `holdfast serve` has its own variables.
+    package static var variables: Set<String> {
+        Set((Flag.kafkaCluster + Flag.adminCluster).map { variable($0.name) } + [passwordVariable])
+    }
+
+    private let arguments: Arguments
+    private let port: Port
+    private let environment: [String: String]
+    /// Saved cluster that the command uses; nil if a flag or a variable has the addresses instead.
+    private let context: Context?
+    /// True if `--context` or HOLDFAST_CONTEXT names the context, which then overrides the environment variables.
+    private let isContextNamed: Bool
+
+    /// If a flag or a variable has the addresses, the saved cluster is ignored unless the user names it: its password
+    /// must not be sent to another cluster.
+    package init(
+        _ arguments: Arguments, _ port: Port, environment: [String: String] = Environment.variables,
+        contexts: () throws(CommandFailure) -> ContextFile = ContextFile.read
+    ) throws(CommandFailure) {
+        self.arguments = arguments
+        self.port = port
+        self.environment = environment.filter { !$0.value.isEmpty }
+        let isGiven = arguments.has(port.rawValue)
+        let inEnvironment = self.environment[Self.variable("context")]
+        let named = arguments.given("context") ?? (isGiven ? nil : inEnvironment)
+        isContextNamed = named != nil
+        if let named {
+            context = try contexts().context(named)
+        } else if isGiven || self.environment[Self.variable(port.rawValue)] != nil {
+            context = nil
+        } else {
+            context = try contexts().chosenContext
+        }
+    }
+
+    /// Value of a cluster flag; nil if it is given nowhere and the default applies.
+    private func value(_ name: String) -> String? {
+        let variable = environment[Self.variable(name)]
+        let own = context?.values[name]
+        return arguments.given(name) ?? (isContextNamed ? own ?? variable : variable ?? own)
+    }
+
+    private func isOn(_ name: String) throws(CommandFailure) -> Bool {
+        switch value(name) {
+        case nil, "false": return false
+        case "true": return true
+        case let other?: throw .usage("\(Self.variable(name)) '\(other)' is neither true nor false")
+        }
+    }
+
+    // MARK: Addresses
+
+    package func addresses() throws(CommandFailure) -> [Address] {
+        let name = port.rawValue
+        if arguments.has(name) { return try arguments.addresses(name) }
+        if let context {
+            guard let text = context.values[name] else {
+                throw .usage("context '\(context.name)' has no \(name) addresses; give --\(name)")
+            }
+            return try Arguments.addresses(text, "context '\(context.name)'")
+        }
+        let variable = Self.variable(name)
+        return try Arguments.addresses(environment[variable] ?? port.local, variable)
+    }
+
+    /// Sentence that says where the addresses come from; nil if they are on the command line.
+    private var origin: String? {
+        let name = port.rawValue
+        let variable = Self.variable(name)
+        if arguments.has(name) { return nil }
+        if let context { return "The addresses are those of context '\(context.name)'." }
+        if let text = environment[variable] { return "\(variable) is \(text)." }
+        return "No cluster was named, so the command tried the default addresses on this machine.\n"
+            + "Start a local cluster with 'cluster/up', or name a cluster with --\(name) HOST:PORT,\n"
+            + "\(variable) or 'holdfast context use'."
+    }
+
+    /// Error for admin ports that cannot be reached. It also says where their addresses come from.
+    func unreachable(_ reason: String) -> CommandFailure { .failed(reason + (origin.map { "\n" + $0 } ?? "")) }
+
+    // MARK: Admin ports
+
+    /// Token for the admin ports; nil if no key and no token is given, and the cluster is not one of `cluster/up`.
+    package func adminToken() throws(CommandFailure) -> AdminToken? {
+        if arguments.has("key-file"), arguments.has("token-file") {
+            throw .usage("give --key-file or --token-file, not both")
+        }
+        let flags = (arguments.given("token-file"), arguments.given("key-file"))
+        let variables = (environment[Self.variable("token-file")], environment[Self.variable("key-file")])
+        let saved = (context?.values["token-file"], context?.values["key-file"])
+        for (tokenFile, keyFile) in isContextNamed ? [flags, saved, variables] : [flags, variables, saved] {
+            if let tokenFile { return try KeyFile.readToken(tokenFile) }
+            if let keyFile { return AdminToken(.admin, key: try KeyFile.read(keyFile)) }
+        }
+        guard let file = KeyFile.ofLocalCluster(at: try addresses(), environment: environment) else { return nil }
+        return AdminToken(.admin, key: try KeyFile.read(file))
+    }
+
+    // MARK: Kafka clients
+
+    func clientSettings() throws(CommandFailure) -> ClientSettings {
+        var settings = ClientSettings()
+        settings.clientID = "holdfast-cli"
+        settings.tls = try tls()
+        settings.login = try login()
+        settings.onRetry = { Progress.note($0) }
+        if let limit = try timeoutMilliseconds() {
+            settings.operationTimeoutMilliseconds = limit
+            settings.reachTimeoutMilliseconds = limit
+            settings.requestTimeoutMilliseconds = min(limit, settings.requestTimeoutMilliseconds)
+        }
+        return settings
+    }
+
+    /// Value of `--timeout` or `--timeout-ms`; nil if neither is given, so that the command's own default applies.
+    package func timeoutMilliseconds() throws(CommandFailure) -> Int? {
+        guard let text = value("timeout-ms") else {
+            return try value("timeout").map { text throws(CommandFailure) in try Self.milliseconds(text) }
+        }
+        guard let milliseconds = Int(text), (1...3_600_000).contains(milliseconds) else {
+            throw .usage("--timeout-ms '\(text)' is not a number from 1 to 3600000")
+        }
+        return milliseconds
+    }
+
+    private static func milliseconds(_ text: String) throws(CommandFailure) -> Int {
+        guard let seconds = Double(text), seconds >= 0.001, seconds <= 3600 else {
+            throw .usage("--timeout '\(text)' is not a number of seconds, such as 5 or 0.5")
+        }
+        return Int(seconds * 1_000)
+    }
+
+    /// TLS settings; nil if no TLS flag is given. Every TLS flag turns TLS on, not only `--tls`.
+    private func tls() throws(CommandFailure) -> TLSSettings? {
+        var tls = TLSSettings()
+        tls.authorities = value("tls-ca")
+        tls.certificate = value("client-certificate")
+        tls.key = value("client-key")
+        tls.verifiesBrokers = try !isOn("tls-insecure")
+        return try isOn("tls") || tls != TLSSettings() ? tls : nil
+    }
+
+    private func login() throws(CommandFailure) -> LoginSettings? {
+        guard let user = value("login") else { return nil }
+        let name = value("sasl-mechanism") ?? LoginSettings.Mechanism.scramSHA512.rawValue
+        guard let mechanism = LoginSettings.Mechanism(rawValue: name) else {
+            let names = LoginSettings.Mechanism.allCases.map(\.rawValue).joined(separator: ", ")
+            throw .usage("--sasl-mechanism '\(name)' is not one of \(names)")
+        }
+        return LoginSettings(user: user, password: try password(of: user), mechanism: mechanism)
+    }
+
+    /// Password for `user`. The saved cluster's password is used only if it belongs to the same user.
+    private func password(of user: String) throws(CommandFailure) -> String {
+        if let file = arguments.given("password-file") { return try Password.read(file: file) }
+        let own = context?.values["login"] == user ? context : nil
+        if isContextNamed, let password = try own?.password() { return password }
+        if let file = environment[Self.variable("password-file")] { return try Password.read(file: file) }
+        if let password = environment[Self.passwordVariable] { return password }
+        if let password = try own?.password() { return password }
+        if let password = Password.ask("password of \(user): ") { return password }
+        throw .usage(
+            "there is no password for '\(user)': set \(Self.passwordVariable), or name a file with --password-file")
+    }
+
+    /// Next step for the user after a connection error or a timeout; nil if there is none.
+    func advice(on error: HoldfastError) throws(CommandFailure) -> String? {
+        switch error {
+        case .unreachable: return origin
+        case .untrusted:
+            return "If your own authority signed the brokers' certificates, name its certificate with --tls-ca FILE."
+        case .tlsMismatch:
+            return try tls() == nil
+                ? "Add --tls to connect with TLS."
+                : "Check the TLS flags: the port may have no TLS, or require --client-certificate."
+        case .timedOut: return "'holdfast status --admin HOST:PORT,...' shows which nodes run and which one leads."
+        case .refused, .malformed, .unsupported, .invalidArgument: return nil
+        }
+    }
+}

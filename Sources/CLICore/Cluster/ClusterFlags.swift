@@ -1,0 +1,44 @@
+import HoldfastClient
+
+extension Flag {
+    static let kafkaCluster = about([
+        Flag("bootstrap", "HOST:PORT,...", "Kafka addresses of some nodes", default: ClusterChoice.Port.kafka.local),
+        context,
+        Flag(switch: "tls", "connect with TLS; the other TLS flags do so, too"),
+        Flag("tls-ca", "FILE", "certificates of trusted authorities, PEM [those of the operating system]"),
+        Flag(switch: "tls-insecure", "accept any certificate; for tests only"),
+        Flag("client-certificate", "FILE", "your certificate, PEM, if the nodes require one"),
+        Flag("client-key", "FILE", "private key of your certificate, PEM, if it is in another file"),
+        Flag("login", "USER", "log in (SASL); HOLDFAST_PASSWORD or --password-file has the password"),
+        Flag("password-file", "FILE", "file with the password in its first line"),
+        Flag(
+            "sasl-mechanism", LoginSettings.Mechanism.allCases.map(\.rawValue).joined(separator: "|"),
+            "login method", default: LoginSettings.Mechanism.scramSHA512.rawValue),
+        Flag("timeout", "SECONDS", "give up after this time [30, or 5 if no node can be reached]"),
+    ])
+
+    /// Like `kafkaCluster`, for a spool: it has no default cluster, and never gives up.
+    package static let spoolCluster = about(
+        [Flag("bootstrap", "HOST:PORT,...", "Kafka addresses of some nodes", alias: "to")])
+        + kafkaCluster.filter { $0.name != "bootstrap" && $0.name != "timeout" }
+        + about([Flag("timeout", "SECONDS", "longest wait for an answer; the spool then connects again [10]")])
+
+    /// Flags for commands that use the admin ports of a cluster. These ports have no TLS.
+    package static let adminCluster = about([
+        Flag("admin", "HOST:PORT,...", "admin addresses of the nodes", default: ClusterChoice.Port.admin.local),
+        context, adminTimeout, Flag("timeout-ms", "MS", "like --timeout, in milliseconds"),
+        Flag("key-file", "FILE", "the file cluster.key in the data directory of a node; needed for changes"),
+        Flag("token-file", "FILE", "file with the output of 'holdfast token', instead of --key-file"),
+    ])
+
+    private static let context = Flag("context", "NAME", "a cluster saved with 'holdfast context add'")
+    private static let adminTimeout = Flag("timeout", "SECONDS", "give up after this time")
+
+    private static func about(_ flags: [Flag]) -> [Flag] {
+        flags.map { flag in
+            var flag = flag
+            flag.isAboutCluster = true
+            return flag
+        }
+    }
+}

@@ -1,0 +1,177 @@
+import Bytes
+import SystemIO
+
+/// Answer of one node to `/status`, or the reason why there is none.
+package enum NodeReport: Sendable {
+    case answered(Address, JSONValue)
+    case unreachable(Address, String)
+
+    package var document: JSONValue? {
+        guard case .answered(_, let document) = self else { return nil }
+        return document
+    }
+}
+
+package struct ClusterStatus {
+    let nodes: [NodeReport]
+    /// Node that a majority of the asked nodes name as leader, in the same term; nil if there is none.
+    let leader: Int64?
+    /// Highest term in the reports.
+    let term: Int64
+
+    init(nodes: [NodeReport]) {
+        self.nodes = nodes
+        let documents = nodes.compactMap(\.document)
+        term = documents.compactMap { $0["term"]?.int }.max() ?? 0
+        var votes: [(leader: Int64, term: Int64, count: Int)] = []
+        for document in documents {
+            guard let leader = document["leader"]?.int, let term = document["term"]?.int else { continue }
+            if let known = votes.firstIndex(where: { $0.leader == leader && $0.term == term }) {
+                votes[known].count += 1
+            } else {
+                votes.append((leader, term, 1))
+            }
+        }
+        leader = votes.first { $0.count > nodes.count / 2 }?.leader
+    }
+
+    /// Report of the leader. If it has not answered, report of the node that has applied the most entries.
+    private var best: JSONValue? {
+        let documents = nodes.compactMap(\.document)
+        return documents.first { $0["node"]?.int == leader && leader != nil }
+            ?? documents.max { ($0["applied"]?.int ?? 0) < ($1["applied"]?.int ?? 0) }
+    }
+
+    private var topics: [JSONValue] { best?["topics"]?.elements ?? [] }
+    private var groups: [JSONValue] { best?["groups"]?.elements ?? [] }
+    /// Figures of the queues; null if the leader has not answered.
+    private var queues: JSONValue { best?["queues"] ?? .null }
+
+    // MARK: For programs
+
+    var json: JSONValue {
+        .object([
+            ("nodes", .array(nodes.map(Self.json))), ("leader", leader.map { .integer($0) } ?? .null),
+            ("term", .integer(term)), ("topics", .array(topics)),
+            ("groups", .array(groups)), ("queues", queues),
+        ])
+    }
+
+    private static func json(_ report: NodeReport) -> JSONValue {
+        switch report {
+        case .answered(let address, let document):
+            var members: [(String, JSONValue)] = [
+                ("id", document["node"] ?? .null), ("address", .string("\(address)")), ("reachable", .bool(true)),
+            ]
+            if case .object(let own) = document { members += own.filter { $0.0 != "node" } }
+            return .object(members)
+        case .unreachable(let address, let reason):
+            return .object([
+                ("id", .null), ("address", .string("\(address)")), ("reachable", .bool(false)),
+                ("error", .string(reason)),
+            ])
+        }
+    }
+
+    // MARK: For people
+
+    var table: String {
+        let titles = ["NODE", "ROLE", "TERM", "LEADER", "COMMIT", "APPLIED", "LAG", "READY", "DISK FREE", "ADMIN"]
+        var text = TextTable(rows: [titles] + nodes.map(row)).text
+        if !topics.isEmpty {
+            let titles = ["TOPIC", "PARTITIONS", "RECORDS", "BYTES", "COPIES"]
+            text += "\n" + TextTable(rows: [titles] + topics.map { topic in
+                [
+                    topic["name"]?.text ?? "?", Self.number(topic["partitions"]), Self.number(topic["records"]),
+                    Self.number(topic["bytes"]), copies(of: topic),
+                ]
+            }).text
+        }
+        if !groups.isEmpty {
+            text += "\n" + TextTable(rows: [["GROUP", "MEMBERS", "PARTITIONS", "LAG"]] + groups.map { group in
+                [
+                    group["name"]?.text ?? "?", Self.number(group["members"]), Self.number(group["partitions"]),
+                    Self.number(group["lag"]),
+                ]
+            }).text
+        }
+        return text + queueTable + "\n" + summary + "\n"
+    }
+
+    /// The first queues, and the sums of all if there are more.
+    private var queueTable: String {
+        guard case .object(let totals) = queues, let count = queues["count"]?.int, count > 0 else { return "" }
+        let first = queues["first"]?.elements ?? []
+        guard count > first.count else { return "\n" + QueueText.table(ofQueues: first) }
+        let sums = JSONValue.object([("name", .string("(all \(count))"))] + totals)
+        return "\n" + QueueText.table(ofQueues: first + [sums]) + "'holdfast queue list' shows every queue\n"
+    }
+
+    private var summary: String {
+        let answered = nodes.count { $0.document != nil }
+        guard let leader else {
+            return "no leader is known to a majority: \(answered) of \(nodes.count) nodes answered"
+        }
+        let isStopped = best?["intakeStopped"]?.flag == true
+        return "leader: node \(leader), term \(term); \(answered) of \(nodes.count) nodes answered"
+            + (isStopped ? "\nno records are taken: disks are low on space" : "") + upgradeAdvice
+    }
+
+    /// Line that names the next step of an upgrade; empty if no node supports a higher level than the cluster has.
+    private var upgradeAdvice: String {
+        let documents = nodes.compactMap(\.document)
+        guard let level = best?["level"]?.int else { return "" }
+        let older = documents.filter { $0["maxLevel"]?.int ?? 0 <= level }.map { Self.number($0["node"]) }
+        if older.count == documents.count { return "" }
+        let step = older.isEmpty
+            ? "'holdfast cluster upgrade' raises it" : "nodes with an older build: \(older.joined(separator: ", "))"
+        return "\ncluster level \(level); \(step)"
+    }
+
+    private func row(_ report: NodeReport) -> [String] {
+        switch report {
+        case .unreachable(let address, let reason):
+            return ["?", "unreachable", "-", "-", "-", "-", "-", "no", "-", "\(address) (\(reason))"]
+        case .answered(let address, let document):
+            let ready = document["ready"]?.flag == true
+            return [
+                Self.number(document["node"]), role(of: document), Self.number(document["term"]),
+                Self.number(document["leader"]), Self.number(document["commit"]), Self.number(document["applied"]),
+                lag(of: document), ready ? "yes" : "no", free(of: document), "\(address)",
+            ]
+        }
+    }
+
+    private func role(of document: JSONValue) -> String {
+        if document["oldCopy"]?.flag == true { return "old copy (waits for the others)" }
+        if document["learners"]?.elements.contains(document["node"] ?? .null) == true { return "learner" }
+        if document["member"]?.flag == false { return "no member" }
+        return (document["role"]?.text ?? "?") + (document["rejoining"]?.flag == true ? " (rejoining)" : "")
+    }
+
+    /// Free space on the node's disk, with "(low)" if that is less than `min-free-bytes`.
+    private func free(of document: JSONValue) -> String {
+        guard let disk = document["disk"], let free = disk["free"]?.int else { return "-" }
+        return Figures.bytes(free) + (disk["low"]?.flag == true ? " (low)" : "")
+    }
+
+    /// Number of log entries that the node does not have on disk yet, according to the leader.
+    private func lag(of document: JSONValue) -> String {
+        guard let leader, let node = document["node"]?.int else { return "-" }
+        if node == leader { return "0" }
+        let followers = nodes.compactMap(\.document).first { $0["node"]?.int == leader }?["followers"]?.elements
+        return Self.number(followers?.first { $0["node"]?.int == node }?["lag"])
+    }
+
+    /// Copies that acks=all waits for: "2/3" means 2 of 3 voting nodes. The text also says if too few nodes are
+    /// connected, if a copy in memory is enough, or if acks=1 waits only for the leader.
+    private func copies(of topic: JSONValue) -> String {
+        guard let copies = topic["copies"]?.int, let voters = best?["voters"]?.elements.count else { return "-" }
+        let inTouch = best?["role"]?.text == "leader" ? best?["inTouch"]?.int : nil
+        return "\(copies)/\(voters)" + (inTouch.map { $0 < copies ? " (\($0) in touch)" : "" } ?? "")
+            + (topic["flush"]?.text == "async" ? ", in memory" : "")
+            + (topic["leaderAcks"]?.flag == true ? ", acks=1: leader" : "")
+    }
+
+    private static func number(_ value: JSONValue?) -> String { value?.int.map { "\($0)" } ?? "-" }
+}

@@ -1,0 +1,179 @@
+import Glibc
+
+/// The file with the user's contexts. A line that begins with `#` is a comment. Example:
+///
+///     use = production
+///
+///     [production]
+///     bootstrap = broker1.example:9092,broker2.example:9092
+///     login = alice
+package struct ContextFile {
+    private(set) var contexts: [Context] = []
+    /// Name of the context that commands use if no cluster is named. Nil stands for `local`.
+    private(set) var chosen: String?
+    private let path: String
+
+    /// Stands for a file that is missing or empty: only the context `local` exists.
+    init(path: String) { self.path = path }
+
+    // MARK: Contexts
+
+    /// All contexts of the file, and `local`, which the file may redefine.
+    var all: [Context] { (contexts.contains { $0.name == Context.local.name } ? [] : [.local]) + contexts }
+
+    var chosenContext: Context? {
+        get throws(CommandFailure) { try chosen.map { name throws(CommandFailure) in try context(name) } }
+    }
+
+    func context(_ name: String) throws(CommandFailure) -> Context {
+        if let context = all.first(where: { $0.name == name }) { return context }
+        throw missing(name)
+    }
+
+    private func missing(_ name: String) -> CommandFailure {
+        let names = all.map { "'\($0.name)'" }.joined(separator: ", ")
+        return .failed("there is no context '\(name)' in \(path), only \(names)")
+    }
+
+    mutating func add(_ context: Context) throws(CommandFailure) {
+        guard !contexts.contains(where: { $0.name == context.name }) else {
+            throw .failed("context '\(context.name)' exists; 'holdfast context remove \(context.name)' deletes it")
+        }
+        contexts.append(context)
+    }
+
+    mutating func remove(_ name: String) throws(CommandFailure) {
+        guard contexts.contains(where: { $0.name == name }) else {
+            throw name == Context.local.name ? .failed("context 'local' cannot be removed") : missing(name)
+        }
+        contexts.removeAll { $0.name == name }
+        if chosen == name { chosen = nil }
+    }
+
+    mutating func choose(_ name: String) throws(CommandFailure) {
+        _ = try context(name)
+        chosen = name
+    }
+
+    // MARK: Text
+
+    init(parsing text: String, path: String) throws(CommandFailure) {
+        self.path = path
+        for (position, line) in text.split(separator: "\n", omittingEmptySubsequences: false).enumerated() {
+            do throws(CommandFailure) {
+                try read(line)
+            } catch {
+                throw .failed("\(path), line \(position + 1): \(error.reason)")
+            }
+        }
+        if let chosen, !all.contains(where: { $0.name == chosen }) {
+            throw .failed("\(path): 'use = \(chosen)' names a context that is not there")
+        }
+    }
+
+    private mutating func read(_ line: Substring) throws(CommandFailure) {
+        let content = Self.trimmed(line)
+        if content.isEmpty || content.hasPrefix("#") { return }
+        if content.hasPrefix("[") {
+            let name = content.dropFirst().dropLast()
+            guard content.hasSuffix("]"), Context.isName(name) else { throw .failed("'\(content)' is not [NAME]") }
+            return try add(Context(name: String(name), values: [:]))
+        }
+        let sides = line.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+        guard sides.count == 2 else { throw .failed("'\(content)' is neither [NAME] nor 'setting = value'") }
+        let name = String(Self.trimmed(sides[0]))
+        // Remove only the space after "=" from a password: it may end with a space.
+        let value = name == "password" ? sides[1].dropFirst(sides[1].hasPrefix(" ") ? 1 : 0) : Self.trimmed(sides[1])
+        if contexts.isEmpty {
+            guard name == "use", chosen == nil else {
+                throw .failed("before the first [NAME] only one 'use = NAME' can stand")
+            }
+            chosen = String(value)
+            return
+        }
+        guard Context.settings.contains(name) else {
+            let near = Spelling.nearest(to: name, among: Context.settings).map { "; did you mean '\($0)'?" } ?? ""
+            throw .failed("unknown setting '\(name)'\(near)")
+        }
+        let last = contexts.count - 1
+        guard contexts[last].values[name] == nil else { throw .failed("'\(name)' is given twice") }
+        contexts[last].values[name] = String(value)
+    }
+
+    private static func trimmed(_ text: Substring) -> Substring {
+        var content = text.drop(while: \.isWhitespace)
+        while content.last?.isWhitespace == true { content.removeLast() }
+        return content
+    }
+
+    var text: String {
+        var text = chosen.map { "use = \($0)\n" } ?? ""
+        for context in contexts {
+            text += (text.isEmpty ? "" : "\n") + "[\(context.name)]\n"
+            for name in Context.settings {
+                if let value = context.values[name] { text += "\(name) = \(value)\n" }
+            }
+        }
+        return text
+    }
+}
+
+// MARK: The file
+
+extension ContextFile {
+    /// Path of the file with the user's contexts, by the XDG Base Directory Specification.
+    private static func standardPath() throws(CommandFailure) -> String {
+        let environment = Environment.variables
+        if let folder = environment["XDG_CONFIG_HOME"], folder.hasPrefix("/") { return folder + "/holdfast/contexts" }
+        guard let home = environment["HOME"], !home.isEmpty else {
+            throw .failed("contexts cannot be saved: neither HOME nor XDG_CONFIG_HOME is set")
+        }
+        return home + "/.config/holdfast/contexts"
+    }
+
+    /// The user's contexts; none if there is no file.
+    static func read() throws(CommandFailure) -> ContextFile {
+        let path: String
+        do throws(CommandFailure) {
+            path = try standardPath()
+        } catch {
+            // Services often run without HOME, and so have no contexts.
+            return ContextFile(path: "the contexts")
+        }
+        var details = stat()
+        guard stat(path, &details) == 0 else {
+            if errno == ENOENT || errno == ENOTDIR { return ContextFile(path: path) }
+            throw .failed("\(path): \(String(cString: strerror(errno)))")
+        }
+        let text: String
+        do throws(CommandFailure) {
+            text = try TextFile.read(path)
+        } catch {
+            throw .failed("\(path): \(error.reason)")
+        }
+        let file = try ContextFile(parsing: text, path: path)
+        if details.st_mode & 0o077 != 0, file.contexts.contains(where: { $0.values["password"] != nil }) {
+            throw .failed("\(path) has a password that others can read; run: chmod 600 \(path)")
+        }
+        return file
+    }
+
+    /// Changes the user's contexts. A new file replaces the old one in a single step, and only the user can read it.
+    static func update(_ change: (inout ContextFile) throws(CommandFailure) -> Void) throws(CommandFailure) {
+        let path = try standardPath()
+        var file = try read()
+        try change(&file)
+        let folder = path[..<(path.lastIndex(of: "/") ?? path.endIndex)]
+        for end in folder.indices.dropFirst() where folder[end] == "/" { mkdir(String(folder[..<end]), 0o755) }
+        // Ignore errors: if a folder is missing, writing the file fails and names the reason.
+        mkdir(String(folder), 0o700)
+        let draft = path + ".\(getpid())"
+        do throws(CommandFailure) {
+            try TextFile.write(file.text, to: draft, mode: 0o600)
+            guard rename(draft, path) == 0 else { throw .failed(String(cString: strerror(errno))) }
+        } catch {
+            unlink(draft)
+            throw .failed("\(path) cannot be written: \(error.reason)")
+        }
+    }
+}

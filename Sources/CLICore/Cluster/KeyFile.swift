@@ -1,0 +1,45 @@
+import Glibc
+import SystemIO
+
+/// Finds and reads files with a cluster key or an admin token.
+package enum KeyFile {
+    package static func read(_ path: String) throws(CommandFailure) -> ClusterKey {
+        do throws(KeyFileError) {
+            return try ClusterKey(file: path)
+        } catch {
+            throw .failed(error.description)
+        }
+    }
+
+    static func readToken(_ path: String) throws(CommandFailure) -> AdminToken {
+        do throws(CommandFailure) {
+            guard let token = AdminToken(try TextFile.read(path).filter { !$0.isWhitespace }) else {
+                throw .failed("not a token")
+            }
+            return token
+        } catch {
+            throw .failed("token file \(path): \(error.reason); 'holdfast token' prints a token")
+        }
+    }
+
+    /// Key file of the cluster that `cluster/up` has started at these admin addresses; nil if there is none.
+    /// The script links `.cluster/.keys/HOST:PORT` to the key when it starts a node.
+    static func ofLocalCluster(at addresses: [Address], environment: [String: String]) -> String? {
+        guard addresses.allSatisfy({ isLoopbackAddress($0.host) }) else { return nil }
+        let roots = environment["CLUSTER_ROOT"].map { [$0] } ?? [".", repository].map { $0 + "/.cluster" }
+        return roots.flatMap { root in addresses.map { "\(root)/.keys/127.0.0.1:\($0.port)" } }.first(where: isOwn)
+    }
+
+    /// Folder in which this program was built, if it still is below `.build`.
+    private static var repository: String {
+        guard let program = realpath("/proc/self/exe", nil) else { return "." }
+        defer { free(program) }
+        return "/" + String(cString: program).split(separator: "/").prefix { $0 != ".build" }.joined(separator: "/")
+    }
+
+    /// Whether `path` is readable and belongs to this user. Another user must not be able to choose the key.
+    package static func isOwn(_ path: String) -> Bool {
+        var details = stat()
+        return lstat(path, &details) == 0 && details.st_uid == geteuid() && access(path, R_OK) == 0
+    }
+}

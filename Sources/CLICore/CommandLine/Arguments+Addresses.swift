@@ -1,0 +1,21 @@
+import SystemIO
+
+extension Arguments {
+    /// Addresses in the value of a flag: "host:port,host:port", at least one.
+    package func addresses(_ name: String) throws(CommandFailure) -> [Address] {
+        try Self.addresses(try text(name), "--\(name)")
+    }
+
+    /// Parses a list of addresses. Errors use `name` to say where `text` comes from.
+    package static func addresses(_ text: String, _ name: String) throws(CommandFailure) -> [Address] {
+        var found: [Address] = []
+        for part in text.split(separator: ",") {
+            guard let address = Address(String(part.filter { !$0.isWhitespace })) else {
+                throw .usage("\(name): '\(part)' is not HOST:PORT")
+            }
+            found.append(address)
+        }
+        guard !found.isEmpty else { throw .usage("\(name) lists no address") }
+        return found
+    }
+}

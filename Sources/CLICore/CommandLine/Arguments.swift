@@ -1,0 +1,92 @@
+/// Arguments of a command, divided into flags and operands. Unknown flags are refused.
+package struct Arguments: Sendable {
+    let command: String
+    /// All arguments, in their original form and order.
+    package let words: [String]
+    package let operands: [String]
+    private let values: [String: [String]]
+    private let defaults: [String: String]
+
+    package init(_ words: [String], for command: Command) throws(CommandFailure) {
+        var operands: [String] = []
+        var values: [String: [String]] = [:]
+        var rest = words[...]
+        while let word = rest.popFirst() {
+            if word == "--" {
+                operands += rest
+                break
+            }
+            guard word.hasPrefix("-"), word != "-" else {
+                operands.append(word)
+                continue
+            }
+            let sides = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+            let flag = try Self.flag(String(sides[0]), of: command)
+            var value = sides.count == 2 ? String(sides[1]) : nil
+            if flag.placeholder == nil {
+                guard value == nil else { throw .usage("--\(flag.name) takes no value") }
+                value = "true"
+            }
+            guard let given = value ?? rest.popFirst() else { throw .usage("--\(flag.name) needs a value") }
+            guard values[flag.name] == nil || flag.need == .repeated else {
+                throw .usage("--\(flag.name) is given twice")
+            }
+            values[flag.name, default: []].append(given)
+        }
+        for flag in command.flags where flag.isOperand && values[flag.name] == nil && !operands.isEmpty {
+            values[flag.name] = [operands.removeFirst()]
+        }
+        if let extra = operands.first, command.operands.isEmpty { throw .usage("unexpected argument '\(extra)'") }
+        for flag in command.flags where flag.need == .required && values[flag.name] == nil {
+            throw .usage(flag.isOperand ? "\(flag.synopsis) is missing: \(flag.help)" : "--\(flag.name) is required")
+        }
+        self.command = command.name
+        self.words = words
+        self.operands = operands
+        self.values = values
+        defaults = command.flags.reduce(into: [:]) { $0[$1.name] = $1.defaultValue }
+    }
+
+    private static func flag(_ word: String, of command: Command) throws(CommandFailure) -> Flag {
+        let known = command.flags.first { word == "--" + $0.name || word == $0.alias.map { "--" + $0 } }
+        if let known { return known }
+        let near = Spelling.nearest(to: word, among: command.flags.map { "--" + $0.name })
+        throw .usage("unknown flag \(word)" + (near.map { "; did you mean \($0)?" } ?? ""))
+    }
+
+    // MARK: Values
+
+    package func has(_ name: String) -> Bool { values[name] != nil }
+
+    func all(_ name: String) -> [String] { values[name] ?? [] }
+
+    /// Value on the command line; nil if the flag is not given, even if it has a default.
+    package func given(_ name: String) -> String? { values[name]?.last }
+
+    package func optional(_ name: String) -> String? { values[name]?.last ?? defaults[name] }
+
+    package func text(_ name: String) throws(CommandFailure) -> String {
+        guard let value = optional(name) else { throw .usage("--\(name) is required") }
+        guard !value.isEmpty else { throw .usage("--\(name) must not be empty") }
+        return value
+    }
+
+    package func integer(_ name: String, in range: ClosedRange<Int>) throws(CommandFailure) -> Int {
+        let value = try text(name)
+        guard let number = Int(value), range.contains(number) else {
+            throw .usage("--\(name) '\(value)' is not a number from \(range.lowerBound) to \(range.upperBound)")
+        }
+        return number
+    }
+
+    package func choice<Choice: RawRepresentable & CaseIterable>(
+        _ name: String, _ type: Choice.Type
+    ) throws(CommandFailure) -> Choice where Choice.RawValue == String {
+        let value = try text(name)
+        guard let choice = Choice(rawValue: value) else {
+            let names = Choice.allCases.map(\.rawValue).joined(separator: ", ")
+            throw .usage("--\(name) '\(value)' is not one of \(names)")
+        }
+        return choice
+    }
+}

@@ -1,0 +1,22 @@
+import HoldfastClient
+
+package enum CommandFailure: Error, Equatable {
+    /// The arguments are wrong. Exit code 2; the message includes the usage line.
+    case usage(String)
+    /// The command failed. Exit code 1.
+    case failed(String)
+    /// A request to the cluster failed. Exit code 1; the message can include advice.
+    case cluster(HoldfastError)
+    /// The reader of standard output has closed it, as in `holdfast consume | head`. Exit code 0, without a message.
+    case outputClosed
+}
+
+extension CommandFailure {
+    package var reason: String {
+        switch self {
+        case .usage(let reason), .failed(let reason): reason
+        case .cluster(let error): error.description
+        case .outputClosed: "standard output was closed"
+        }
+    }
+}

@@ -1,0 +1,25 @@
+import Bytes
+import HoldfastClient
+
+extension Command {
+    /// Names of topics, groups, queues, exchanges or contexts. The user is typing, so the cluster has one second.
+    package static func knownValues(of flag: String, _ cluster: [String]) -> [String] {
+        do throws(CommandFailure) {
+            if flag == "context" { return try ContextFile.read().all.map(\.name) }
+            if ["queue", "exchange", "to-exchange"].contains(flag) {
+                var admin = try QueueAdmin(try Arguments(cluster + ["--timeout", "1"], for: exchangeList))
+                let found = flag == "queue" ? try admin.get("/queue/list")["queues"]?.elements : try admin.exchanges()
+                return (found ?? []).filter { $0["name"] != .string("") }.map { QueueText.cell($0["name"]) }
+            }
+            guard flag == "topic" || flag == "group" else { return [] }
+            let command = Command("", "", flags: Flag.kafkaCluster) { _ throws(CommandFailure) in 0 }
+            let admin = try KafkaCluster(try Arguments(cluster + ["--timeout", "1"], for: command)).admin()
+            return try asking { () throws(HoldfastError) in
+                flag == "topic" ? try admin.listTopics().map(\.name) : try admin.listGroups().map(\.name)
+            }
+        } catch {
+            // Offer nothing: a message would disturb the user while typing.
+            return []
+        }
+    }
+}

@@ -1,0 +1,16 @@
+extension Command {
+    /// Commands that only talk to a running cluster, in the order in which `holdfast help` lists them.
+    package static let clientCommands: [Command] = [
+        health, status, clusterAdd, clusterPromote, clusterRemove, clusterTransfer, clusterUpgrade, topicCreate,
+        topicList, topicDescribe, topicConfigure, topicDelete, groupList, groupDescribe, groupResetOffsets, groupDelete,
+        queueList, queueDescribe, queueDeclare, queuePurge, queueRedrive, queueDelete, exchangeList, exchangeDescribe,
+        exchangeDeclare, exchangeBind, exchangeUnbind, exchangeDelete,
+        quotaList, quotaSet, userList, userSet, userDelete, aclList, aclAdd, aclRemove, produce, consume, outcome,
+        bench, contextList, contextUse, contextShow, contextAdd, contextRemove,
+    ]
+
+    /// Entry for `help` in the list of commands. `CommandLineTool` itself prints the help.
+    package static let help = Command(
+        "help", "explain a command", operands: "[COMMAND]"
+    ) { _ throws(CommandFailure) in 0 }
+}

@@ -1,0 +1,89 @@
+import Glibc
+import Synchronization
+import SystemIO
+
+/// Shows the progress of a command that takes more than a second, if standard error is a terminal.
+package enum Progress {
+    private struct State {
+        var text: String?
+        var note: String?
+        /// Monotonic time in nanoseconds at which the wait began. A change of `text` does not reset it.
+        var since: UInt64 = 0
+        /// Line on the terminal; empty if there is none.
+        var shown = ""
+        var hasThread = false
+    }
+
+    private static let state = Mutex(State())
+    private static let isOn = isatty(STDERR_FILENO) == 1
+    private static let patienceNanoseconds: UInt64 = 1_000_000_000
+    private static let intervalNanoseconds: UInt64 = 200_000_000
+
+    /// Sets the text of the progress line; nil removes the line. If the text is empty, only a `note` is shown.
+    package static func show(_ text: @autoclosure () -> String?) {
+        guard isOn else { return }
+        let text = text()
+        let needsThread = state.withLock { state in
+            if text == nil { wipe(&state) }
+            if state.text == nil { state.since = SystemClock.monotonicNanoseconds }
+            if state.text != text { (state.text, state.note) = (text, nil) }
+            defer { state.hasThread = state.hasThread || text != nil }
+            return text != nil && !state.hasThread
+        }
+        if needsThread { startThread() }
+    }
+
+    /// Adds the reason for a delay to the progress line, until `show` changes the text.
+    static func note(_ reason: String) {
+        guard isOn else { return }
+        state.withLock { $0.note = reason }
+    }
+
+    /// Removes the progress line while `write` runs, so that it does not mix with the output of `write`.
+    static func hidden<Result>(_ write: () -> Result) -> Result {
+        guard isOn else { return write() }
+        return state.withLock { state in
+            wipe(&state)
+            return write()
+        }
+    }
+
+    private static func startThread() {
+        do throws(SystemError) {
+            _ = try WorkerThread("progress") {
+                while true {
+                    SystemClock.sleep(nanoseconds: intervalNanoseconds)
+                    state.withLock { draw(&$0) }
+                }
+            }
+        } catch {
+            // Without the thread there is no progress line. The command does not need it.
+            return
+        }
+    }
+
+    private static func draw(_ state: inout State) {
+        let now = SystemClock.monotonicNanoseconds
+        guard let text = state.text, now - state.since >= patienceNanoseconds else { return }
+        var size = winsize()
+        let hasSize = ioctl(STDERR_FILENO, UInt(TIOCGWINSZ), &size) == 0 && size.ws_col > 0
+        // Cut the line to the width of the terminal: `wipe` cannot clear a line that continues on the next row.
+        let parts = [text, state.note ?? ""].filter { !$0.isEmpty }
+        if parts.isEmpty { return wipe(&state) }
+        let line = (parts.joined(separator: ": ") + " …").prefix(hasSize ? Int(size.ws_col) - 1 : 79)
+        if line == state.shown { return }
+        put("\r\(line)\u{1b}[K")
+        state.shown = String(line)
+    }
+
+    private static func wipe(_ state: inout State) {
+        if !state.shown.isEmpty { put("\r\u{1b}[K") }
+        state.shown = ""
+    }
+
+    /// Writes to the terminal. A write error is ignored, because the command does not need the progress line.
+    private static func put(_ text: String) {
+        let bytes = Array(text.utf8)
+        _ = write(STDERR_FILENO, bytes, bytes.count)
+    }
+}

@@ -1,0 +1,47 @@
+import Glibc
+
+package enum TextFile {
+    private static let limit = 1 << 20
+
+    package static func read(_ path: String) throws(CommandFailure) -> String {
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw failure() }
+        defer { close(descriptor) }
+        var bytes: [UInt8] = []
+        var part = [UInt8](repeating: 0, count: 16 * 1024)
+        while true {
+            let count = part.withUnsafeMutableBytes { Glibc.read(descriptor, $0.baseAddress, $0.count) }
+            if count < 0 {
+                if errno == EINTR { continue }
+                throw failure()
+            }
+            if count == 0 { break }
+            bytes += part[..<count]
+            if bytes.count > limit { throw .failed("longer than \(limit) bytes") }
+        }
+        guard let text = String(validating: bytes, as: UTF8.self) else { throw .failed("not UTF-8 text") }
+        return text
+    }
+
+    /// Absolute path of an existing file.
+    package static func absolutePath(_ path: String) throws(CommandFailure) -> String {
+        guard let found = realpath(path, nil) else { throw .failed("\(path): \(String(cString: strerror(errno)))") }
+        defer { free(found) }
+        return String(cString: found)
+    }
+
+    /// Creates a file. Fails if it exists.
+    static func write(_ text: String, to path: String, mode: mode_t) throws(CommandFailure) {
+        let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
+        guard descriptor >= 0 else { throw failure() }
+        defer { close(descriptor) }
+        var rest = Array(text.utf8)[...]
+        while !rest.isEmpty {
+            let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
+            if count < 0 && errno != EINTR { throw failure() }
+            rest = rest.dropFirst(max(count, 0))
+        }
+    }
+
+    private static func failure() -> CommandFailure { .failed(String(cString: strerror(errno))) }
+}

@@ -1,0 +1,25 @@
+/// Effect of a power failure on writes and file names that were not synced.
+package struct PowerLoss: Equatable, Sendable {
+    package var lostWrites = 0
+    package var tornWrites = 0
+    /// Whether a write has survived although an earlier one was lost.
+    package var isReordered = false
+    package var lostNames = 0
+
+    package init() {}
+
+    /// `touched`: number of sectors in each write, in order. `reached`: how many of them were stored.
+    init(touched: [Int], reached: [Int]) {
+        for (touched, reached) in zip(touched, reached) where touched > 0 {
+            if reached == 0 { lostWrites += 1 } else if reached < touched { tornWrites += 1 }
+            if reached > 0, lostWrites > 0 { isReordered = true }
+        }
+    }
+
+    package mutating func add(_ other: PowerLoss) {
+        lostWrites += other.lostWrites
+        tornWrites += other.tornWrites
+        isReordered = isReordered || other.isReordered
+        lostNames += other.lostNames
+    }
+}

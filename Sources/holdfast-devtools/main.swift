@@ -1,0 +1,5 @@
+import CLICore
+
+CommandLineTool(
+    program: "holdfast-devtools", title: "Tools for the developers of Holdfast.", commands: [.simulate, .fill, .help]
+).main()

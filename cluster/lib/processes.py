@@ -1,0 +1,50 @@
+"""Runs a program in a session of its own, so that it can be ended with everything that it has started."""
+
+import os
+import signal
+import subprocess
+import time
+from contextlib import contextmanager, suppress
+
+# Time for a program to clean up after SIGTERM. pytest stops its nodes and unmounts its disks then.
+GRACE_SECONDS = 60
+_running = set()
+_is_ending = False
+
+
+@contextmanager
+def session(command, **options):
+    """Starts `command` with the options of `Popen`, and ends its session with the block."""
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, start_new_session=True, **options) as process:
+        _running.add(process)
+        try:
+            if _is_ending:
+                raise KeyboardInterrupt
+            yield process
+        finally:
+            _end([process])
+            _running.discard(process)
+
+
+def end_all_sessions():
+    """Ends the sessions of all threads, and those that they start later. Only the main thread gets Ctrl-C."""
+    global _is_ending
+    _is_ending = True
+    _end(list(_running))
+
+
+def _end(processes):
+    for process in processes:
+        if process.poll() is None:
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGTERM)
+    deadline = time.monotonic() + GRACE_SECONDS
+    for process in processes:
+        with suppress(subprocess.TimeoutExpired):
+            process.wait(max(0, deadline - time.monotonic()))
+    # The process group is not enough: compilers have groups of their own.
+    leaders = {process.pid for process in processes}
+    for entry in filter(str.isdecimal, os.listdir("/proc")):
+        with suppress(ProcessLookupError):
+            if os.getsid(int(entry)) in leaders:
+                os.kill(int(entry), signal.SIGKILL)

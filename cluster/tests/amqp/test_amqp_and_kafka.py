@@ -1,0 +1,167 @@
+"""Kafka clients and AMQP clients on the same queue."""
+
+import time
+
+import confluent_kafka
+import pytest
+from confluent_kafka import KafkaException, TopicPartition
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions
+
+from amqp_client import SECONDS, Consumer, bodies, refused
+from clients import CODECS, Kcat, records
+from clusters import kafka_ports
+from nodes import wait_until
+from wire import NO_ERROR, batch, leader_port, produce_to_leader
+
+
+@pytest.fixture
+def new_queue(amqp, cluster):
+    """Function that declares a queue and waits until every node knows its topic."""
+    def make(**arguments):
+        queue = amqp.queue(**arguments)
+        for port in kafka_ports(cluster):
+            leader_port([port], queue)
+        return queue
+
+    return make
+
+
+def producer(cluster, **settings):
+    return confluent_kafka.Producer({"bootstrap.servers": cluster.leader().bootstrap, "linger.ms": 0, **settings})
+
+
+def write(writer, topic, value, **parts):
+    errors = []
+    writer.produce(topic, value, on_delivery=lambda error, _: errors.append(error), **parts)
+    assert writer.flush(SECONDS) == 0 and errors == [None]
+
+
+def read(cluster, topic, count):
+    reader = confluent_kafka.Consumer({"bootstrap.servers": cluster.leader().bootstrap, "group.id": "reader",
+                                       "check.crcs": True, "enable.auto.commit": False, "fetch.wait.max.ms": 10})
+    reader.assign([TopicPartition(topic, 0, confluent_kafka.OFFSET_BEGINNING)])
+    found = reader.consume(count, SECONDS)
+    reader.close()
+    assert [record.error() for record in found] == [None] * count
+    return found
+
+
+def test_a_kafka_record_is_an_amqp_message(amqp, cluster, new_queue):
+    queue, writer = new_queue(), producer(cluster)
+    write(writer, queue, b"value", key=b"key", headers=[("trace", b"abc"), ("empty", None)])
+    write(writer, queue, None)
+    full, empty = Consumer(amqp, queue).wait(2)
+    assert (full.body, full.headers) == (b"value", {"x-record-key": "key", "trace": "abc", "empty": None})
+    assert (full.method.exchange, full.method.routing_key) == ("", queue)
+    assert (empty.body, empty.headers) == (b"", {})
+
+
+def test_an_amqp_message_is_a_kafka_record(amqp, cluster, new_queue):
+    queue, before = new_queue(), time.time()
+    amqp.publish(queue, b"body", headers={"x-record-key": "key", "own": 1}, timestamp=7, content_type="text/plain")
+    amqp.publish(queue, b"no key")
+    after = time.time()
+    keyed, plain = read(cluster, queue, 2)
+    assert [(record.key(), record.value()) for record in (keyed, plain)] == [(b"key", b"body"), (None, b"no key")]
+    kind, milliseconds = keyed.timestamp()
+    assert kind == confluent_kafka.TIMESTAMP_LOG_APPEND_TIME and before - 1 <= milliseconds / 1000 <= after + 1
+    assert amqp.ready(queue) == 2, "reading by Kafka removes nothing"
+
+    # A Kafka client that copies the record with its headers copies the whole message.
+    assert [name for name, _ in keyed.headers()] == ["hf.amqp"]
+    copy = new_queue()
+    write(producer(cluster), copy, keyed.value(), key=keyed.key(), headers=keyed.headers())
+    assert vars(amqp.take(copy).properties) == vars(amqp.take(queue).properties)
+
+
+def test_headers_that_amqp_cannot_carry_do_not_block_a_queue(amqp, cluster, new_queue):
+    """The cases: a damaged hf.amqp, a name of more than 255 bytes, and more bytes than one frame holds."""
+    (queue, dead), writer = amqp.queue_with_dead_letters(), producer(cluster)
+    leader_port(kafka_ports(cluster), queue)
+    cases = ([("hf.amqp", b"\1\xff")], [("hf.amqp", None)], [("n" * 300, b"v")], [("large", b"v" * 200_000)])
+    for headers in cases:
+        write(writer, queue, b"odd", headers=headers)
+    consumer = Consumer(amqp, queue)
+    assert bodies(consumer.wait(len(cases))) == [b"odd"] * len(cases)
+    consumer.channel.basic_nack(0, multiple=True, requeue=False)
+    assert bodies(Consumer(amqp, dead).wait(len(cases))) == [b"odd"] * len(cases)
+
+
+def test_compressed_batches_are_delivered_record_by_record(amqp, cluster, new_queue):
+    queue, pairs = new_queue(), records(40)
+    for codec in CODECS:
+        Kcat().write(cluster.leader().bootstrap, queue, pairs, codec)
+    first = Consumer(amqp, queue, prefetch=50)
+    first.wait(50)
+    first.channel.basic_ack(45, multiple=True)
+    first.channel.close()
+    rest = (pairs * len(CODECS))[45:]
+    assert [(message.headers["x-record-key"].encode(), message.body)
+            for message in Consumer(amqp, queue).wait(len(rest))] == rest
+
+
+def test_only_committed_kafka_transactions_are_delivered(amqp, cluster, new_queue):
+    queue = new_queue()
+    writer = producer(cluster, **{"transactional.id": queue})
+    writer.init_transactions(SECONDS)
+    writer.begin_transaction()
+    write(writer, queue, b"aborted")
+    writer.abort_transaction(SECONDS)
+    writer.begin_transaction()
+    write(writer, queue, b"committed")
+    amqp.publish(queue, b"behind the open transaction")
+    assert amqp.get(queue) is None
+    consumer = Consumer(amqp, queue, auto_ack=True)
+    writer.commit_transaction(SECONDS)
+    amqp.publish(queue, b"last")
+    assert bodies(consumer.wait(3)) == [b"committed", b"behind the open transaction", b"last"]
+    assert amqp.ready(queue) == 0
+
+
+def test_limits_and_expiry_apply_to_kafka_records(amqp, cluster, new_queue):
+    dead = amqp.queue()
+    for reason, arguments in (("maxlen", {"max_length": 0}), ("expired", {"message_ttl": 1})):
+        queue = new_queue(dead_letter_exchange="", dead_letter_routing_key=dead, **arguments)
+        assert produce_to_leader(kafka_ports(cluster), queue, 0, batch([b"a", b"b"]))[0] == NO_ERROR
+        letters = [amqp.take(dead), amqp.take(dead)]
+        assert bodies(letters) == [b"a", b"b"] and letters[0].headers["x-first-death-reason"] == reason
+
+
+def test_kafka_cannot_make_a_queue_lose_messages(amqp, cluster, new_queue):
+    queue, admin = new_queue(), AdminClient({"bootstrap.servers": cluster.leader().bootstrap})
+    for name, value in (("retention.ms", "1000"), ("retention.bytes", "1"), ("cleanup.policy", "compact"),
+                        ("message.timestamp.type", "CreateTime"), ("retention.ms", None)):
+        operation = AlterConfigOpType.SET if value else AlterConfigOpType.DELETE
+        resource = ConfigResource("topic", queue,
+                                  incremental_configs=[ConfigEntry(name, value, incremental_operation=operation)])
+        with pytest.raises(KafkaException, match="queue"):
+            admin.incremental_alter_configs([resource])[resource].result(SECONDS)
+    # The older request sets all that it does not name to the default.
+    resource = ConfigResource("topic", queue, set_config={})
+    with pytest.raises(KafkaException, match="queue"):
+        admin.alter_configs([resource])[resource].result(SECONDS)
+    with pytest.raises(KafkaException, match="queue"):
+        admin.create_partitions([NewPartitions(queue, 2)])[queue].result(SECONDS)
+
+
+def test_kafka_can_purge_and_delete_a_queue(amqp, cluster, new_queue):
+    queue, admin = new_queue(), AdminClient({"bootstrap.servers": cluster.leader().bootstrap})
+    amqp.publish(queue, b"0", b"1", b"2", b"3")
+    consumer = Consumer(amqp, queue, prefetch=1)
+    consumer.wait(1)
+    for future in admin.delete_records([TopicPartition(queue, 0, 3)]).values():
+        future.result(SECONDS)
+    consumer.channel.basic_nack(1, requeue=True)
+    assert bodies(consumer.wait(2)) == [b"0", b"3"]
+    admin.delete_topics([queue])[queue].result(SECONDS)
+    wait_until(lambda: consumer.so_far() and not consumer.channel.consumer_tags, SECONDS, "basic.cancel")
+    assert not amqp.has_queue(queue)
+
+
+def test_a_kafka_topic_is_not_a_queue(amqp, cluster, topic):
+    name = topic()
+    with refused(406):
+        amqp.channel.queue_declare(name, durable=True)
+    assert not amqp.is_routed(name)
+    amqp.channel.queue_delete(name)
+    assert produce_to_leader(kafka_ports(cluster), name, 0, batch([b"still there"])) == (NO_ERROR, 0)

@@ -1,0 +1,130 @@
+"""holdfast queue and holdfast exchange, and queues in status and metrics. All requests go to a follower."""
+
+import json
+import re
+
+import pytest
+
+from amqp_client import SECONDS, Client, bodies
+from clusters import follower
+from commands import holdfast, run
+from nodes import wait_until
+
+
+@pytest.fixture
+def tool(cluster):
+    admin = follower(cluster).admin
+
+    def ask(*words, code=0):
+        output = holdfast(cluster, *words, "--admin", admin, code=code)
+        return json.loads(output) if "--json" in words else output
+
+    return ask
+
+
+def test_a_queue_is_shown_purged_and_deleted(amqp, cluster, tool):
+    name = amqp.queue(message_ttl=3_600_000)
+    amqp.channel.queue_bind(name, "amq.topic", "order.#")
+    amqp.publish(name, b"1", b"2", b"3", b"4")
+    amqp.channel.basic_ack(amqp.take(name).tag)
+    amqp.channel.basic_nack(amqp.take(name).tag)
+    assert amqp.take(name).method.redelivered
+
+    queue = tool("queue", "describe", name, "--json")
+    assert {"ready": 2, "unacked": 1, "consumers": 0, "published": 4, "delivered": 3, "acked": 1, "redelivered": 1,
+            "vhost": "/", "topic": name, "arguments": {"x-message-ttl": 3_600_000}}.items() <= queue.items()
+    assert queue["bindings"] == [{"source": "amq.topic", "queue": name, "key": "order.#", "arguments": {}}]
+    assert queue["oldestMilliseconds"] >= 0
+    assert re.search(r"unacked +1\n.*x-message-ttl +3600000.*order\.#", tool("queue", "describe", name), re.DOTALL)
+    assert re.search(rf"^{name} +/ +2 +1 +0 ", tool("queue", "list"), re.MULTILINE)
+
+    status = json.loads(holdfast(cluster, "status", "--json", "--admin", cluster.admin))
+    assert status["queues"]["unacked"] >= 1 and name not in [topic["name"] for topic in status["topics"]]
+    assert "UNACKED" in holdfast(cluster, "status", "--admin", cluster.admin)
+    metrics = cluster.leader().get("/metrics")[1].decode()
+    for metric, value in (("ready", 2), ("unacked", 1), ("published_total", 4), ("redelivered_total", 1)):
+        assert f'\nholdfast_queue_{metric}{{vhost="/",queue="{name}"}} {value}\n' in metrics
+    assert "\nholdfast_amqp_relayed_connections 0\n" not in follower(cluster).get("/metrics")[1].decode()
+
+    assert "not empty" in tool("queue", "delete", name, "--if-empty", code=1)
+    assert "deleted 2 messages" in tool("queue", "purge", name)
+    tool("queue", "delete", name)
+    assert not amqp.has_queue(name)
+    for command in ("describe", "purge", "delete", "redrive"):
+        assert f"no queue '{name}'" in tool("queue", command, name, code=1)
+
+
+def test_exchanges_and_bindings_are_made_and_removed(amqp, tool):
+    exchange, queue = amqp.name(), amqp.name()
+    tool("exchange", "declare", exchange, "--type", "headers")
+    tool("queue", "declare", queue, "--argument", "x-max-length=5")
+    amqp.channel.queue_declare(queue, durable=True, arguments={"x-max-length": 5})
+    assert "inequivalent" in tool("exchange", "declare", exchange, "--type", "fanout", code=1)
+    binding = (exchange, "--queue", queue, "--argument", "size=7", "--argument", 'code="7"')
+    tool("exchange", "bind", *binding)
+    assert amqp.is_routed("", exchange, headers={"size": 7, "code": "7"})
+    assert not amqp.is_routed("", exchange, headers={"size": 7, "code": 7})
+    assert re.search(rf"^{exchange} +headers +1$", tool("exchange", "list"), re.MULTILINE)
+    assert f"queue {queue}" in tool("exchange", "describe", exchange)
+    assert "in use" in tool("exchange", "delete", exchange, "--if-unused", code=1)
+    tool("exchange", "unbind", *binding)
+    assert tool("exchange", "describe", exchange, "--json")["bindings"] == []
+    tool("exchange", "delete", exchange)
+    assert exchange not in tool("exchange", "list")
+    tool("exchange", "delete", "amq.direct", code=1)
+
+
+def test_dead_letters_are_moved_back(amqp, tool):
+    name, dead = amqp.queue_with_dead_letters()
+    amqp.publish(name, b"1", b"2", b"3")
+
+    def reject_all(count):
+        for _ in range(count):
+            amqp.channel.basic_reject(amqp.take(name).tag, requeue=False)
+        amqp.wait_ready(dead, count)
+
+    reject_all(3)
+    assert tool("queue", "describe", name, "--json")["deadLettered"] == 3
+    assert tool("queue", "redrive", dead, "--limit", 1, "--json") == {"moved": 1, "left": 2}
+    assert "moved 2 messages; 0 left" in tool("queue", "redrive", dead)
+    assert bodies(amqp.drain(name)) == [b"1", b"2", b"3"] and amqp.ready(dead) == 0
+
+    amqp.publish(name, b"orphan")
+    reject_all(1)
+    amqp.channel.queue_delete(name)
+    assert "moved 0 messages; 1 left" in tool("queue", "redrive", dead, code=1)
+    assert bodies(amqp.drain(dead)) == [b"orphan"]
+
+
+def test_odd_names_are_listed_in_pages(amqp_port, cluster, tool):
+    names = ["a b&c=d", 'quote"\\', "é/%41", "escape\x1b[2J"]
+    node = follower(cluster)
+    with Client(amqp_port, virtual_host="odd host") as client:
+        for number, name in enumerate(names):
+            client.channel.queue_declare(name, exclusive=number == 1)
+        listed, start = [], ""
+        while start is not None:
+            page = json.loads(node.get(f"/queue/list?vhost=odd+host&limit=1&from={start.replace('%', '%25')}", 30)[1])
+            listed += [queue["name"] for queue in page["queues"]]
+            start = page["next"]
+        assert sorted(listed) == sorted(names)
+        assert "escape?[2J" in tool("queue", "list", "--vhost", "odd host")
+        topic = tool("queue", "describe", names[2], "--vhost", "odd host", "--json")["topic"]
+        assert topic in holdfast(cluster, "topic", "describe", topic, "--bootstrap", cluster.bootstrap)
+        assert 'vhost="odd host",queue="a b&c=d"' in cluster.leader().get("/metrics")[1].decode()
+        for name in names:
+            tool("queue", "delete", name, "--vhost", "odd host")
+    assert tool("queue", "list", "--vhost", "odd host", "--json") == []
+
+
+def test_changes_need_the_token_and_post(amqp, cluster):
+    name, node = amqp.queue(), follower(cluster)
+    amqp.publish(name, b"stays")
+    code, _, errors = run("queue", "purge", name, "--admin", node.admin, CLUSTER_ROOT="/nonexistent")
+    assert code == 1 and "needs a token" in errors
+    assert node.get(f"/queue/purge?name={name}", SECONDS)[0] == 405
+    for query in ("describe", "list?limit=0", "list?colour=red", f"describe?name={'x' * 256}"):
+        assert node.get(f"/queue/{query}", SECONDS)[0] == 400, query
+    assert amqp.ready(name) == 1
+    wait_until(lambda: name in run("completion", "bash", "--", "queue", "purge", "--admin", node.admin, "")[1], SECONDS,
+               "the name among the completions")

@@ -1,0 +1,114 @@
+"""min.insync.replicas above the majority, with unmodified clients and with nodes that are paused or down."""
+
+import json
+import signal
+
+import confluent_kafka
+import kafka
+import pytest
+from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
+from kafka import errors as kafka_errors
+
+from clusters import kafka_ports, metric
+from commands import run
+from nodes import wait_until
+from wire import Connection, batch, leader_port
+
+SECONDS = 60
+NOT_ENOUGH_REPLICAS, NOT_ENOUGH_REPLICAS_AFTER_APPEND = 19, 20
+
+
+def create(cluster, name, minimum):
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+    (future,) = admin.create_topics([NewTopic(name, 1, config={"min.insync.replicas": str(minimum)})]).values()
+    future.result(SECONDS)
+    (described,) = admin.describe_configs([ConfigResource(ConfigResource.Type.TOPIC, name)]).values()
+    assert described.result(SECONDS)["min.insync.replicas"].value == str(minimum)
+
+
+def followers(cluster):
+    leader = cluster.leader()
+    return [node for node in cluster.nodes if node.number != leader.number]
+
+
+def in_touch(cluster, count):
+    wait_until(lambda: metric(cluster.leader(), "holdfast_voters_in_touch") == count, SECONDS, f"{count} in touch")
+
+
+def send(cluster, topic, value, **options):
+    """Sends a record with kafka-python. Returns its offset, or the name of the error."""
+    producer = kafka.KafkaProducer(bootstrap_servers=cluster.bootstrap, acks="all", enable_idempotence=False, retries=0,
+                                   **options)
+    try:
+        return producer.send(topic, value, partition=0).get(SECONDS).offset
+    except kafka_errors.KafkaError as error:
+        return type(error).__name__
+    finally:
+        producer.close(SECONDS)
+
+
+@pytest.mark.slow
+def test_three_replicas_need_three_nodes(new_cluster):
+    cluster = new_cluster()
+    create(cluster, "three", 3)
+    create(cluster, "two", 2)
+    in_touch(cluster, 3)
+    with Connection(leader_port(kafka_ports(cluster), "three")) as connection:
+        _, producer_id, epoch = connection.init_producer_id()
+        for sequence in range(20):
+            assert connection.produce("three", 0, batch([b"r"], producer_id, epoch, sequence)) == (0, sequence)
+            # The record is on all nodes by now, and the leader knows that.
+            code, out, err = run("outcome", "--admin", cluster.leader().admin, "--producer-id", producer_id, "--epoch",
+                                 epoch, "--sequence", sequence, "--topic", "three", "--partition", 0, "--json")
+            assert code == 0, err
+            status = cluster.leader().status()
+            assert all(one["matched"] >= json.loads(out)["index"] for one in status["followers"])
+    lost = followers(cluster)[0]
+    lost.kill()
+    in_touch(cluster, 2)
+    assert send(cluster, "three", b"x") == "NotEnoughReplicasError"
+    assert send(cluster, "two", b"x") == 0
+    assert metric(cluster.leader(), "holdfast_topics_under_min_isr") == 1
+    assert metric(cluster.leader(), "holdfast_kafka_not_enough_replicas_total") >= 1
+    code, out, _ = run("status", "--admin", cluster.admin)
+    assert code == 0 and "3/3 (2 in touch)" in out and "2/3\n" in out
+    code, out, _ = run("topic", "describe", "--bootstrap", cluster.bootstrap, "--topic", "three")
+    assert code == 0 and "3 of 3 nodes must have a record on disk" in out and "min.insync.replicas" in out
+    # librdkafka retries by itself until the node is back.
+    told = []
+    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True})
+    producer.produce("three", b"y", partition=0,
+                     on_delivery=lambda error, message: told.append((error, message.offset())))
+    assert producer.flush(2) == 1 and not told
+    lost.start()
+    assert producer.flush(SECONDS) == 0 and told == [(None, 20)]
+
+
+@pytest.mark.slow
+def test_a_paused_node_delays_acknowledgements(new_cluster):
+    """The leader waits for the missing copy, then returns an error. The record stays, and a later retry succeeds."""
+    cluster = new_cluster()
+    create(cluster, "three", 3)
+    in_touch(cluster, 3)
+    slow = followers(cluster)[0]
+    with Connection(leader_port(kafka_ports(cluster), "three"), seconds=SECONDS) as connection:
+        _, producer_id, epoch = connection.init_producer_id()
+        records = batch([b"r"], producer_id, epoch, 0)
+        slow.signal(signal.SIGSTOP)
+        try:
+            assert connection.produce("three", 0, records)[0] == NOT_ENOUGH_REPLICAS_AFTER_APPEND
+            assert connection.list_offset("three", 0, -1)[2] == 1
+            assert connection.produce("three", 0, records)[0] == NOT_ENOUGH_REPLICAS
+        finally:
+            slow.signal(signal.SIGCONT)
+        in_touch(cluster, 3)
+        assert connection.produce("three", 0, records) == (0, 0)
+        assert connection.list_offset("three", 0, -1)[2] == 1
+
+
+@pytest.mark.parametrize("minimum", [1, 2])
+def test_lower_values_need_a_majority(new_cluster, minimum):
+    cluster = new_cluster()
+    create(cluster, "floor", minimum)
+    followers(cluster)[0].kill()
+    assert send(cluster, "floor", b"x") == 0

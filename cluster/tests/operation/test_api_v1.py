@@ -1,0 +1,422 @@
+"""/api/v1/ on real data. `Api` checks each answer against the OpenAPI file. Most requests go to a follower."""
+
+import base64
+import gzip
+import json
+import re
+import struct
+import time
+import uuid
+from pathlib import Path
+
+import confluent_kafka
+import pytest
+
+from amqp_client import Client, Consumer, bodies
+from api_client import Api
+from clients import CODECS, SECONDS, Confluent, records
+from clusters import follower, kafka_ports
+from commands import holdfast, run
+from keys import admin_token, key_file
+from nodes import wait_until
+from wire import NO_ERROR, Connection, batch, crc32c, produce_to_leader, varint
+
+
+@pytest.fixture
+def api(cluster):
+    return Api(follower(cluster), admin_token(cluster))
+
+
+@pytest.fixture
+def tool(cluster):
+    """Function that runs a command with --json."""
+    def ask(*words):
+        place = ("--bootstrap", cluster.bootstrap) if words[0] in ("topic", "group") else ("--admin", cluster.admin)
+        return json.loads(holdfast(cluster, *words, "--json", *place))
+
+    return ask
+
+
+def write(cluster, topic, partition, records):
+    assert produce_to_leader(kafka_ports(cluster), topic, partition, records)[0] == NO_ERROR
+
+
+def values(answer):
+    return [message["value"]["data"] for message in answer["messages"]]
+
+
+def stored(api, topic, count):
+    """Waits until the node of `api` has applied this many offsets of the topic."""
+    api.until(lambda answer: sum(one["end"] for one in answer["partitions"]) == count, "/messages", topic=topic)
+
+
+def walk(api, **parameters):
+    """All messages of a search, page by page."""
+    found = []
+    given, taken = ("from_", "before") if parameters.get("order") == "oldest" else ("before", "from")
+    while True:
+        answer = api("/messages", **parameters)
+        found += answer["messages"]
+        if not answer["more"]:
+            return found
+        assert parameters.get(given) != answer[taken], "the search makes no progress"
+        parameters[given] = answer[taken]
+
+
+def test_the_description_names_exactly_the_routes_and_each_has_a_test(api):
+    status, _, body = api.exchange("GET", "/api/v1/nothing")
+    served = api.fits(json.loads(body), "Problem")["error"].split("there are ")[1].split()
+    assert status == 404 and served == sorted(api.description["paths"])
+    source = Path(__file__).read_text()
+    assert not [path for path in served if not re.search(rf'(api\(|, )"{path}"', source)]
+
+
+@pytest.mark.parametrize("wrong", [{"token": "read"}, {"token": "root", "messages": True},
+                                   {"token": "read", "messages": 1}, {"token": "read", "messages": True, "more": 1}])
+def test_the_check_of_answers_rejects_wrong_ones(api, wrong):
+    with pytest.raises(AssertionError):
+        api.fits(wrong, "Access")
+
+
+def test_the_page_has_a_strict_policy_and_is_cached_by_its_tag(api):
+    status, headers, body = api.exchange("GET", "/")
+    assert status == 200 and headers["Content-Type"] == "text/html; charset=utf-8" and b"<title>" in body
+    assert "default-src 'self';" in headers["Content-Security-Policy"]
+    assert "unsafe" not in headers["Content-Security-Policy"] and headers["X-Content-Type-Options"] == "nosniff"
+    assert api.exchange("GET", "/", **{"If-None-Match": headers["ETag"]})[::2] == (304, b"")
+    assert api.exchange("GET", "/api/v1/openapi.json", **{"If-None-Match": headers["ETag"]})[0] == 200
+
+
+def test_the_overview_shows_all_nodes_and_counts_traffic(api, cluster, topic, tool):
+    name = topic()
+    first = api.until(lambda answer: answer["health"] == "green", "/overview")
+    leader = cluster.leader().number
+    assert (first["leader"], first["node"], first["servedBy"], first["alarms"]) == (leader, leader, api.node.number, [])
+    assert [(node["id"], node["role"] == "leader") for node in first["nodes"]] == [(n, n == leader) for n in (1, 2, 3)]
+    assert first["leaderSince"] <= first["time"] and first["counts"]["topics"] >= 1
+    write(cluster, name, 0, batch([b"1", b"2", b"3"]))
+    with Connection(cluster.leader().kafka_port) as connection:
+        connection.fetch(name, 0, 1)
+    later = api.until(lambda answer: answer["traffic"]["messagesOut"] >= first["traffic"]["messagesOut"] + 2
+                      and answer["traffic"]["messagesIn"] >= first["traffic"]["messagesIn"] + 3, "/overview")
+    assert later["commits"]["count"] > first["commits"]["count"]
+    size = len(batch([b"1", b"2", b"3"]))
+    assert api("/topic", name=name)["traffic"] == {"messagesIn": 3, "bytesIn": size, "messagesOut": 2, "bytesOut": size}
+    metrics = cluster.leader().get("/metrics", 30)[1].decode()
+    for metric, value in (("records", 3), ("bytes", size), ("in_records_total", 3), ("out_records_total", 2)):
+        assert f'\nholdfast_topic_{metric}{{topic="{name}"}} {value}\n' in metrics
+    for shown, node in zip(tool("status")["nodes"], later["nodes"], strict=True):
+        assert set(node) - set(api.fits(shown, "Node", closed=False)) == {"voter", "peer", "admin", "lag"}
+
+
+def test_topics_are_created_listed_changed_and_deleted(api, tool):
+    prefix = f"Api-{uuid.uuid4().hex[:8]}"
+    a, b, c = (f"{prefix}-{letter}" for letter in "abc")
+    api("/topic/create", name=b, partitions=3, settings={"retention.ms": "60000", "cleanup.policy": "delete"})
+    for name in (a, c):
+        api("/topic/create", name=name)
+    api("/queue/declare", name=prefix + "-queue")
+    api("/message/send", topic=c, value="x")
+    listed = api("/topics", search=prefix.upper())
+    assert [one["name"] for one in listed["topics"]] == [a, b, c] and listed["fromLeader"]
+    page = api("/topics", search=prefix, sort="records", start=1, limit=1)
+    assert ([one["name"] for one in page["topics"]], page["total"], page["records"]) == ([a], 3, 1)
+    assert api("/topics", search=prefix, start=2**63 - 1)["topics"] == []
+
+    api("/topic/configure", name=b, settings={"retention.ms": None, "max.message.bytes": "200"})
+    api("/topic/grow", name=b, partitions=4)
+    described, shown = api("/topic", name=b), api.fits(tool("topic", "describe", b), "TopicDescription")
+    assert described["settings"] == {"cleanup.policy": "delete", "max.message.bytes": "200"} == shown["settings"]
+    assert described["id"] == shown["id"]
+    assert described["partitions"] == [{**one, "bytes": 0} for one in shown["partitions"]]
+    [size] = [one for one in described["allSettings"] if one["name"] == "max.message.bytes"]
+    assert (size["value"], size["default"]) == ("200", "1048588")
+    assert [one["partition"] for one in api("/topic", name=b, start=3)["partitions"]] == [3]
+    [row] = [one for one in tool("topic", "list") if one["name"] == a]
+    assert api.fits(row, "TopicListing").items() <= listed["topics"][0].items()
+
+    assert api("/topic/create", 409, name=a)["code"] == "conflict"
+    assert "retention.ms" in api("/topic/configure", 400, name=a, settings={"retention.ms": "soon"})["error"]
+    api("/topic/create", 400, name="<b>")
+    api("/topic/grow", 400, name=b, partitions=2)
+    api("/message/send", 400, topic=b, value="x" * 300)
+    for name in (a, b, c):
+        api("/topic/delete", name=name)
+    api("/topic/delete", 404, name=a)
+    api("/queue/delete", name=prefix + "-queue")
+    assert api("/topics", search=prefix)["total"] == 0
+
+
+def test_messages_of_all_partitions_are_merged_by_time_and_paged_without_gaps(api, cluster, topic):
+    name, now = topic(3), int(time.time() * 1000) - 100_000
+    for number in range(20):
+        write(cluster, name, number % 7 % 2, batch([b"%d" % (2 * number), b"%d" % (2 * number + 1)],
+                                                   timestamp=now + number))
+    stored(api, name, 40)
+    expected = [str(number) for number in range(40)]
+    for limit in (1, 3, 50):
+        assert values({"messages": walk(api, topic=name, limit=limit)}) == expected[::-1]
+        assert values({"messages": walk(api, topic=name, limit=limit, order="oldest")}) == expected
+    assert values(api("/messages", topic=name, time=now + 17, order="oldest")) == expected[34:]
+    assert values(api("/messages", topic=name, partition=1, from_=1, before=3)) == ["6", "3"]
+    assert values(api("/messages", topic=name, time=now + 20)) == []
+
+    cursor = api("/messages", topic=name, limit=2)["before"]
+    assert values(api("/messages", topic=name, from_=cursor)) == []
+    api("/message/send", topic=name, partition=2, value="live")
+    assert values(api("/messages", topic=name, from_=cursor)) == ["live"]
+
+
+def test_messages_are_found_by_key_and_text_in_every_compression(api, cluster, topic):
+    name, pairs = topic(), records(200)
+    for codec in CODECS:
+        Confluent().write(cluster.bootstrap, name, pairs, codec)
+    stored(api, name, 1000)
+    found = walk(api, topic=name, key="key-9", order="oldest")
+    assert [one["value"]["data"].encode() for one in found] == [v for k, v in pairs if k == b"key-9"] * len(CODECS)
+    assert {one["compression"] for one in found} == set(CODECS)
+    assert [one["offset"] for one in walk(api, topic=name, contains="150 a broker")] == [950, 750, 550, 350, 150]
+
+
+def test_a_message_is_sent_shown_as_bytes_and_traced(api, cluster, topic):
+    name = topic(5)
+    sent = api("/message/send", topic=name, key="foobar", value="<i>é</i>" * 2000, headers={"a": "<b>"})
+    assert sent == {"topic": name, "partition": (-790_332_482 & 0x7FFFFFFF) % 5, "offset": 0}  # As Java's murmur2.
+    [message] = api("/messages", topic=name, maxBytes=4)["messages"]
+    assert message["value"] == {"size": 18_000, "cut": True, "encoding": "utf8", "data": "<i>"}
+    assert [(one["name"], one["value"]["data"]) for one in message["headers"]] == [("a", "<b>")]
+    data = base64.b64encode(b"\xff\0").decode()
+    api("/message/send", topic=name, partition=sent["partition"], key=data, value=None, encoding="base64")
+    message = api("/messages", topic=name)["messages"][0]
+    assert (message["key"], message["value"]) == ({"size": 2, "cut": False, "encoding": "base64", "data": data}, None)
+
+    trace = api.until(lambda answer: all(node["onDisk"] for node in answer["nodes"]), "/trace", **sent)
+    assert (trace["state"], trace["majority"], len(trace["nodes"])) == ("committed", 2, 3)
+    trace = api("/trace", **{**sent, "offset": 2})
+    assert (trace["state"], trace["index"], trace["nodes"][0]["onDisk"]) == ("absent", None, None)
+
+
+def test_transactions_are_marked_and_the_producer_leads_to_the_outcome(api, cluster, topic):
+    name = topic()
+    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": name})
+    producer.init_transactions(SECONDS)
+    for end in (producer.commit_transaction, producer.abort_transaction, None):
+        producer.begin_transaction()
+        producer.produce(name, b"x")
+        assert producer.flush(SECONDS) == 0
+        if end:
+            end(SECONDS)
+    stored(api, name, 5)
+    found = api("/messages", topic=name, order="oldest")["messages"]
+    traced = [api("/trace", topic=name, offset=offset)["transaction"] for offset in range(5)]
+    producer.abort_transaction(SECONDS)
+    assert traced == ["committed", "marker", "aborted", "marker", "open"]
+    # Only a marker follows the last record.
+    stored(api, name, 6)
+    api("/group/reset-offsets", name=name, topic=name, to=5)
+    assert {"lag": 0, "lagMilliseconds": 0}.items() <= api("/group", name=name).items()
+    assert [(one["offset"], one["transaction"]) for one in found] == [(0, "committed"), (2, "aborted"), (4, "open")]
+    origin = found[0]["producer"]
+    outcome = api("/outcome", topic=name, partition=0, epoch=origin["epoch"], sequence=origin["sequence"],
+                  **{"producer-id": origin["id"]})
+    trace = api("/trace", topic=name, offset=0)
+    assert (outcome["outcome"], outcome["index"], outcome["term"]) == ("committed", trace["index"], trace["entryTerm"])
+
+
+def one_record_batch(body, attributes=0):
+    """A batch of one record whose bytes, or their compressed form, are `body`."""
+    tail = batch([b""], attributes=attributes)[21:61] + body
+    return struct.pack(">qiibI", 0, len(tail) + 9, -1, 2, crc32c(tail)) + tail
+
+
+def test_hostile_batches_are_skipped_or_cut(api, cluster, topic):
+    name = topic()
+    crowded = b"\0\0\0\1\2v" + varint(1_000_000) + b"\0\0" * 1_000_000
+    for body in (b"no gzip", gzip.compress(bytes(40 << 20)), gzip.compress(varint(len(crowded)) + crowded)):
+        write(cluster, name, 0, one_record_batch(body, attributes=1))
+    stored(api, name, 3)
+    answer = api("/messages", topic=name, order="oldest")
+    assert (answer["messages"], answer["unreadable"], answer["more"], answer["before"]) == ([], 2, True, "2")
+    [message] = api("/messages", topic=name, from_=2)["messages"]
+    assert (message["value"]["data"], message["headers"], message["headersCut"]) == ("v", [], True)
+    many = b"\0\0\0\1" + varint(50) + b"x" * 50 + varint(1000) + b"\0\0" * 1000
+    write(cluster, name, 0, one_record_batch(varint(len(many)) + many))
+    stored(api, name, 4)
+    assert [one["headersCut"] for one in api("/messages", topic=name, from_=3, contains="xx")["messages"]] == [True]
+    # The stored length of the value is the byte "d".
+    assert api("/messages", topic=name, from_=3, contains="d")["messages"] == []
+
+
+def test_a_key_is_found_among_many_partitions_and_a_queue_is_no_topic_to_delete(api, topic, amqp):
+    name = topic(100)
+    sent = api("/message/send", topic=name, key="b", value="v")
+    answer = api("/messages", topic=name, key="b")
+    assert sent["partition"] >= 64 and values(answer) == ["v"] and answer["partitionsLeftOut"] == 36
+    api("/topic/delete", 409, name=amqp.queue())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_group_shows_its_members_and_lag_and_is_reset(api, cluster, topic, tool, protocol):
+    name, group, now = topic(2), f"<g> {uuid.uuid4().hex[:8]}", int(time.time() * 1000)
+    for age in (900_000, 600_000, 300_000):
+        write(cluster, name, 0, batch([b"1", b"2"], timestamp=now - age))
+    place = {"name": group, "topic": name}
+    assert [one["nextOffset"] for one in api("/group/reset-offsets", **place, to="latest", dryRun=True)["offsets"]] \
+        == [6, 0]
+    api("/group", 404, name=group)
+    api("/group/reset-offsets", 400, **place, to=1)
+    reset = api("/group/reset-offsets", **place, time=now - 700_000)["offsets"]
+    assert reset == [{"topic": name, "partition": 0, "nextOffset": 2}, {"topic": name, "partition": 1, "nextOffset": 0}]
+    [row] = api("/groups", topic=name, sort="lag")["groups"]
+    assert {"state": "Empty", "committed": 2, "end": 6, "lag": 4, "topics": [name]}.items() <= row.items()
+    assert 600_000 <= row["lagMilliseconds"] < 900_000
+    metrics = cluster.leader().get("/metrics", 30)[1].decode()
+    assert f'\nholdfast_group_topic_lag{{group="{group}",topic="{name}"}} 4\n' in metrics
+    assert re.search(rf'\nholdfast_group_topic_lag_seconds{{group="{group}",topic="{name}"}} [678]\d\d\n', metrics)
+
+    consumer = confluent_kafka.Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group, "client.id": name,
+                                         "group.protocol": protocol, "enable.auto.commit": False})
+    try:
+        consumer.subscribe([name])
+        wait_until(lambda: consumer.poll(0.1), SECONDS, "the first record")
+        described = api.until(lambda answer: answer["state"] == "Stable", "/group", name=group)
+        shown = api.fits(tool("group", "describe", group), "GroupDescription")
+        for ours, theirs in zip(described["progress"], shown.pop("progress"), strict=True):
+            assert theirs.items() <= ours.items() and ours["member"] == shown["members"][0]["id"]
+        assert shown.items() <= described.items()
+        [listed] = [one for one in tool("group", "list") if one["name"] == group]
+        assert api.fits(listed, "GroupListing").items() <= api("/groups", search=group)["groups"][0].items()
+        clients = api.until(lambda answer: not answer["missing"], "/connections", search=name)["connections"]
+        assert any(one["node"] == cluster.leader().number and one["protocol"] == "kafka" and one["client"] == name
+                   and one["bytesIn"] > 0 and one["bytesOut"] > 0 for one in clients), clients
+        for is_dry in (True, False):
+            assert "has members" in api("/group/reset-offsets", 409, **place, to="earliest", dryRun=is_dry)["error"]
+        api("/group/delete", 409, name=group)
+    finally:
+        consumer.close()
+    api.until(lambda answer: answer["state"] == "Empty", "/group", name=group)
+    assert tool("group", "reset-offsets", group, "--topic", name, "--to", "earliest") \
+        == api("/group/reset-offsets", **place, to="earliest")["offsets"]
+    api("/group/delete", name=group)
+    api("/group/delete", 404, name=group)
+
+
+def test_a_queue_shows_its_messages_and_dead_letters_and_keeps_them(api, amqp, tool):
+    name, dead = amqp.queue_with_dead_letters()
+    amqp.channel.queue_bind(name, "amq.topic", "order.#")
+    amqp.publish("order.new", b"1", b"2", b"3", exchange="amq.topic", content_type="text/plain", headers={"n": 5})
+    api("/message/send", topic=name, value="4")
+    held, rejected = amqp.take(name), amqp.take(name)
+    amqp.channel.basic_reject(rejected.tag, requeue=False)
+    answer = api.until(lambda answer: values(answer) == ["4", "3", "1"], "/messages", topic=name)
+    assert answer["messages"][1]["amqp"] == {"exchange": "amq.topic", "routingKey": "order.new",
+                                             "properties": {"contentType": "text/plain", "headers": {"n": 5}}}
+    [letter] = api("/messages", topic=dead)["messages"]
+    assert {"queue": name, "reason": "rejected", "exchange": "amq.topic", "count": 1}.items() <= letter["death"].items()
+    assert [api("/trace", topic=name, offset=offset)["settled"] for offset in (0, 1)] == [False, True]
+
+    queue, shown = api("/queue", name=name), api.fits(tool("queue", "describe", name), "QueueDescription")
+    assert (queue["ready"], queue["unacked"], queue["bindings"]) == (2, 1, shown["bindings"]) and queue["bindings"]
+    listed = api("/queues", search=name)
+    assert (listed["messages"], [one["ready"] for one in listed["queues"]]) == (3, [2])
+    depths = [one["ready"] + one["unacked"] for one in api("/queues", sort="messages", search="test-")["queues"]]
+    assert depths == sorted(depths, reverse=True) and len(depths) >= 2
+    for one in tool("queue", "list"):
+        api.fits(one, "QueueListing")
+
+    assert api("/queue/redrive", name=dead) == {"moved": 1, "left": 0}
+    amqp.channel.basic_ack(held.tag)
+    assert bodies([amqp.take(name), amqp.take(name)]) == [b"3", b"4"]
+    assert api("/queue/purge", name=name) == {"messages": 1}
+
+
+def test_amqp_clients_are_shown_with_their_node_and_their_exclusive_queues(api):
+    label = f"<app> {uuid.uuid4().hex[:8]}"
+    with Client(api.node.amqp_port, client_properties={"connection_name": label}) as client, \
+            Client(api.node.amqp_port, client_properties={"connection_name": label}):
+        name = client.bound_queue("amq.direct", "k", exclusive=True)
+        tag = Consumer(client, name).tag
+        [row] = api.until(lambda answer: not answer["missing"], "/connections", search=label)["connections"]
+        assert {"node": api.node.number, "protocol": "amqp", "client": label, "count": 2}.items() <= row.items()
+        [listed], queue = api("/queues", search=name)["queues"], api("/queue", name=name)
+        assert (listed["exclusive"], listed["topic"], [one["key"] for one in queue["bindings"]]) == (True, None, ["k"])
+        assert [(one["tag"], one["client"]) for one in queue["subscribers"]] == [(tag, label)]
+
+
+def test_bad_requests_are_refused_with_a_reason(api, topic):
+    name = topic()
+    for path, operations in api.description["paths"].items():
+        wrong, right = ("POST", "GET") if "get" in operations else ("GET", "POST")
+        assert api.exchange(wrong, "/api/v1" + path)[0] == 405
+        if right == "POST":
+            assert api.exchange(right, "/api/v1" + path, "{}", **{"Content-Type": "text/plain"})[0] == 415
+            assert {api.exchange(right, "/api/v1" + path, body)[0] for body in ("{}", "[", "[]", b"\xff")} == {400}
+            assert Api(api.node).exchange(right, "/api/v1" + path, "{}")[0] == 401
+    for wrong in ({"limit": 0}, {"limit": 201}, {"maxBytes": 1 << 20}, {"from_": "1,2"}, {"before": "-1"},
+                  {"time": "x"}, {"from_": 2**63}, {"order": "any"}, {"colour": "red"}):
+        assert f"'{next(iter(wrong)).rstrip('_')}'" in api("/messages", 400, topic=name, **wrong)["error"]
+    assert api("/messages", topic=name, from_=2**63 - 1, time=2**63 - 1)["messages"] == []
+    assert api("/trace", topic=name, offset=2**63 - 1)["state"] == "absent"
+    api("/messages", 404, topic=name, partition=2**63 - 1)
+    api("/message/send", 404, topic=name, partition=1, value="x")
+    api("/message/send", 400, topic=name, value="*", encoding="base64")
+    api("/topic/delete", 400, name=name, dryRun=True)
+    api("/topic", name=name)
+    api("/queue", 404, name=name)
+    assert api.exchange("GET", "/api/v1/node")[0] == 404
+
+
+def test_content_needs_a_token_unless_the_caller_could_read_it_as_a_client(cluster, topic):
+    name, api = topic(), Api(cluster.leader())
+    assert api("/access") == {"token": "none", "messages": True}
+    api("/messages", topic=name)
+    assert api.exchange("GET", f"/api/v1/messages?topic={name}", **{"X-Forwarded-For": "192.0.2.1"})[0] == 401
+
+
+@pytest.mark.slow
+def test_a_guarded_cluster_with_old_segments_loses_one_node_and_then_its_leader(new_cluster):
+    small = ("--segment-bytes", str(1 << 20))
+    cluster = new_cluster(format_options=small, serve_options=(
+        *small, "--max-request-bytes", str(1 << 20), "--cache-bytes", "0", "--authorization", "true",
+        "--metrics-max-topics", "1"))
+    target = follower(cluster)
+    api, stranger = Api(target, admin_token(cluster)), Api(target)
+    reader = Api(target, run("token", "--key-file", key_file(cluster), "--read-only")[1].strip())
+    assert [one("/access")["token"] for one in (api, reader, stranger, Api(target, "admin-0"))] \
+        == ["admin", "read", "none", "none"]
+    api("/topic/create", name="old")
+    api("/topic/create", name="strict", settings={"min.insync.replicas": "3"})
+    api("/queue/declare", name="jobs")
+    api("/message/send", topic="jobs", value="job")
+    for number in range(40):
+        api("/message/send", topic="old", key=str(number), value="x" * 60_000)
+    assert not stranger("/access")["messages"] and stranger("/messages", 401, topic="old")["code"] == "no-token"
+    assert reader("/topic/delete", 403, name="old")["code"] == "read-only"
+    assert [one["key"]["data"] for one in walk(reader, topic="old", limit=7)] == [str(n) for n in range(39, -1, -1)]
+    assert stranger("/trace", topic="old", offset=0)["index"] > 0
+    api("/group/reset-offsets", name="late", topic="old", to="earliest")
+    api.until(lambda answer: answer["lagMilliseconds"], "/group", name="late")
+    metrics = cluster.leader().get("/metrics", 30)[1].decode()
+    assert re.findall(r'holdfast_topic_bytes{topic="(\w+)"', metrics) == ["old"]
+
+    api("/cluster/transfer", 202, node=target.number)
+    api.until(lambda answer: answer["leader"] == target.number and answer["health"] == "green", "/overview")
+    first, second = (node for node in cluster.nodes if node is not target)
+    first.kill()
+    overview = api.until(lambda answer: len(answer["alarms"]) == 2, "/overview")
+    assert [(one["level"], one["code"], one["node"]) for one in overview["alarms"]] \
+        == [("red", "too-few-copies", None), ("yellow", "node-down", first.number)]
+    api("/topic/delete", name="strict")
+    assert api("/overview")["health"] == "yellow" and api("/connections")["missing"] == [first.number]
+    trace = api("/trace", **api("/message/send", topic="old", value="last"))
+    assert [node["onDisk"] for node in trace["nodes"]] == [None if node is first else True for node in cluster.nodes]
+
+    second.kill()
+    overview = api.until(lambda answer: answer["leader"] is None, "/overview")
+    assert (overview["health"], overview["alarms"][0]["code"], overview["fromLeader"]) == ("red", "no-leader", False)
+    assert [(one["name"], one["records"]) for one in api("/topics")["topics"]] == [("old", 41)]
+    assert (api("/queue", name="jobs")["ready"], api("/queues")["messages"], api("/groups")["groups"][0]["lag"]) \
+        == (1, 1, 41)
+    assert values(api("/messages", topic="old", limit=1)) == ["last"]
+    assert api("/topic/create", 503, name="new")["code"] == "no-leader"

@@ -1,0 +1,247 @@
+"""holdfast backup, restore and recover."""
+
+import http.client
+import re
+import shutil
+import signal
+import struct
+import subprocess
+
+import confluent_kafka
+import pytest
+
+from amqp_client import Client, bodies
+from backups import SEGMENTS, SMALL, cluster_id, restore, restored
+from clients import Kcat
+from commands import holdfast
+from keys import keyed_environment
+from nodes import wait_until
+from wire import Connection, batch, crc32c, create_topic, produce_to_leader
+
+
+def ports(cluster):
+    return [node.kafka_port for node in cluster.running()]
+
+
+def write(cluster, count, size=10):
+    """Writes `count` log entries to the topic t, and returns their values."""
+    value = b"v" * size
+    records = batch([value])
+    for _ in range(count):
+        assert produce_to_leader(ports(cluster), "t", 0, records)[0] == 0
+    return [value] * count
+
+
+def read(cluster, topic="t"):
+    """Values of all committed records."""
+    return [value for _, _, _, value in Kcat().read(cluster.leader().bootstrap, topic, 1, None)]
+
+
+def producer_id(cluster):
+    with Connection(cluster.leader().kafka_port) as connection:
+        error, number, _ = connection.init_producer_id()
+    assert error == 0
+    return number
+
+
+def transactional(cluster):
+    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "payer"})
+    producer.list_topics("paid", 30)
+    producer.init_transactions(30)
+    return producer
+
+
+def begin(producer, value):
+    producer.begin_transaction()
+    producer.produce("paid", value)
+    assert producer.flush(30) == 0
+
+
+@pytest.fixture
+def single(new_cluster):
+    cluster = new_cluster(nodes=1, **SMALL)
+    create_topic(ports(cluster), "t", 1)
+    return cluster
+
+
+@pytest.fixture
+def three(new_cluster):
+    cluster = new_cluster(**SMALL)
+    create_topic(ports(cluster), "t", 1)
+    return cluster
+
+
+@pytest.mark.slow
+def test_a_restored_cluster_has_everything_and_goes_on(single, new_cluster, scratch):
+    values = write(single, 60, 50_000)
+    create_topic(ports(single), "paid", 1)
+    producer = transactional(single)
+    begin(producer, b"committed")
+    producer.commit_transaction(30)
+    begin(producer, b"aborted")
+    producer.abort_transaction(30)
+    begin(producer, b"open")
+    holdfast(single, "user", "set", "alice", "--bootstrap", single.bootstrap, given="secret\n")
+    holdfast(single, "group", "reset-offsets", "readers", "--topic", "t", "--to", 17, "--bootstrap", single.bootstrap)
+    with Client(single.leader().amqp_port) as client:
+        queue = client.bound_queue("amq.topic", "job.#")
+        client.publish(queue, b"held", b"acked", b"ready")
+        client.take(queue)
+        client.channel.basic_ack(client.take(queue).tag)
+
+    def listings(cluster):
+        commands = (["user", "list"], ["group", "describe", "readers"])
+        return [holdfast(cluster, *words, "--bootstrap", cluster.bootstrap) for words in commands]
+
+    before = listings(single)
+    assert "alice" in before[0] and "17" in before[1]
+    holdfast(single, "backup", "--to", scratch, "--admin", single.admin)
+    assert {path.stat().st_mode & 0o777 for path in scratch.iterdir()} == {0o600}
+    producer.commit_transaction(30)
+    write(single, 1)
+    late_producer = producer_id(single)
+
+    new = restored(new_cluster, scratch, 3)
+    assert new.leader().status()["cluster"] != single.shape.cluster_id
+    assert producer_id(new) > late_producer
+    assert listings(new) == before
+    with Client(new.nodes[0].amqp_port) as client:
+        client.publish("job.new", b"new", exchange="amq.topic")
+        assert bodies(client.drain(queue)) == [b"held", b"ready", b"new"]
+    producer = transactional(new)
+    begin(producer, b"new")
+    producer.commit_transaction(30)
+    assert read(new, "paid") == [b"committed", b"new"]
+    new.leader().kill()
+    values += write(new, 1, 5)
+    assert read(new) == values
+    new.kill_all()
+    holdfast(new, "verify", *(node.data for node in new.nodes))
+
+
+@pytest.mark.slow
+def test_a_backup_continues_after_a_kill_and_after_the_loss_of_the_leader(three, new_cluster, scratch):
+    values = write(three, 60, 50_000)
+    leader = three.leader()
+    admin = ",".join(node.admin for node in sorted(three.nodes, key=lambda node: node is not leader))
+
+    def begun():
+        return [node.log.read_text().count("backup begins") for node in three.nodes if node is not leader]
+
+    def parts():
+        return {path: path.stat().st_mtime_ns for path in sorted(scratch.glob("*.entries"))}
+
+    command = [three.binary, "backup", "--to", scratch, "--admin", admin, "--bytes-per-second", "50000"]
+    with subprocess.Popen(command, env=keyed_environment(three)) as slow:
+        try:
+            wait_until(parts, 30, "the first file")
+            leader.kill()
+            wait_until(lambda: any(begun()) and len(parts()) > 1, 30, "another node to continue")
+        finally:
+            slow.kill()
+    assert "incomplete" in restore(three, scratch, three.directory / "refused", code=1)
+    (damaged, _), *kept = parts().items()
+    damaged.write_bytes(damaged.read_bytes()[:-1])
+    values += write(three, 3)
+    follower = next(node for node in three.running() if node is not three.leader())
+    assert "continuing" in holdfast(three, "backup", "--to", scratch, "--admin", follower.admin)
+    assert set(kept) < set(parts().items())
+    assert read(restored(new_cluster, scratch, 1)) == values
+
+
+@pytest.mark.slow
+def test_damaged_backups_and_used_directories_are_refused(single, scratch):
+    write(single, 3)
+    good, bad, data = scratch / "good", scratch / "bad", scratch / "data"
+    holdfast(single, "backup", "--to", good, "--admin", single.admin)
+    assert "complete" in holdfast(single, "verify", good)
+
+    def refusal(name, content):
+        shutil.copytree(good, bad, dirs_exist_ok=True)
+        (bad / name).unlink()
+        if content is not None:
+            (bad / name).write_bytes(content)
+        holdfast(single, "verify", bad, code=1)
+        return restore(single, bad, data, code=1)
+
+    for path in good.iterdir():
+        content = path.read_bytes()
+        refusal(path.name, None)
+        for changed in (b"", content[:-1], content[:60] + bytes([content[60] ^ 1]) + content[61:]):
+            assert "damaged" in refusal(path.name, changed)
+    future = b"HFBK" + struct.pack(">I", 77)
+    assert "version 77" in refusal("manifest", future + struct.pack(">I", crc32c(future)))
+    assert "old cluster" in restore(single, good, data, "--cluster-id", single.shape.cluster_id, code=2)
+    first = cluster_id(restore(single, good, data))
+    for used in (data, good):
+        assert "empty directory" in restore(single, good, used, code=1)
+        assert "empty directory" in holdfast(single, "backup", "--to", used, "--admin", single.admin, code=1)
+    write(single, 1)
+    holdfast(single, "backup", "--to", scratch / "later", "--admin", single.admin)
+    assert cluster_id(restore(single, scratch / "later", scratch / "other")) != first
+
+
+@pytest.mark.parametrize("method, status", [("POST", 401), ("GET", 405)])
+def test_a_backup_needs_the_token(cluster, method, status):
+    for action in ("index", "begin", "state", "entries", "end"):
+        connection = http.client.HTTPConnection(cluster.nodes[0].admin, timeout=30)
+        connection.request(method, f"/backup/{action}?session=1&index=1", headers={"Content-Type": "application/json"})
+        assert connection.getresponse().status == status
+        connection.close()
+
+
+@pytest.mark.slow
+def test_records_beyond_their_retention_can_be_kept(single, new_cluster, scratch):
+    values = write(single, 3)
+    # The node looks for old records when it begins to lead, and then not for five minutes. At that moment it also
+    # confirms its clock, without which no record counts as old. That is one entry besides the six so far.
+    wait_until(lambda: single.leader().status()["applied"] >= 7, 30, "the node to confirm its clock")
+    holdfast(single, "topic", "configure", "t", "retention.ms=1", "--bootstrap", single.bootstrap)
+    holdfast(single, "backup", "--to", scratch / "backup", "--admin", single.admin)
+    assert read(restored(new_cluster, scratch / "backup", 1, "--keep-records")) == values
+    assert "will delete old records of t " in restore(single, scratch / "backup", scratch / "data")
+
+
+@pytest.mark.slow
+def test_the_best_survivor_becomes_a_cluster_that_grows_again(new_cluster, scratch):
+    cluster = new_cluster(nodes=4, **SMALL)
+    create_topic(ports(cluster), "t", 1)
+    values = write(cluster, 30, 50_000)
+    leader = cluster.leader()
+    behind, best, lost = (node for node in cluster.nodes if node is not leader)
+
+    def recover(node, *flags, code=1):
+        return holdfast(cluster, "recover", "--data", node.data, "--admin", cluster.admin, *SEGMENTS, *flags, code=code)
+
+    assert "stop the node" in recover(behind, "--accept-loss")
+    behind.kill()
+    assert "a majority is left" in recover(behind, "--accept-loss")
+    assert "--admin must list" in holdfast(cluster, "recover", "--data", behind.data, "--accept-loss", code=2)
+    values += write(cluster, 5)
+    leader.kill()
+    lost.kill()
+    wait_until(lambda: best.status()["leader"] is None, 30, "the survivor to miss its leader")
+    assert f"node {best.number} has a newer log" in recover(behind, "--accept-loss")
+    best.signal(signal.SIGSTOP)
+    assert "tells no status" in recover(behind, "--accept-loss", "--timeout-ms", 200)
+    best.kill()
+    identity = (best.data / "identity").read_bytes()
+    assert re.search(r"\nt +0 +0 to 34 +from 35 on\n", recover(best))
+    recover(best, "--accept-loss", "--to", scratch, code=0)
+    holdfast(cluster, "verify", scratch)
+    assert (best.data / "identity").read_bytes() == identity
+    cluster.shape.cluster_id = cluster_id(recover(best, "--accept-loss", code=0))
+
+    best.start()
+    leader.start()
+    cluster.wait_ready(nodes=[best])
+    cluster.change("add", "--learner", "--node", leader.number, "--peer", f"{leader.host}:{leader.peer_port}",
+                   via=[best])
+    wait_until(lambda: "different cluster ids" in best.log.read_text() + leader.log.read_text(), 30, "the refusal")
+    assert [(other["connected"], other["matched"]) for other in best.status()["followers"]] == [(False, 0)]
+    values += write(cluster, 1, 5)
+    cluster.reseed(leader)
+    wait_until(lambda: best.digest() == leader.digest(), 30, "equal states")
+    cluster.shrink(best)
+    cluster.wait_ready(nodes=[leader])
+    assert read(cluster) == values

@@ -1,0 +1,129 @@
+"""This build reads the data directories and backups of released builds; see Upgrades.md."""
+
+import os
+import shutil
+import tarfile
+
+import pytest
+
+from amqp_client import Client, bodies
+from backups import SEGMENTS, SMALL, restore
+from commands import holdfast
+from keys import key_file
+from nodes import REPOSITORY, wait_until
+from test_backup import begin, ports, read, transactional, write
+from wire import create_topic
+
+LEVELS = (1, 2, 3)
+# Nothing may expire, however old the files become.
+SERVE = (*SMALL["serve_options"], "--offset-retention-minutes", "52560000", "--authorization", "true",
+         "--super-users", "User:ANONYMOUS", "--amqp-login", "false")
+COUNT, SIZE = 50, 50_000
+
+
+def ask(cluster, *words):
+    return holdfast(cluster, *words, "--bootstrap", cluster.bootstrap, given="secret\n")
+
+
+def add_state(cluster, name, level):
+    producer = transactional(cluster)
+    begin(producer, name.encode())
+    producer.commit_transaction(30)
+    begin(producer, b"aborted")
+    producer.abort_transaction(30)
+    ask(cluster, "user", "set", name)
+    ask(cluster, "acl", "add", "--user", name, "--operation", "read", "--topic", "t")
+    ask(cluster, "group", "reset-offsets", name, "--topic", "paid", "--to", 1)
+    if level >= 2:
+        ask(cluster, "quota", "set", "--user", name, "producer_byte_rate=1000")
+    if level >= 3:
+        add_queues(cluster, name)
+
+
+def add_queues(cluster, name):
+    """Leaves messages 0, 3 and 4 in a queue, of which 0 was delivered. Message 1 is acked, and 2 is a dead letter."""
+    with Client(cluster.leader().amqp_port) as client:
+        channel = client.channel
+        channel.exchange_declare(name, "topic", durable=True, arguments={"alternate-exchange": "amq.fanout"})
+        channel.exchange_bind(name, "amq.headers", arguments={"x-match": "any", "for": name})
+        channel.queue_declare(f"{name} dead", durable=True)
+        channel.queue_declare(name, durable=True, arguments={
+            "x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{name} dead"})
+        channel.queue_bind(name, name, "job.*")
+        client.publish("job.a", b"0", b"1", b"2", b"3", b"4", exchange=name, headers={"number": 7}, message_id="m")
+        taken = [client.take(name) for _ in range(3)]
+        channel.basic_ack(taken[1].tag)
+        channel.basic_reject(taken[2].tag, requeue=False)
+        client.wait_ready(f"{name} dead", 1)
+
+
+def check_queues(cluster, name):
+    with Client(cluster.leader().amqp_port) as client:
+        client.publish("job.b", b"5", exchange="amq.headers", headers={"for": name})
+        messages = client.drain(name)
+        assert bodies(messages) == [b"0", b"3", b"4", b"5"]
+        first = messages[0]
+        assert first.method.redelivered and (first.method.exchange, first.method.routing_key) == (name, "job.a")
+        assert first.headers["number"] == 7 and first.properties.message_id == "m"
+        [dead] = client.drain(f"{name} dead")
+        assert dead.body == b"2" and dead.headers["x-first-death-queue"] == name
+
+
+def write_archive(path, level, new_cluster, scratch):
+    """The state named "early" is in the snapshot, and that named "late" only in the log."""
+    cluster = new_cluster(nodes=1, format_options=SEGMENTS,
+                          serve_options=(*SERVE, "--snapshot-bytes", str(2 << 20), "--max-cluster-level", str(level)))
+    data = cluster.nodes[0].data
+    for topic in ("t", "paid"):
+        create_topic(ports(cluster), topic, 1)
+        ask(cluster, "topic", "configure", topic, "retention.ms=-1")
+    add_state(cluster, "early", level)
+    write(cluster, COUNT, SIZE)
+    wait_until(lambda: {".idx", ".rows", ".snapshot"} <= {file.suffix for file in data.rglob("*")}, 30, "all files")
+    add_state(cluster, "late", level)
+    holdfast(cluster, "backup", "--to", scratch / "backup", "--admin", cluster.admin)
+    cluster.stop_all()
+    (data / "cluster.key").unlink()
+    with tarfile.open(path, "x:xz") as archive:
+        archive.add(data, "data")
+        archive.add(scratch / "backup", "backup")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("source", ["data", "backup"])
+@pytest.mark.parametrize("level", LEVELS)
+def test_released_files_are_read(new_cluster, scratch, level, source):
+    path = REPOSITORY / "Tests" / "Formats" / f"level-{level}" / "files.tar.xz"
+    if os.environ.get("CLUSTER_WRITE_FORMATS") and not path.exists():
+        write_archive(path, level, new_cluster, scratch)
+    shutil.unpack_archive(path, scratch)
+
+    def prepare(cluster):
+        node = cluster.nodes[0]
+        node.directory.mkdir()
+        holdfast(cluster, "verify", scratch / source)
+        if source == "backup":
+            restore(cluster, scratch / source, node.data)
+        else:
+            (scratch / source).rename(node.data)
+            shutil.copy(key_file(cluster), node.data)
+        cluster.shape.formatted.append(1)
+
+    cluster = new_cluster(nodes=1, prepare=prepare, serve_options=SERVE)
+    assert cluster.leader().status()["level"] == level
+    assert read(cluster) == [b"v" * SIZE] * COUNT
+    assert read(cluster, "paid") == [b"early", b"late"]
+    for kind in ["user", "acl", "group"] + ["quota"] * (level >= 2):
+        listing = ask(cluster, kind, "list")
+        assert "early" in listing and "late" in listing, listing
+    if level >= 3:
+        check_queues(cluster, "early")
+        check_queues(cluster, "late")
+    if level == 1:
+        quota = ("quota", "set", "--user", "ann", "producer_byte_rate=1000", "--bootstrap", cluster.bootstrap)
+        assert "needs cluster level 2" in holdfast(cluster, *quota, code=1)
+        cluster.change("upgrade")
+        holdfast(cluster, *quota)
+    # A file that this build could not read would have been made again.
+    log = cluster.nodes[0].log.read_text()
+    assert "finding=" not in log and "ERROR" not in log, log

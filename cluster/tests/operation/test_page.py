@@ -1,0 +1,580 @@
+"""The page of the admin port, in Chromium, with a real cluster and the data of real clients.
+
+Every test also fails if the page logs an error, breaks its Content-Security-Policy or asks another host.
+"""
+
+import itertools
+import json
+import re
+import subprocess
+import time
+from urllib.parse import quote
+
+import confluent_kafka
+import pytest
+from playwright.sync_api import expect
+
+from amqp_client import Client, bodies
+from bench.costs import commit, committed, create_topics
+from bench.open_pages import POLLS, POLL_SECONDS
+from browser import SECONDS, address, chromium, new_tab
+from clients import CODECS, Confluent
+from clusters import follower, kafka_ports
+from keys import admin_token, key_file
+from nodes import ClusterError, ephemeral_cluster, require_binary, wait_until
+from port_blocks import next_offset
+from wire import Connection, batch, create_topic, produce_to_leader
+
+HTML = '<img src="x" onerror="alert(1)"><b>&amp;'
+# Time of the first record in the topic "orders", in seconds since 1970. Each further record is one second later.
+BEGINNING = int(time.time()) // 60 * 60 - 3600
+ORDERS = 120
+# Notes the page's timer, so that a test can make the page poll at once.
+NOTE_TIMER = """{
+    const real = setInterval;
+    window.setInterval = (poll, milliseconds) => {
+        window.timer = { poll, milliseconds };
+        return real(poll, milliseconds);
+    };
+}"""
+# One worker runs all of these tests, so that they share a cluster and a browser.
+pytestmark = [pytest.mark.slow(seconds=30), pytest.mark.xdist_group("page")]
+
+expect.set_options(timeout=SECONDS * 1000)
+
+
+def time_of_order(number):
+    return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(BEGINNING + number))
+
+
+def produce(cluster, topic, *records, **settings):
+    """Writes `records`, each a dictionary with arguments of confluent-kafka's `produce`."""
+    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, **settings})
+    for record in records:
+        producer.produce(topic, **record)
+    assert producer.flush(SECONDS) == 0
+
+
+@pytest.fixture(scope="module")
+def own_cluster():
+    cluster = ephemeral_cluster("test-page", next_offset(), require_binary())
+    try:
+        create_topic(kafka_ports(cluster), "orders", 1)
+        produce(cluster, "orders", *({"key": f"key-{n}", "value": json.dumps({"order": n}),
+                                      "timestamp": 1000 * (BEGINNING + n)} for n in range(ORDERS)))
+        yield cluster
+    finally:
+        cluster.delete()
+
+
+@pytest.fixture
+def cluster(own_cluster):
+    """A cluster for this file alone, so that the tests know all of its topics. All nodes are ready."""
+    for node in own_cluster.nodes:
+        node.start()
+    own_cluster.wait_ready(60)
+    return own_cluster
+
+
+class Tab:
+    """A browser tab. It collects the requests of the page, and everything that the page does wrong."""
+
+    def __init__(self, browser):
+        self.page = new_tab(browser, timezone_id="UTC")
+        self.page.add_init_script(NOTE_TIMER)
+        self.node, self.problems, self.requests = None, [], []
+        self.page.on("pageerror", lambda error: self.problems.append(error.stack))
+        self.page.on("dialog", lambda dialog: self.problems.append(f"a script has opened {dialog.message}"))
+        self.page.on("console", self.note_message)
+        self.page.on("request", self.note_request)
+
+    def note_message(self, message):
+        # Chromium logs each failed request. The page shows those of the API itself. Chromium also asks for the icon
+        # whenever the address changes, even if the node is dead.
+        url = message.location["url"]
+        is_expected = "/api/v1/" in url or (url.endswith("/icon.svg") and "net::ERR_CONNECTION" in message.text)
+        if not (message.text.startswith("Failed to load resource") and is_expected):
+            self.problems.append(message.text)
+
+    def note_request(self, request):
+        self.requests.append(request)
+        if not request.url.startswith(f"http://{self.node.admin}/"):
+            self.problems.append(f"a request to {request.url}")
+
+    def open(self, node, view=""):
+        if node is not self.node:
+            self.page.goto("about:blank")
+        self.node = node
+        return self.page.goto(address(node, view))
+
+    def poll(self):
+        self.page.evaluate("timer.poll()")
+
+    def sees(self, selector, *texts):
+        """Lets the page poll until one element that matches `selector` contains all `texts`. Returns the element."""
+        found = self.page.locator(selector).filter(visible=True)
+        for text in texts:
+            found = found.filter(has_text=re.compile(re.escape(text)) if isinstance(text, str) else text)
+
+        def is_there():
+            try:
+                expect(found.first).to_be_visible(timeout=200)
+            except AssertionError:
+                self.poll()
+                return False
+            return True
+
+        try:
+            wait_until(is_there, SECONDS, f"{selector} with {texts}")
+        except ClusterError as error:
+            pytest.fail(f"{error}; the page says:\n{self.page.inner_text('body')[:3000]}")
+        return found.first
+
+    def press(self, name, within="main"):
+        self.page.locator(within).get_by_role("button", name=name, exact=True).click()
+
+    def choose(self, name):
+        """Chooses an action in the view's menu."""
+        self.page.locator(".menu summary").click()
+        self.press(name)
+
+    def answer(self, confirm, **fields):
+        """Fills in the open question and confirms it. It gets the admin token if it asks for one."""
+        form = self.page.locator("dialog form")
+        form.wait_for()
+        if form.locator("[name=token]").count():
+            fields.setdefault("token", admin_token(self.node.cluster))
+        for name, value in fields.items():
+            form.locator(f"[name={name}]").fill(value)
+        self.press(confirm, "dialog")
+
+    def find(self, way, text):
+        self.press(way)
+        self.page.get_by_label(way, exact=True).fill(text)
+        self.press("Find")
+
+    def shows_offsets(self, offsets):
+        expect(self.page.locator(".messages tbody td:first-child")).to_have_text([str(n) for n in offsets])
+
+
+@pytest.fixture(scope="module")
+def shared_tab():
+    with chromium() as browser:
+        yield Tab(browser)
+
+
+@pytest.fixture
+def tab(shared_tab):
+    """The tab, without a token. A new one for each test would take a second."""
+    yield shared_tab
+    page, problems = shared_tab.page, shared_tab.problems
+    page.evaluate("location.host && sessionStorage.clear()")
+    page.goto("about:blank")
+    shared_tab.node, shared_tab.problems, shared_tab.requests = None, [], []
+    assert not problems
+
+
+def read_token(cluster):
+    command = [cluster.binary, "token", "--key-file", key_file(cluster), "--read-only"]
+    return subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
+
+
+def topic_names(node):
+    return [topic["name"] for topic in node.status()["topics"]]
+
+
+def test_each_view_shows_real_data_and_fits_a_phone(cluster, tab):
+    leader = cluster.leader()
+    with Connection(leader.kafka_port) as connection:
+        commit(connection, "billing", "orders", 1, 20)
+    with Client(leader.amqp_port, client_properties={"connection_name": "mailer"}) as amqp, \
+            Client(leader.amqp_port, client_properties={"connection_name": "archiver"}):
+        amqp.channel.queue_declare("emails", durable=True, arguments={"x-max-length": 77})
+        amqp.publish("emails", b"first", b"second", b"third")
+        amqp.channel.basic_qos(prefetch_count=1)
+        amqp.channel.basic_consume("emails", lambda *_: None, consumer_tag="worker-7")
+        views = {
+            "overview": [(".verdict.ok", f"Node {leader.number} leads"), ("tr", f"Node {leader.number}", "Leader")],
+            "topics": [("tr", re.compile(f"^orders1{ORDERS}"))],
+            "topic?name=orders": [("tr", "key-119", '{"order": 119}')],
+            "topic?name=orders&tab=partitions": [("tr", re.compile(f"^00{ORDERS}{ORDERS}.*3 of 3"))],
+            "topic?name=orders&tab=traffic": [(".chart", "Bytes a second")],
+            "topic?name=orders&tab=groups": [("tr", "billing", "100")],
+            "topic?name=orders&tab=settings": [("tr", "cleanup.policy", "delete")],
+            "queues": [("tr", re.compile("^emails21"))],
+            "queue?name=emails": [("tr", "third")],
+            "queue?name=emails&tab=traffic": [(".figures div", re.compile("^In3$"))],
+            "queue?name=emails&tab=consumers": [("tr", "mailer", "worker-7")],
+            "queue?name=emails&tab=settings": [("dl", "x-max-length77")],
+            "groups": [("tr", "billing", "orders", "100", "No consumers")],
+            "group?name=billing": [(".notice", "100 messages wait"), ("tr", f"orders020{ORDERS}100")],
+            "connections": [("tbody", re.compile(f"archiverAMQP.*mailerAMQP.*Node {leader.number}"))],
+            "trace?topic=orders&offset=7": [(".verdict.ok", "3 of 3 nodes"), ("pre", '"order": 7')],
+        }
+        node, size = follower(cluster), tab.page.viewport_size
+        policy = tab.open(node).headers["content-security-policy"]
+        assert "default-src 'self'" in policy and "unsafe" not in policy
+        for view, expected in views.items():
+            tab.open(node, view)
+            for selector, *texts in expected:
+                tab.sees(selector, *texts)
+            tab.page.set_viewport_size({"width": 360, "height": 740})
+            assert tab.page.evaluate("document.documentElement.scrollWidth") <= 360, view
+            tab.page.set_viewport_size(size)
+
+
+def test_rates_and_the_time_to_catch_up_come_from_counters(cluster, tab):
+    create_topic(kafka_ports(cluster), "backlog", 1)
+    produce(cluster, "backlog", *[{"value": "old", "timestamp": 1000 * BEGINNING}] * 1000)
+    leader = cluster.leader()
+    with Connection(leader.kafka_port) as connection:
+        commit(connection, "slow", "backlog", 1, 1)
+        tab.open(leader, "group?name=slow")
+        tab.sees(".notice", "No consumers", "999 messages wait")
+        commit(connection, "slow", "backlog", 1, 500)
+    tab.sees(".notice", re.compile(r"Catches up in \d"), "500 messages wait")
+
+
+def test_the_overview_names_a_group_that_falls_behind(cluster, tab):
+    create_topic(kafka_ports(cluster), "flood", 1)
+    produce(cluster, "flood", *[{"value": "old", "timestamp": 1000 * BEGINNING}] * 2000)
+    leader, rounds = cluster.leader(), itertools.count(1)
+
+    def pass_three_seconds(route):
+        """The page judges a group after ten seconds. Only the time in the answer is changed, to get there sooner."""
+        number = next(rounds)
+        produce_to_leader(kafka_ports(cluster), "flood", 0, batch([b"new"] * 10))
+        commit(connection, "drowning", "flood", 1, number)
+        route.fulfill(json={**route.fetch().json(), "time": 3000 * number})
+
+    with Connection(leader.kafka_port) as connection:
+        tab.page.route("**/api/v1/groups?*", pass_three_seconds)
+        try:
+            tab.open(leader)
+            tab.sees(".verdict.warning", "1 backlog needs attention", "Group drowningFalling behind")
+        finally:
+            tab.page.unroute_all(behavior="wait")
+
+
+def test_messages_are_found_by_offset_time_key_and_text(cluster, tab):
+    tab.open(follower(cluster), "topic?name=orders")
+    tab.shows_offsets(range(119, 69, -1))
+    tab.press("Older")
+    tab.shows_offsets(range(69, 19, -1))
+    tab.press("Oldest")
+    tab.shows_offsets(range(50))
+    tab.press("Newest")
+    tab.shows_offsets(range(119, 69, -1))
+    tab.find("Offset", "30")
+    tab.shows_offsets(range(30, 80))
+    tab.press("Newer")
+    tab.shows_offsets(range(80, 120))
+    tab.find("Time", time_of_order(115))
+    tab.shows_offsets(range(115, 120))
+    tab.find("Key", "key-11")
+    tab.shows_offsets([11])
+    tab.find("Text", '"order": 11')
+    tab.shows_offsets([*range(119, 109, -1), 11])
+
+
+def test_values_appear_live_as_json_text_or_hex_whatever_the_compression(cluster, tab):
+    create_topic(kafka_ports(cluster), "live", 1)
+    tab.open(follower(cluster), "topic?name=live")
+    tab.sees(".empty", "No messages")
+    tab.page.get_by_role("switch", name="Live").click()
+    for codec in CODECS:
+        produce(cluster, "live", {"value": f"packed with {codec} " * 20}, **{"compression.type": codec})
+        tab.sees("tbody tr:first-child", f"packed with {codec}")
+    produce(cluster, "live", {"value": '{"id":12345678901234567890,"tags":[]}'}, {"value": b"\x00\xffAB"})
+    tab.sees("tr", "00 ff 41 42").click()
+    tab.sees("aside pre", re.compile("000000  00 ff 41 42 +··AB"))
+    tab.shows_offsets(range(len(CODECS) + 1, -1, -1))
+    value = tab.page.locator("aside pre")
+    tab.sees("tr", "tags").click()
+    tab.sees("aside pre", "tags")
+    assert value.inner_text() == '{\n  "id": 12345678901234567890,\n  "tags": []\n}'
+    tab.press("Text", "aside")
+    expect(value).to_have_text('{"id":12345678901234567890,"tags":[]}')
+    tab.press("Hex")
+    expect(value).to_contain_text("7b 22 69 64")
+
+
+def test_json_that_is_cut_or_begins_with_blanks_is_shown(cluster, tab):
+    create_topic(kafka_ports(cluster), "odd", 1)
+    produce(cluster, "odd", {"value": json.dumps({"quotes": '"' * 200_000})}, {"value": " " * 200 + "{}"})
+    tab.open(cluster.leader(), "topic?name=odd&open=0-0")
+    tab.shows_offsets([1, 0])
+    tab.sees("aside h3", "first 256 KiB of 391 KiB")
+
+
+def test_a_change_needs_a_confirmation_and_the_admin_token(cluster, tab):
+    tab.open(follower(cluster), "topics")
+    tab.press("Create topic")
+    tab.answer("Create topic", name="fresh", partitions="2", token="")
+    expect(tab.page.locator("dialog [name=token]")).to_be_focused()
+    tab.answer("Create topic", token="admin-" + "0" * 64)
+    tab.sees("dialog [role=alert]", "not a token of this cluster")
+    tab.answer("Create topic", token=read_token(cluster))
+    tab.sees("dialog [role=alert]", "may only read")
+    assert all(request.method == "GET" for request in tab.requests)
+    tab.answer("Create topic")
+    tab.sees("h1", "fresh")
+    assert "fresh" in topic_names(cluster.leader())
+
+    tab.sees(".tabs a", "Settings").click()
+    tab.press("Change retention.ms")
+    tab.answer("Change setting", value="soon")
+    tab.sees("dialog [role=alert]", "soon")
+    tab.answer("Change setting", value="7200000")
+    tab.sees(".figures div", "Retention2 h")
+    tab.choose("Add partitions")
+    tab.answer("Add partitions", partitions="5")
+    tab.sees(".tabs a", "Partitions5")
+
+    tab.choose("Delete topic")
+    tab.answer("Delete topic", name="other")
+    tab.sees("dialog [role=alert]", "The name is")
+    tab.press("Cancel", "dialog")
+    assert "fresh" in topic_names(cluster.leader())
+    tab.choose("Delete topic")
+    tab.answer("Delete topic", name="fresh")
+    tab.sees(".toast", "is deleted")
+    assert "fresh" not in topic_names(cluster.leader())
+    assert not any(admin_token(cluster) in request.url for request in tab.requests)
+
+
+def test_a_message_is_sent_found_and_traced(cluster, tab):
+    create_topic(kafka_ports(cluster), "greetings", 3)
+    tab.open(follower(cluster), "topic?name=greetings")
+    tab.press("Send message")
+    tab.answer("Send message", key="zoë", value="grüezi", partition="2", headers="from=page")
+    tab.sees("aside", "partition 2", "grüezi", "zoë", "frompage")
+    assert Confluent().read(cluster.bootstrap, "greetings", 3, 1) == [(2, 0, "zoë".encode(), "grüezi".encode())]
+    tab.sees("aside a", "Trace").click()
+    tab.sees(".verdict.ok", "it has committed")
+    for node in cluster.nodes:
+        tab.sees(".copies li", f"Node {node.number}", "on disk")
+    tab.open(tab.node, "trace?topic=greetings&partition=2&offset=1")
+    tab.sees(".verdict.critical", "No committed message")
+
+    produce(cluster, "greetings", {"value": "once", "partition": 0}, **{"enable.idempotence": True})
+    tab.open(tab.node, "topic?name=greetings&open=0-0")
+    producer = re.search(r"id (\d+), epoch 0, sequence 0", tab.sees("aside dd", "sequence").inner_text())[1]
+    tab.open(tab.node, f"trace?topic=greetings&producer={producer}&epoch=0&sequence=0")
+    tab.sees(".notice.ok", "it has committed", "Trace offset 0")
+
+
+def test_the_trace_follows_a_transaction_that_is_aborted(cluster, tab):
+    create_topic(kafka_ports(cluster), "undone", 1)
+    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "undoer"})
+    producer.init_transactions(SECONDS)
+    producer.begin_transaction()
+    producer.produce("undone", "second thoughts")
+    assert producer.flush(SECONDS) == 0
+    tab.open(follower(cluster), "trace?topic=undone&offset=0")
+    tab.sees(".verdict.warning", "its transaction is open")
+    producer.abort_transaction(SECONDS)
+    tab.sees(".verdict.critical", "its transaction was aborted")
+
+
+def test_offsets_are_reset_after_a_preview(cluster, tab):
+    with Connection(cluster.leader().kafka_port) as connection:
+        commit(connection, "again", "orders", 1, 90)
+        tab.open(follower(cluster), "group?name=again")
+        tab.press("Reset offsets")
+        tab.page.get_by_label("Go on from").select_option("time")
+        tab.answer("Show new offsets", time=time_of_order(15))
+        tab.sees("dialog tr", "reads 75 again")
+        assert committed(connection, "again", "orders", 1) == {0: 90}
+        tab.answer("Reset offsets")
+        tab.sees(".notice", "105 messages wait")
+        assert committed(connection, "again", "orders", 1) == {0: 15}
+        tab.choose("Delete group")
+        tab.answer("Delete group", name="again")
+        tab.sees(".toast", "is deleted")
+        assert committed(connection, "again", "orders", 1) == {0: -1}
+
+
+def test_a_dead_letter_leads_to_its_queue_and_is_moved_back(cluster, tab):
+    with Client(cluster.leader().amqp_port) as amqp:
+        queue, dead = amqp.queue_with_dead_letters()
+        amqp.publish(queue, b"poison")
+        amqp.channel.basic_reject(amqp.take(queue).tag, requeue=False)
+        tab.open(follower(cluster), f"queue?name={dead}&live=1")
+        tab.sees("tr", "rejected", "poison").click()
+        tab.sees("aside .notice", "A consumer rejected it").get_by_role("link").click()
+        tab.sees("h1", queue)
+        tab.page.go_back()
+        tab.sees("h1", dead)
+        assert amqp.ready(dead) == 1
+        tab.sees(".button.primary", "Move dead letters back").click()
+        tab.answer("Move them back")
+        tab.sees(".toast", "1 message moved back")
+        assert bodies(amqp.drain(queue)) == [b"poison"]
+
+
+def test_a_queue_is_created_filled_purged_and_deleted(cluster, tab):
+    tab.open(follower(cluster), "queues")
+    tab.press("Create queue")
+    tab.answer("Create queue", name="by hand", rules="x-max-length=5")
+    with Client(cluster.leader().amqp_port) as amqp:
+        tab.press("Send message")
+        tab.answer("Send message", value="hello")
+        tab.sees("aside pre", "hello")
+        # The broker would refuse other arguments.
+        declared = amqp.channel.queue_declare("by hand", durable=True, arguments={"x-max-length": 5})
+        assert declared.method.message_count == 1
+        tab.choose("Purge queue")
+        tab.answer("Purge queue", name="by hand")
+        tab.sees(".toast", "1 message deleted")
+        assert amqp.ready("by hand") == 0
+        tab.choose("Delete queue")
+        tab.answer("Delete queue", name="by hand")
+        tab.sees(".toast", "is deleted")
+        assert not amqp.has_queue("by hand")
+
+
+def test_text_that_looks_like_html_is_shown_as_text(cluster, tab):
+    leader, name = cluster.leader(), quote(HTML, safe="")
+    create_topic(kafka_ports(cluster), "markup", 1)
+    produce(cluster, "markup", {"key": HTML, "value": HTML, "headers": {HTML: HTML}},
+            {"value": json.dumps({HTML.replace('"', "'"): "</pre><b>"})})
+    with Connection(leader.kafka_port) as connection:
+        commit(connection, HTML, "markup", 1, 0)
+    with Client(leader.amqp_port, client_properties={"connection_name": HTML}) as amqp:
+        amqp.channel.queue_declare(HTML, durable=True)
+        amqp.publish(HTML, HTML.encode(), headers={HTML: HTML})
+        amqp.channel.basic_consume(HTML, lambda *_: None, consumer_tag=HTML)
+        for view, selector, text in (
+                ("topic?name=markup&open=0-0", "aside dl", HTML * 2), ("topic?name=markup", "tr", HTML * 2),
+                ("topic?name=markup&open=0-1", "aside pre", "</pre><b>"), ("queues", "td", HTML),
+                (f"queue?name={name}&open=0-0", "aside dl", HTML * 2), ("groups", "td", HTML),
+                (f"queue?name={name}&tab=consumers", "tr", HTML * 2), (f"group?name={name}", "h1", HTML),
+                ("connections", "td", HTML), (f"topics?search={name}", ".empty", HTML),
+                (f"topic?name={name}", ".empty", HTML)):
+            tab.open(leader, view)
+            tab.sees(selector, text)
+            assert tab.page.locator("img, b").count() == 0, view
+
+
+def test_the_keyboard_reaches_a_message_and_polling_disturbs_nothing(cluster, tab):
+    page, keys = tab.page, tab.page.keyboard
+    tab.open(follower(cluster), "topics")
+    tab.sees("tr", "orders")
+    keys.press("/")
+    keys.type("orde")
+    expect(page.locator("tbody tr")).to_have_count(1)
+    keys.press("ArrowDown")
+    keys.press("Enter")
+    tab.shows_offsets(range(119, 69, -1))
+    keys.press("/")
+    for key in ("ArrowDown", "ArrowDown", "Enter"):
+        keys.press(key)
+    tab.sees("aside pre", '"order": 118')
+    keys.press("Escape")
+    expect(page.locator("aside")).to_have_count(0)
+    expect(page.get_by_role("link", name="118")).to_be_focused()
+
+    keys.press("/")
+    keys.type("half a wo")
+    page.evaluate("scrollTo(0, 300)")
+    create_topic(kafka_ports(cluster), "news", 1)
+    tab.sees("nav a", f"Topics{len(topic_names(cluster.leader()))}")
+    assert page.evaluate("[document.activeElement.value, scrollY]") == ["half a wo", 300]
+
+    # A new row appears above the selected one.
+    tab.open(tab.node, "topics")
+    tab.sees("td a", "orders").evaluate("link => { link.focus(); getSelection().selectAllChildren(link); }")
+    create_topic(kafka_ports(cluster), "a-first", 1)
+    tab.sees("tbody tr:first-child", "a-first")
+    assert page.evaluate("[document.activeElement.text, String(getSelection())]") == ["orders", "orders"]
+
+
+def test_a_page_polls_what_the_benchmark_replays_and_nothing_while_hidden(cluster, tab):
+    def asked():
+        # The answer to this request comes after the events of all earlier ones.
+        tab.page.evaluate("fetch('health/live').then(response => response.text())")
+        return {request.url.partition("/api/v1/")[2] for request in tab.requests} - {""}
+
+    for view, polls in POLLS.items():
+        tab.open(cluster.nodes[0], view.format(topic="orders"))
+        expected = {path.format(topic="orders", end=ORDERS) for path in polls}
+
+        def polls_as_expected():
+            tab.requests.clear()
+            tab.poll()
+            return asked() == expected
+
+        wait_until(polls_as_expected, SECONDS, f"{view} to ask for {expected}")
+    assert tab.page.evaluate("timer.milliseconds") == POLL_SECONDS * 1000
+    # Chromium without a window never hides a tab.
+    tab.page.evaluate("Object.defineProperty(document, 'hidden', { value: true, configurable: true })")
+    asked()
+    tab.requests.clear()
+    for _ in range(3):
+        tab.poll()
+    assert asked() == set()
+    tab.page.evaluate("delete document.hidden; document.dispatchEvent(new Event('visibilitychange'))")
+    wait_until(asked, SECONDS, "the page to poll again")
+
+
+def test_a_cluster_with_closed_reads_asks_for_a_token(new_cluster, tab):
+    closed = new_cluster(nodes=1)
+    closed.kill_all()
+    closed.serve_options += ["--admin-open-reads", "false"]
+    closed.nodes[0].start()
+    wait_until(closed.nodes[0].ready, SECONDS, "the node to be ready")
+    tab.open(closed.nodes[0])
+    tab.press("Enter a token")
+    tab.answer("Use token", token=read_token(closed))
+    tab.sees(".verdict", "Node 1 leads")
+    tab.press("Forget read token", "header.side")
+    tab.sees(".empty", "nothing without a token")
+
+
+def test_leadership_is_handed_over_and_nodes_die_while_the_page_is_open(cluster, tab):
+    old = cluster.leader()
+    own, new = (node for node in cluster.nodes if node is not old)
+    tab.open(own)
+    tab.press(f"Make leader: node {new.number}")
+    tab.answer("Hand over")
+    tab.sees(".verdict.ok", f"Node {new.number} leads")
+    assert cluster.leader() is new
+
+    old.kill()
+    tab.sees(".verdict.warning", f"Node {old.number} does not answer", "One more failure", "cluster remove")
+    tab.sees("tr", f"Node {old.number}", old.bootstrap, "No answer since")
+    tab.open(own, "trace?topic=orders&offset=7")
+    tab.sees(".copies li", f"Node {old.number}", "no answer")
+
+    new.kill()
+    tab.open(own)
+    verdict = tab.sees(".verdict.critical", "No node leads", "Start the missing nodes")
+    assert "cluster remove" not in verdict.inner_text()
+    tab.open(own, "topic?name=orders")
+    tab.sees("[role=alert] .critical", "may be out of date")
+    tab.sees("tr", "key-119")
+
+    own.kill()
+    tab.sees("[role=alert]", f"Node {own.number}, which serves this page, does not answer")
+    tab.open(own)
+    tab.sees(".stale", "Nodes")
+    assert tab.page.locator(".verdict").count() == 1
+    expect(tab.sees("[role=alert] a", f"Node {new.number}")).to_have_attribute("href", address(new))
+    for node in cluster.nodes:
+        node.start()
+    tab.sees(".verdict.ok")
+    expect(tab.page.get_by_role("alert")).to_be_empty()
+
+
+def test_ten_thousand_topics_are_paged_and_searched(new_cluster, tab):
+    large = new_cluster(nodes=1)
+    for first in range(0, 10_000, 1000):
+        create_topics(kafka_ports(large), [f"t-{number:04}" for number in range(first, first + 1000)], 1)
+    names = tab.page.locator("tbody td:first-child")
+    tab.open(large.nodes[0], "topics")
+    tab.sees("nav", "1–50 of 10,000")
+    tab.press("Next")
+    expect(names).to_have_text([f"t-{number:04}" for number in range(50, 100)])
+    tab.page.get_by_label("Search topics").fill("t-999")
+    expect(names).to_have_text([f"t-{number}" for number in range(9990, 10_000)])

@@ -1,0 +1,126 @@
+"""The image and the compose file, as far as they can be checked without a container engine."""
+
+import json
+import os
+import re
+import shlex
+import subprocess
+import sys
+import uuid
+from pathlib import Path
+
+import pytest
+import yaml
+
+from nodes import REPOSITORY
+
+DOCKER = REPOSITORY / "docker"
+JAIL = Path(__file__).resolve().parent / "jail.py"
+pytestmark = [pytest.mark.slow(seconds=30), pytest.mark.xdist_group("packages")]
+NODES = ("node1", "node2", "node3")
+
+
+def instructions():
+    """(stage, instruction, words) of the Dockerfile, continued lines joined."""
+    text = re.sub(r"^#.*\n", "", (DOCKER / "Dockerfile").read_text(), flags=re.MULTILINE).replace("\\\n", " ")
+    stage = 0
+    for line in filter(None, text.splitlines()):
+        instruction, words = line.split(maxsplit=1)
+        stage += instruction == "FROM"
+        yield stage, instruction, words.strip()
+
+
+def image():
+    """Instructions of the last stage, as {instruction: words}. ENV has a dictionary of all variables."""
+    last = max(stage for stage, _, _ in instructions())
+    found = {"ENV": {}}
+    for stage, instruction, words in instructions():
+        if stage == last and instruction == "ENV":
+            name, value = words.split("=", 1)
+            found["ENV"][name] = value
+        elif stage == last:
+            found[instruction] = words
+    return found
+
+
+def in_exec_form(words):
+    """Words of a command in exec form, which no shell splits."""
+    return json.loads(words[words.index("["):])
+
+
+def compose():
+    text = (DOCKER / "compose.yaml").read_text().replace("${HOLDFAST_CLUSTER_ID:-}", str(uuid.uuid4()))
+    return yaml.safe_load(text)
+
+
+@pytest.fixture
+def static_binary(packages):
+    """The image's binary. docker/package links this build's objects with the Dockerfile's flags."""
+    return packages.files / "usr" / "bin" / "holdfast"
+
+
+def test_the_image_is_a_static_binary_and_runs_as_a_user(static_binary):
+    build = " ".join(words for stage, instruction, words in instructions() if stage == 1 and instruction == "RUN")
+    assert "--static-swift-stdlib -Xswiftc -static-executable --product holdfast" in build
+    assert "-Xlinker --icf=safe" in build
+    stated = image()
+    assert stated["FROM"] == "scratch" and "RUN" not in stated, "there is no shell in the image"
+    assert re.fullmatch(r"[1-9]\d*:[1-9]\d*", stated["USER"])
+    # A dynamically linked program would have these two program headers.
+    kinds = subprocess.run(["readelf", "-lW", static_binary], capture_output=True, text=True, check=True).stdout
+    assert "INTERP" not in kinds and "DYNAMIC" not in kinds
+    assert static_binary.stat().st_size < 24 << 20
+
+
+def test_compose_and_image_agree():
+    stated, services = image(), compose()["services"]
+    volume = stated["VOLUME"]
+    for number, name in enumerate(NODES, 1):
+        node, form = services[name], services[f"format{number}"]
+        assert node["environment"]["HOLDFAST_NODE_ID"] == str(number) and f"--node-id={number}" in form["command"]
+        assert node["volumes"] == form["volumes"][:1] == [f"data{number}:{volume}"]
+        if number > 1:
+            assert form["volumes"][1:] == ["data1:/first:ro"]
+            assert form["depends_on"] == {"format1": {"condition": "service_completed_successfully"}}
+        assert form["profiles"], "format must not run unless it is named"
+        assert f"--peers={node['environment']['HOLDFAST_PEERS']}" in form["command"]
+        assert {"read_only": True, "cap_drop": ["ALL"]}.items() <= node.items()
+        published = [port.rpartition(":")[2] for port in node["ports"]]
+        assert set(published) <= set(stated["EXPOSE"].split())
+        assert f"{node['environment']['HOLDFAST_KAFKA_ADVERTISE']}:9092" in node["ports"]
+    assert set(compose()["volumes"]) == {"data1", "data2", "data3"}
+    assert compose()["x-cluster-id"] != compose()["x-cluster-id"], "the file has no constant cluster id"
+
+
+def test_three_nodes_run_with_nothing_but_the_image(static_binary, scratch):
+    """First start, health, names, clients, a restart and a clean stop, in roots that hold only what the image holds."""
+    namespaces = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child"]
+    if subprocess.run([*namespaces, "true"], capture_output=True).returncode != 0:
+        pytest.skip("namespaces cannot be made here: that takes root")
+    stated, services = image(), compose()["services"]
+    plan = {
+        "binary": str(static_binary), "directory": str(scratch), "user": stated["USER"], "environment": stated["ENV"],
+        "entrypoint": in_exec_form(stated["ENTRYPOINT"]), "command": in_exec_form(stated["CMD"]),
+        "health": in_exec_form(stated["HEALTHCHECK"]),
+        "nodes": {name: {"environment": services[name]["environment"],
+                         "format": services[name.replace("node", "format")]["command"]} for name in NODES},
+    }
+    done = subprocess.run([*namespaces, sys.executable, str(JAIL)], input=json.dumps(plan), capture_output=True,
+                          text=True, timeout=200)
+    assert done.returncode == 0, done.stderr
+
+
+def test_docker_accepts_the_compose_file():
+    for command in ("docker compose", "docker-compose"):
+        try:
+            version = subprocess.run([*shlex.split(command), "version", "--short"], capture_output=True, text=True,
+                                     check=True).stdout
+        except (OSError, subprocess.CalledProcessError):
+            continue
+        if int(version.lstrip("v").split(".")[0]) >= 2:
+            break
+    else:
+        pytest.skip("there is no docker compose 2 on this machine to check the file with")
+    done = subprocess.run([*shlex.split(command), "-f", str(DOCKER / "compose.yaml"), "config", "--quiet"],
+                          capture_output=True, text=True, env={**os.environ})
+    assert done.returncode == 0, done.stderr

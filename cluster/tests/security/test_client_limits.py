@@ -1,0 +1,107 @@
+"""No client holds up a node or fills it: compressed batches, silent connections, unread answers, guessed users."""
+
+import struct
+import time
+from contextlib import ExitStack
+
+import pytest
+from kafka.record import MemoryRecordsBuilder
+
+from certificates import SASL, SSL, secure_options
+from clusters import neighbour, total_metric
+from commands import run
+from nodes import wait_until
+from wire import FETCH, NO_ERROR, PRODUCE, Connection, batch, fetch_body, produce_body, read_produce, string, until
+from test_access import certificates, client_certificate, write  # noqa: F401
+
+SASL_HANDSHAKE, SASL_AUTHENTICATE = 17, 36
+GZIP = 1
+
+
+def dropped(cluster, reason):
+    return total_metric(cluster, f'holdfast_dropped_connections_total{{reason="{reason}"}}')
+
+
+@pytest.mark.slow
+def test_compressed_batches_do_not_depose_the_leader(cluster, topic):
+    """A client sends 1 MB to a compacted topic. Decompressed, it is 1 GB."""
+    name, count = topic(), 64
+    code, _, error = run("topic", "configure", name, "cleanup.policy=compact", "min.compaction.lag.ms=86400000",
+                         "--bootstrap", cluster.bootstrap)
+    assert code == 0, error
+    builder = MemoryRecordsBuilder(magic=2, compression_type=GZIP, batch_size=1 << 25)
+    builder.append(timestamp=int(time.time() * 1000), key=b"key", value=bytes((16 << 20) - 100))
+    builder.close()
+    body = produce_body(name, 0, builder.buffer())
+    with neighbour(cluster, topic()) as port, Connection(port, seconds=120) as connection:
+        connection.send(b"".join(connection.frame(PRODUCE, 7, body) for _ in range(count)))
+        for offset in range(count):
+            connection.correlation = offset + 1
+            assert read_produce(connection.receive()) == (NO_ERROR, offset)
+    assert total_metric(cluster, "holdfast_loop_turn_seconds_count") >= count
+
+
+@pytest.mark.slow
+def test_a_silent_client_is_disconnected(new_cluster):
+    cluster = new_cluster(nodes=1, serve_options=("--connections-max-idle-ms", "1000"))
+    with Connection(cluster.nodes[0].kafka_port, seconds=30) as connection:
+        assert connection.wait_closed() == b""
+    assert dropped(cluster, "silent") == 1
+
+
+@pytest.mark.slow
+def test_secure_ports_work_alone_and_share_the_limit_of_a_host(new_cluster, certificates):  # noqa: F811
+    cluster = new_cluster(nodes=1, serve_options=(
+        "--plain-listener", "false", "--max-connections-per-host", "4", *secure_options(certificates)))
+    port = cluster.nodes[0].kafka_port
+    with pytest.raises(ConnectionRefusedError):
+        Connection(port)
+    with ExitStack() as stack:
+        for _ in range(4):
+            assert stack.enter_context(Connection(port + SASL)).api_versions()
+        for door in (SASL, SSL):
+            assert stack.enter_context(Connection(port + door)).wait_closed() == b""
+        assert dropped(cluster, "host") == 2
+    assert cluster.nodes[0].log_tail(100).count("max-connections-per-host") == 1
+    settings = {"bootstrap.servers": f"127.0.0.1:{port + SSL}", "security.protocol": "SSL"}
+    assert write(settings | client_certificate(certificates), "secure", [b"value"]) is None
+
+
+@pytest.mark.slow
+def test_clients_that_read_nothing_share_one_limit(new_cluster):
+    limit = 1 << 20
+    cluster = new_cluster(nodes=1, serve_options=("--unread-answer-bytes", str(limit)))
+    port = cluster.nodes[0].kafka_port
+    with Connection(port) as reader, ExitStack() as stack:
+        assert reader.create_topic("large", 1) == NO_ERROR
+        assert reader.produce("large", 0, batch([bytes(900_000)])) == (NO_ERROR, 0)
+        for _ in range(20):
+            deaf = stack.enter_context(Connection(port))
+            deaf.send(deaf.frame(FETCH, 4, fetch_body("large", 0, 0)) * 100)
+        wait_until(lambda: dropped(cluster, "unread")
+                   and total_metric(cluster, "holdfast_unread_answer_bytes") <= limit, 30,
+                   "the node to disconnect clients that read nothing")
+        assert len(reader.fetch("large", 0, 0)[2]) > 900_000
+
+
+def challenge(node, user):
+    """Salt and iterations with which a node answers the first message of a SCRAM login."""
+    def attempt():
+        with Connection(node.kafka_port + SASL) as connection:
+            connection.ask(SASL_HANDSHAKE, 1, string("SCRAM-SHA-256"))
+            message = f"n,,n={user},r=nonce".encode()
+            reader = connection.ask(SASL_AUTHENTICATE, 0, struct.pack(">i", len(message)) + message)
+            assert (reader.take("h"), reader.string()) == (NO_ERROR, None)
+            return reader.bytes().partition(b",")[2]
+
+    return until(30, "a challenge", attempt)
+
+
+@pytest.mark.slow
+def test_the_salt_of_an_unknown_user_depends_on_the_cluster_alone(new_cluster):
+    ours, other = (new_cluster(nodes=count, serve_options=("--sasl-port-offset", str(SASL))) for count in (3, 1))
+    first = challenge(ours.nodes[0], "nobody")
+    ours.nodes[0].kill()
+    ours.nodes[0].start()
+    assert {challenge(node, "nobody") for node in ours.nodes} == {first}
+    assert challenge(other.nodes[0], "nobody") != first

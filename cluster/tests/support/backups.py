@@ -1,0 +1,28 @@
+"""Restores backups into new clusters."""
+
+import re
+
+from commands import holdfast
+
+SEGMENTS = ("--segment-bytes", str(1 << 20))
+SMALL = {"format_options": SEGMENTS,
+         "serve_options": (*SEGMENTS, "--max-request-bytes", str(1 << 20), "--cache-bytes", str(1 << 20))}
+
+
+def restore(cluster, backup, data, *flags, node=1, code=0):
+    return holdfast(cluster, "restore", "--from", backup, "--data", data, "--node-id", node, "--peers",
+                    cluster.shape.address_list("peer"), *SEGMENTS, *flags, code=code)
+
+
+def cluster_id(output):
+    return re.search(r"for node \d+ of cluster (\S+)", output)[1]
+
+
+def restored(new_cluster, backup, nodes, *flags):
+    def prepare(cluster):
+        for node in cluster.nodes:
+            node.directory.mkdir()
+            cluster.shape.cluster_id = cluster_id(restore(cluster, backup, node.data, *flags, node=node.number))
+            cluster.shape.formatted.append(node.number)
+
+    return new_cluster(nodes=nodes, prepare=prepare, **SMALL)

@@ -1,0 +1,48 @@
+"""Looks at a running cluster: its addresses, its metrics, and whether its other clients are disturbed."""
+
+from contextlib import contextmanager
+
+from wire import NO_ERROR, Connection, batch, leader_port
+
+
+def kafka_ports(cluster):
+    return [node.kafka_port for node in cluster.running()]
+
+
+def follower(cluster):
+    leader = cluster.wait_ready(60, cluster.running())
+    return next(node for node in cluster.running() if node is not leader)
+
+
+def addresses(cluster, offset):
+    return ",".join(f"{node.host}:{node.kafka_port + offset}" for node in cluster.nodes)
+
+
+def metric(node, name):
+    lines = node.get("/metrics")[1].decode().splitlines()
+    return next((float(line.split()[1]) for line in lines if line.startswith(name + " ")), None)
+
+
+def total_metric(cluster, name):
+    """Sum of a metric over all nodes, because the leader may change."""
+    lines = [line for node in cluster.nodes for line in node.get("/metrics")[1].decode().splitlines()]
+    return sum(float(line.split()[1]) for line in lines if line.startswith(name + " "))
+
+
+@contextmanager
+def neighbour(cluster, topic):
+    """Yields the leader's Kafka port, and checks afterwards that other clients have noticed nothing.
+
+    An old connection and a new one work, nothing else was stored in `topic`, and there was no election.
+    """
+    port = leader_port(kafka_ports(cluster), topic)
+    term = cluster.leader().status()["term"]
+    with Connection(port) as old:
+        error, base = old.produce(topic, 0, batch([b"before"]))
+        assert error == NO_ERROR
+        yield port
+        assert old.produce(topic, 0, batch([b"after"])) == (NO_ERROR, base + 1)
+        with Connection(port) as fresh:
+            assert fresh.produce(topic, 0, batch([b"fresh"])) == (NO_ERROR, base + 2)
+    assert len(cluster.running()) == len(cluster.nodes), "a node ended"
+    assert cluster.leader().status()["term"] == term, "an election took place"

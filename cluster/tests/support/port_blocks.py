@@ -1,0 +1,24 @@
+"""Ports for the clusters of tests. Each worker of pytest has a range of its own."""
+
+import itertools
+import os
+
+from ports import BLOCK, FIRST_PORT
+
+# The default ends below the ports that Linux gives to outgoing connections. Two runs at once need different ranges.
+_FIRST, _END = (int(port) - FIRST_PORT for port in os.environ.get("CLUSTER_TEST_PORTS", "10000-32768").split("-"))
+_WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0")[2:])
+_SIZE = (_END - _FIRST) // int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", 1)) // BLOCK * BLOCK
+
+# Port offset of the worker's shared cluster.
+SHARED_OFFSET = _FIRST + _WORKER * _SIZE
+# The last two blocks are for `free_ports`, which takes the next block if one is in use.
+_offsets = itertools.cycle(range(SHARED_OFFSET + BLOCK, SHARED_OFFSET + _SIZE - 2 * BLOCK, BLOCK))
+
+
+def next_offset():
+    """Port offset for another cluster: the one that was not used for the longest time.
+
+    A client that an earlier test has left behind still connects to its old ports, and would write to the new nodes.
+    """
+    return next(_offsets)

@@ -1,0 +1,49 @@
+"""What incremental builds depend on. cluster/check-incremental tries real edits, which takes too long for a test."""
+
+import shutil
+
+import pytest
+
+from builds import RELEASE, copy_package
+from nodes import REPOSITORY
+
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("builds")]
+
+
+@pytest.fixture(scope="module")
+def dependencies():
+    return RELEASE.dependencies()
+
+
+def test_each_target_lists_the_dependencies_of_its_dependencies(dependencies):
+    assert "Raft" in dependencies["KafkaGateway"]
+    for name, direct in dependencies.items():
+        assert set().union(*(dependencies[other] for other in direct)) - {"CPage"} <= direct, name
+
+
+def test_no_swift_module_depends_on_the_page_or_on_a_program_that_contains_it(dependencies):
+    assert [name for name, direct in dependencies.items() if direct & {"CPage", "holdfast"}] == ["CPageAccess"]
+
+
+def test_the_program_has_no_simulator_and_tests_of_the_log_need_no_gateway(dependencies):
+    assert not dependencies["holdfast"] & {"Simulator", "SimulatedIO"}
+    assert not dependencies["LogStoreTests"] & {"Node", "GatewayCore"}
+
+
+def test_only_a_changed_header_of_a_system_library_changes_the_options(scratch):
+    build, options = RELEASE.of_copy(scratch), []
+    for path in ("Sources/Raft/Raft.swift", "Sources/Server/Server.docc/Changelog.md", "Sources/COpenSSL/shim.h"):
+        copy_package(scratch, {path: "changed"})
+        options.append(build.command("build"))
+    assert options[0] == options[1] != options[2]
+
+
+def test_a_copy_of_the_package_follows_the_sources_and_keeps_unchanged_files(scratch):
+    kept, added = scratch / "Package.swift", "Sources/Raft/Added.swift"
+    copy_package(scratch, {added: "", "Sources/Raft/Raft.swift": ""})
+    written = kept.stat().st_mtime_ns
+    shutil.rmtree(scratch / "Sources" / "Bytes")
+    copy_package(scratch)
+    assert kept.stat().st_mtime_ns == written and not (scratch / added).exists()
+    for path in ("Sources/Raft/Raft.swift", "Sources/Bytes/ByteSlice.swift"):
+        assert (scratch / path).read_bytes() == (REPOSITORY / path).read_bytes()

@@ -1,0 +1,49 @@
+"""Runs every fuzz target on its seeds and on the saved inputs. cluster/fuzz searches for new inputs."""
+
+import re
+import subprocess
+import zipfile
+
+import pytest
+
+from fuzz.main import PLANTED, SAVED, named_in_sources
+from nodes import REPOSITORY
+
+# Seconds allowed, with the build of the targets.
+SECONDS = 2400
+
+
+def fuzz(*words):
+    done = subprocess.run([REPOSITORY / "cluster" / "fuzz", *words], capture_output=True, text=True, timeout=SECONDS)
+    return done.returncode, done.stdout, done.stderr
+
+
+@pytest.mark.test_build
+@pytest.mark.timeout(SECONDS)
+def test_no_saved_input_is_a_finding():
+    code, table, errors = fuzz("--saved")
+    assert code == 0, f"{table}\n{errors}"
+    ran = {name: int(count.replace(",", "")) for name, count in re.findall(r"^(\S+) +([\d,]+) .* -$", table, re.M)}
+    assert sorted([*ran, PLANTED]) == named_in_sources(), table
+    archives = list(SAVED.glob("*.zip"))
+    assert len(archives) >= 20
+    for path in archives:
+        with zipfile.ZipFile(path) as archive:
+            assert ran[path.stem] > len(archive.namelist()), table
+
+
+@pytest.mark.test_build
+@pytest.mark.timeout(SECONDS)
+def test_a_saved_input_that_traps_is_reported(scratch):
+    with zipfile.ZipFile(scratch / f"{PLANTED}.zip", "w") as archive:
+        archive.writestr("trap", b".f.u.z.!")
+    code, table, errors = fuzz("--saved", scratch, "--target", PLANTED)
+    assert code == 1 and "broken promise: planted" in table, f"{table}\n{errors}"
+    assert (REPOSITORY / re.search(r"--replay (\S+)", table)[1]).read_bytes() == b".f.u.z.!"
+
+
+@pytest.mark.parametrize("words", [("--target", "nosuch"), ("--target", "json", "--replay", "nosuch"),
+                                   ("--saved", "nosuch")])
+def test_a_wrong_name_is_refused_before_anything_is_built(words):
+    code, _, errors = fuzz(*words)
+    assert code == 2 and "nosuch" in errors and "building" not in errors

@@ -1,0 +1,89 @@
+"""The commands in cluster/."""
+
+import os
+import subprocess
+
+import pytest
+
+from nodes import REPOSITORY, free_ports
+from port_blocks import next_offset
+from ports import KINDS
+
+COMMANDS = sorted(path for path in (REPOSITORY / "cluster").iterdir() if path.is_file() and not path.suffix)
+
+
+@pytest.mark.slow
+def test_scripts_refuse_wrong_arguments_by_name():
+    for script in ("up", "down", "status", "kill", "start", "demo", "bench", "screenshots", "test", "fuzz", "planted",
+                   "check-incremental"):
+        command = str(REPOSITORY / "cluster" / script)
+        node = ["1"] if script in ("kill", "start") else []
+        done = subprocess.run([command, *node, "--no-such-flag"], capture_output=True, text=True, timeout=60)
+        assert done.returncode == 2 and "--no-such-flag" in done.stderr, script
+        done = subprocess.run([command, "--help"], capture_output=True, text=True, timeout=60)
+        assert done.returncode == 0 and f"cluster/{script}" in done.stdout, script
+
+
+def test_the_readme_names_every_command_and_folder():
+    text = (REPOSITORY / "cluster" / "README.md").read_text()
+    folders = [path for path in REPOSITORY.glob("cluster/t*/*") if path.is_dir() and any(path.glob("*.py"))]
+    names = [f"cluster/{path.name}" for path in COMMANDS] + [f"{path.parent.name}/{path.name}/" for path in folders]
+    assert len(names) > 30 and [name for name in names if f"`{name}" not in text] == []
+
+
+@pytest.mark.parametrize("words", ["--quick Nod", "--quick --only swift", "--only swift --select x", "--workers 0"])
+def test_cluster_test_refuses_what_it_cannot_do(words):
+    done = subprocess.run([REPOSITORY / "cluster" / "test", *words.split()], capture_output=True, text=True, timeout=60)
+    assert done.returncode == 2 and words.split()[0] in done.stderr.splitlines()[-1]
+
+
+def test_a_wrong_size_is_refused_before_anything_is_built():
+    done = subprocess.run([REPOSITORY / "cluster" / "up", "--nodes", "12"], capture_output=True, text=True, timeout=60)
+    assert done.returncode == 2 and "--nodes" in done.stderr and "building" not in done.stderr
+
+
+@pytest.mark.slow
+def test_scripts_pass_shellcheck():
+    scripts = [*COMMANDS, *REPOSITORY.glob("cluster/lib/*.sh"), REPOSITORY / ".ci" / "run"]
+    scripts += [REPOSITORY / "docker" / "package", *REPOSITORY.glob("docker/package.d/p*")]
+    done = subprocess.run(["shellcheck", "-x", *map(str, scripts)], capture_output=True, text=True, cwd=REPOSITORY)
+    assert done.returncode == 0, done.stdout
+
+
+@pytest.mark.slow(seconds=15)
+def test_up_down_kill_and_start_can_be_repeated(scratch):
+    ports = free_ports(next_offset())
+    environment = {**os.environ, "CLUSTER_ROOT": str(scratch), "CLUSTER_NAME": "mine",
+                   "CLUSTER_PORT_OFFSET": str(ports.offset),
+                   **{f"CLUSTER_{kind.upper()}_PORT": str(getattr(ports, kind)) for kind in KINDS}}
+
+    def script(name, *arguments):
+        return subprocess.run([str(REPOSITORY / "cluster" / name), *arguments], capture_output=True, text=True,
+                              timeout=120, env=environment)
+
+    try:
+        for _ in range(2):
+            done = script("up")
+            assert done.returncode == 0, done.stderr
+            assert f"127.0.0.1:{ports.of('kafka', 3)}" in done.stdout and "kcat" in done.stdout
+            assert f"127.0.0.1:{ports.of('amqp', 3)}" in done.stdout
+        assert script("status").returncode == 0
+        assert "not between" not in script("kill", "leader").stdout
+        assert script("status").returncode == 1
+        assert "there is no node 7" in script("kill", "7").stderr
+        assert script("up").returncode == 0
+        assert script("kill", "2").returncode == 0 and "was not running" in script("kill", "2").stdout
+        for _ in range(2):
+            assert script("start", "2").returncode == 0
+        assert script("status").returncode == 0
+        refused = script("up", "--nodes", "5")
+        assert refused.returncode == 1 and "--nodes 5" in refused.stderr
+        for _ in range(2):
+            assert script("down").returncode == 0
+        refused = script("up", "--fresh", "--kafka-port", str(ports.admin - 1))
+        assert refused.returncode == 1 and "would be both" in refused.stderr
+        assert (scratch / "mine" / "cluster.json").exists()
+        assert script("up", "--fresh").returncode == 0
+    finally:
+        gone = script("down", "--delete")
+        assert gone.returncode == 0, gone.stderr

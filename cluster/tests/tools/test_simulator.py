@@ -1,0 +1,100 @@
+"""The simulator: many seeds and every link graph in the release build, and some seeds in the test build."""
+
+import os
+import re
+import subprocess
+
+import pytest
+
+from builds import TESTS, fast_allocator
+from nodes import require_binary
+from planted.main import bugs, planted_files
+
+SEEDS = 2000
+
+
+def simulate(*arguments, program=None):
+    """Runs `holdfast-devtools simulate`. Returns its exit code and output."""
+    environment = {**os.environ, **fast_allocator(), "SWIFT_BACKTRACE": "enable=no"}
+    result = subprocess.run([program or require_binary("CLUSTER_DEVTOOLS"), "simulate", *arguments],
+                            capture_output=True, text=True, env=environment)
+    return result.returncode, result.stdout + result.stderr
+
+
+@pytest.mark.simulator
+@pytest.mark.timeout(3600)
+def test_no_seed_fails_and_every_fault_fires():
+    code, words = simulate("--seeds", f"1..{SEEDS}")
+    assert code == 0, words[-4000:]
+
+
+@pytest.mark.simulator
+@pytest.mark.timeout(600)
+def test_no_seed_with_queues_fails_and_every_event_of_queues_happens():
+    code, words = simulate("--seeds", "1..200", "--queues")
+    assert code == 0, words[-4000:]
+
+
+@pytest.mark.simulator
+@pytest.mark.timeout(600)
+def test_the_same_seeds_give_the_same_runs():
+    """Compares the hash of all events between two processes, because Swift orders hash tables differently in each."""
+    hashes = []
+    for _ in range(2):
+        code, words = simulate("--seeds", "1000001..1000120")
+        assert code == 0 and re.search(r"^seeds with queues +60$", words, re.MULTILINE), words[-4000:]
+        hashes.append(re.search(r"^event hash +([0-9a-f]+)$", words, re.MULTILINE).group(1))
+    assert hashes[0] == hashes[1]
+
+
+@pytest.mark.simulator
+def test_a_new_member_catches_up_while_queues_are_busy():
+    """In this seed, acks and dead letters alone made more entries than the new member could write."""
+    code, words = simulate("--seed", "1005193")
+    assert code == 0, words[-4000:]
+
+
+@pytest.mark.simulator
+@pytest.mark.timeout(600)
+def test_every_link_graph_passes():
+    """Each of the 64 graphs is run with three different leaders."""
+    code, words = simulate("--link-graphs")
+    assert code == 0 and "192 link graphs, 0 failed" in words, words[-4000:]
+
+
+@pytest.mark.simulator
+def test_a_seed_always_gives_the_same_output():
+    first = simulate("--seed", "7")
+    assert first == simulate("--seed", "7")
+    assert first[0] == 0 and first[1].splitlines()[-1].startswith("seed 7: passed;")
+
+
+@pytest.mark.simulator
+@pytest.mark.parametrize("arguments, words", [
+    (["--seed", "x"], "is no seed"),
+    (["--seeds", "5..2"], "is no range"),
+    (["--seeds", "5"], "is no range"),
+    ([], "give one of --seed"),
+    (["--seed", "1", "--seeds", "1..2"], "give one of --seed"),
+    (["--seeds", "1..2", "--jobs", "0"], "--jobs"),
+])
+def test_wrong_arguments_are_refused(arguments, words):
+    """The error names the argument."""
+    code, said = simulate(*arguments)
+    assert code != 0 and words in said, said
+
+
+def test_every_planted_defect_fits_the_sources():
+    """If this fails, the code near a defect has changed: make its patch in cluster/tools/planted/defects fit again."""
+    text = "".join(planted_files().values())
+    assert [bug for bug in bugs() if f'Planted.has("{bug}")' not in text] == []
+    assert len(bugs()) > 80
+
+
+@pytest.mark.test_build
+@pytest.mark.timeout(2400)
+def test_no_seed_breaks_an_invariant_of_raft():
+    """The test build checks the invariants of Raft after every call."""
+    TESTS.run("holdfast-devtools")
+    code, words = simulate("--seeds", "1..200", program=TESTS.products / "holdfast-devtools")
+    assert code == 0, words[-4000:]

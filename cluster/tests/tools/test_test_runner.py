@@ -1,0 +1,39 @@
+"""cluster/test never reports success for a run in which something has failed or has not run."""
+
+import pytest
+
+from nodes import ClusterError
+from test_runner.parts import Part
+from test_runner.reports import Counts, count
+
+PASSED, FAILED = '<testcase name="a"/>', '<testcase name="b"><failure message="wrong"/></testcase>'
+
+
+@pytest.mark.parametrize("code, cases, passed, failed", [
+    (0, PASSED, 1, 0),
+    (1, PASSED + FAILED, 1, 1),
+    (0, PASSED + FAILED, 1, 1),
+    (-9, PASSED, 1, 1),
+    (0, "", 0, 1),
+    (0, "<damaged", 0, 1),
+    (0, None, 0, 1),
+], ids=["passed", "failed", "failed with code 0", "crashed", "no test", "damaged report", "no report"])
+def test_reports_are_counted(tmp_path, code, cases, passed, failed):
+    if cases is not None:
+        (tmp_path / "report.xml").write_text(f"<testsuite>{cases}</testsuite>")
+    counts = count("run", code, tmp_path / "report.xml")
+    assert (counts.passed, len(counts.problems)) == (passed, failed)
+
+
+@pytest.mark.parametrize("error", [ClusterError("the build failed"), KeyError("a defect of the runner")], ids=repr)
+def test_a_failed_part_counts_and_keeps_its_successors_from_running(error):
+    def fail():
+        raise error
+
+    build = Part("build", fail)
+    tests = Part("tests", lambda: Counts(passed=1), needs=(build,))
+    other = Part("other", lambda: Counts(passed=2))
+    for part in (build, tests, other):
+        part.run(clock=lambda: 0)
+    assert [part.result for part in (build, tests, other)] == ["failed", "not run", "2 passed, 0 failed"]
+    assert len(build.counts.problems) == 1

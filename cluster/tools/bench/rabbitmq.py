@@ -1,0 +1,110 @@
+"""Debian's RabbitMQ as three plain processes on loopback, with its default settings.
+
+The cluster has an Erlang port mapper and a cookie of its own, so it does not meet another RabbitMQ on the machine.
+"""
+
+import os
+import resource
+import secrets
+import shutil
+import socket
+import subprocess
+
+from nodes import Cluster, Node, Shape, default_root, free_ports, wait_until
+
+BOOT_SECONDS = 120
+
+
+def start_process(command, log, environment=None):
+    """Starts a process that the kernel ends when this one ends."""
+    with open(log, "ab") as output:
+        return subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *map(str, command)], stdin=subprocess.DEVNULL,
+                                stdout=output, stderr=output, start_new_session=True, env=environment)
+
+
+class RabbitNode(Node):
+    """A node of RabbitMQ. It talks to the other nodes on the peer port."""
+
+    @property
+    def name(self):
+        return f"bench{self.number}@localhost"
+
+    def format(self):
+        self.data.mkdir(parents=True)
+        peers = [f"cluster_formation.classic_config.nodes.{node.number} = {node.name}" for node in self.cluster.nodes]
+        lines = [f"listeners.tcp.1 = {self.host}:{self.amqp_port}", f"distribution.listener.interface = {self.host}",
+                 "cluster_formation.peer_discovery_backend = classic_config", *peers,
+                 "log.console = true", "log.file = false"]
+        (self.directory / "rabbitmq.conf").write_text("\n".join(lines) + "\n")
+
+    def start(self):
+        self.child = start_process([self.cluster.binary], self.log, {
+            "PATH": os.environ["PATH"], "HOME": str(self.cluster.directory), "LANG": "C.UTF-8",
+            # With this variable the script becomes the node's process, instead of starting it as a child.
+            "RUNNING_UNDER_SYSTEMD": "true",
+            "ERL_EPMD_PORT": str(self.cluster.mapper_port), "ERL_CRASH_DUMP_SECONDS": "0",
+            "RABBITMQ_NODENAME": self.name, "RABBITMQ_DIST_PORT": str(self.peer_port),
+            "RABBITMQ_CONFIG_FILE": str(self.directory / "rabbitmq.conf"), "RABBITMQ_MNESIA_BASE": str(self.data),
+            **{f"RABBITMQ_{name}": str(self.directory / name.lower())
+               for name in ("CONF_ENV_FILE", "ADVANCED_CONFIG_FILE", "ENABLED_PLUGINS_FILE", "LOG_BASE")}})
+
+    def ready(self):
+        """RabbitMQ opens its AMQP port as the last step of its start."""
+        with socket.socket() as probe:
+            return probe.connect_ex((self.host, self.amqp_port)) == 0
+
+    def queue_count(self):
+        """Number of quorum queues of which this node is a member. Each has a folder."""
+        return sum(path.is_dir() for path in self.data.glob("*/quorum/*/*"))
+
+
+class RabbitCluster(Cluster):
+    """Three nodes of RabbitMQ in .cluster/rabbitmq.run."""
+
+    def __init__(self, ports):
+        super().__init__(default_root() / "rabbitmq.run", Shape(3, "rabbitmq", ports), os.environ["CLUSTER_RABBITMQ"],
+                         node_type=RabbitNode)
+        self.mapper_port = ports.of("admin", 1)
+        self.mapper = None
+
+    def form(self):
+        """Starts one node after the other. Nodes that start together may each found a cluster."""
+        shutil.rmtree(self.directory, ignore_errors=True)
+        self.directory.mkdir(parents=True)
+        cookie = self.directory / ".erlang.cookie"
+        cookie.touch(0o600)
+        cookie.write_text(secrets.token_hex(16))
+        self.mapper = start_process(["epmd", "-port", self.mapper_port, "-address", "127.0.0.1"],
+                                    self.directory / "epmd.log")
+        for node in self.nodes:
+            node.format()
+            node.start()
+            self.wait_ready(BOOT_SECONDS, [node])
+
+    def leader(self):
+        """A quorum queue is led by the node through which it was declared. The benchmark uses the first."""
+        return self.nodes[0]
+
+    def stop_mapper(self):
+        if self.mapper is not None:
+            self.mapper.kill()
+            self.mapper.wait()
+
+    def check_replicas(self):
+        """Raises ClusterError unless every node is a member of a quorum queue."""
+        wait_until(lambda: all(node.queue_count() for node in self.nodes), 20, "RabbitMQ to replicate a queue")
+
+
+def rabbitmq_cluster(offset):
+    """Starts a new cluster on free ports and waits until it is ready."""
+    # Each quorum queue keeps files open.
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (min(most, 1 << 20), most))
+    cluster = RabbitCluster(free_ports(offset))
+    try:
+        cluster.form()
+    except BaseException:
+        cluster.kill_all()
+        cluster.stop_mapper()
+        raise
+    return cluster

@@ -1,0 +1,69 @@
+"""cluster/faults: parses the arguments and runs the rounds, as root in namespaces of their own."""
+
+import argparse
+import os
+import sys
+
+from arguments import positive, whole
+from faults import crashes, cuts, disks, members, spaces, storms  # noqa: F401 (the classes register themselves)
+from faults.catalogue import FAULTS
+from nodes import ClusterError, default_root, lock, running_as
+
+
+def fault_name(text):
+    if text not in FAULTS:
+        raise argparse.ArgumentTypeError(f"there is no fault class {text!r}; see: cluster/faults --list")
+    return text
+
+
+def parse(arguments):
+    parser = argparse.ArgumentParser(
+        prog="cluster/faults", allow_abbrev=False,
+        description="Breaks a three-node cluster of real processes while Kafka and AMQP clients write and read. Each "
+                    "round injects a fault, heals it and checks all records and messages. Exit code 1 if an "
+                    "acknowledged record is lost, duplicated or out of order, if a record appears that was never "
+                    "sent, if a queue loses a message or repeats an acked one, if a node ends without a cause, or if "
+                    "a healed cluster does not serve.")
+    parser.add_argument("--list", action="store_true", help="list the fault classes, and why some cannot run here")
+    parser.add_argument("--only", action="append", type=fault_name, metavar="CLASS",
+                        help="run only this fault class; may be repeated")
+    parser.add_argument("--rounds", type=positive, default=1, help="rounds of each class (default 1)")
+    parser.add_argument("--seed", type=whole, default=1, help="seed of the first round of each class (default 1)")
+    parser.add_argument("--rate", type=positive, default=2000,
+                        help="records per second of each full-speed Kafka client; AMQP clients send a tenth "
+                             "(default 2000)")
+    parser.add_argument("--brief", action="store_true", help="hold each fault for a third of the usual time")
+    parser.add_argument("--lying-disks", action="store_true",
+                        help="let disks report data as synced that is not: the power-loss classes must then fail")
+    parser.add_argument("--proxy", action="store_true",
+                        help="connect everything through a proxy in user space, as for users other than root")
+    parser.add_argument("--port-offset", type=whole, default=4000, help="first port offset to try (default 4000)")
+    return parser.parse_args(arguments)
+
+
+def main():
+    arguments = parse(sys.argv[1:])
+    if os.environ.get("CLUSTER_ONLY_CHECK"):
+        return 0
+    from faults.campaign import Campaign
+    with lock(default_root() / "faults"):
+        if os.geteuid() == 0 and not arguments.proxy:
+            try:
+                return spaces.run_inside(lambda: run(Campaign, arguments))
+            except PermissionError as error:
+                print(f"cluster/faults: runs as with --proxy, without namespaces: {error}", file=sys.stderr)
+                arguments.proxy = True
+        return run(Campaign, arguments)
+
+
+def run(campaign, arguments):
+    try:
+        return campaign(arguments).run()
+    except ClusterError as error:
+        print(f"cluster/faults: {error}", file=sys.stderr)
+        return 1
+
+
+if __name__ == "__main__":
+    with running_as("cluster/faults"):
+        sys.exit(main())

@@ -1,0 +1,102 @@
+"""The queues of a stage and their AMQP clients, which work beside the Kafka clients in every round."""
+
+import pickle
+import time
+from contextlib import contextmanager
+from pathlib import Path
+
+from faults.amqp_link import Link, Refusal
+from faults.queue_history import QueueChecker
+from faults.sites import ClientSite, ask_all, wait_served
+from nodes import ClusterError, wait_until
+
+PROGRAM = Path(__file__).with_name("queue_client.py")
+QUEUES = ("jobs-a", "jobs-b")
+# Habits of the clients at each site
+HABITS = ({"publishes": "confirm", "acks": "plain", "prefetch": 100},
+          {"publishes": "tx", "acks": "plain", "prefetch": 1},
+          {"publishes": "confirm", "acks": "tx", "prefetch": 100})
+# Messages per second of each publisher, as a share of the rate of a Kafka producer
+RATE_SHARE = 0.1
+
+
+class QueueTraffic:
+    def __init__(self, stage):
+        self.stage = stage
+        self.sites = []
+        self.checker = QueueChecker()
+
+    @contextmanager
+    def _link(self):
+        """A connection of the suite itself, which no fault disturbs."""
+        try:
+            with Link(self.stage.leader().amqp, 20) as link:
+                link.log_in()
+                yield link
+        except Refusal as error:
+            raise ClusterError(f"declaring a queue: {error}") from error
+
+    def _counts(self, is_passive=True):
+        """Ready messages and consumers of all queues together, or None if the leader has just changed."""
+        try:
+            with self._link() as link:
+                ready, consumers = map(sum, zip(*[link.declare(queue, is_passive) for queue in QUEUES]))
+                return {"ready": ready, "consumers": consumers}
+        except ConnectionError:
+            return None
+
+    def open(self):
+        stage = self.stage
+        wait_until(lambda: self._counts(is_passive=False), 30, "the queues to be declared")
+        for number, habits in enumerate(HABITS, 1):
+            name = f"c{number}"
+            self.sites.append(ClientSite(name, stage.network.prefix(name), stage.directory / f"queues-{number}.log",
+                                         PROGRAM))
+            addresses = [stage.network.amqp_address(name, node.number, node.amqp_port) for node in stage.cluster.nodes]
+            self.sites[-1].ask("begin", site=name, addresses=addresses[number:] + addresses[:number], queues=QUEUES,
+                               rate=stage.rate * RATE_SHARE, **habits)
+
+    def resume(self, roles=("publisher", "consumer")):
+        ask_all(self.sites, "resume", roles=roles)
+
+    def wait_served(self, after, seconds, names=None):
+        """Waits until each site has sent a message later than `after` that was confirmed, and has received one.
+
+        names: the sites to wait for, by default all. Returns the seconds from `after` until the last one was served.
+        """
+        sites = [site for site in self.sites if names is None or site.name in names]
+        return max(wait_served(sites, after, seconds, "confirm or delivery").values()) - after
+
+    def drain(self, seconds):
+        """Stops the publishers, then the consumers, and makes sure that no message is ready or held.
+
+        A broken connection holds its messages until the leader notices. Then the consumers have to go on.
+        """
+        def wait_for_no(what):
+            def found():
+                counts = self._counts()
+                return counts if counts and counts[what] == 0 else None
+
+            return wait_until(found, max(1, round(deadline - time.monotonic())), f"queues with 0 {what}")
+
+        deadline = time.monotonic() + seconds
+        ask_all(self.sites, "pause", role="publisher")
+        while time.monotonic() < deadline:
+            wait_for_no("ready")
+            ask_all(self.sites, "pause", role="consumer")
+            if wait_for_no("consumers")["ready"] == 0:
+                return
+            self.resume(["consumer"])
+        raise ClusterError(f"the queues are not empty {seconds:g} s after publishing ended")
+
+    def take_histories(self):
+        """Returns the publishes, deliveries and refusals of all sites. For the sites the next round begins."""
+        ask_all(self.sites, "history", directory=str(self.stage.directory))
+        found = [pickle.loads((self.stage.directory / f"{site.name}-queues.history").read_bytes())
+                 for site in self.sites]
+        return [[event for history in found for event in history[kind]] for kind in range(3)]
+
+    def judge(self, verdict, publishes, deliveries, refusals):
+        self.checker.judge(verdict, publishes, deliveries)
+        for words in refusals:
+            verdict.note("refused", words)

@@ -1,0 +1,66 @@
+"""Builds the fuzzer, or the same program without instrumentation, which only replays inputs.
+
+SwiftPM builds the modules. Tests/Fuzz and the samples of other tests are compiled and linked here, because
+Package.swift must not contain such flags and libFuzzer has a main function of its own.
+"""
+
+import hashlib
+import os
+import re
+import subprocess
+
+from builds import TESTS, Build, fast_allocator
+from nodes import REPOSITORY, ClusterError, lock
+
+CHECKS = "-sanitize=fuzzer,address"
+INSTRUMENTED = Build(REPOSITORY / ".build" / "fuzz", "release", (
+    "-Xswiftc", "-enable-testing", "-Xswiftc", CHECKS, "-Xcc", "-fsanitize=fuzzer-no-link", "-Xcc",
+    "-fsanitize=address", "-Xswiftc", "-assert-config", "-Xswiftc", "Debug", "-Xswiftc", "-gline-tables-only",
+), "fuzzer")
+TARGETS = ("Server", "Simulator", "TestSupport")
+SOURCES = ("Fuzz/*.swift", "KafkaWireTests/Samples+*.swift", "KafkaWireTests/Messages.swift",
+           "KafkaWireTests/TestValues.swift", "KafkaGatewayTests/Support/*.swift", "NodeTests/PeerFrame+Samples.swift",
+           "AMQPGatewayTests/Support/*.swift", "AMQPWireTests/AMQPMethod+Samples.swift")
+# This file replaces CRC-32C.
+CHECKSUM = REPOSITORY / "Tests" / "Fuzz" / "checksum.c"
+
+
+def fuzzer():
+    """Path of the program with coverage guidance and address checks."""
+    return link(INSTRUMENTED, "-O", "building the fuzzer")
+
+
+def replayer():
+    """Path of the program that is made of the modules of the test build. libFuzzer still limits time and memory."""
+    return link(TESTS, "-Onone", "building the fuzz targets")
+
+
+def link(build, optimisation, title):
+    build.run(*TARGETS, title=title)
+    known = build.dependencies()
+    modules = sorted({*TARGETS, "CPage"}.union(*(known[name] for name in TARGETS)))
+    objects = [path for path in build.objects(modules) if path.name != "crc32c.c.o"]
+    sources = [path for pattern in SOURCES for path in sorted((REPOSITORY / "Tests").glob(pattern))]
+    maps = [*build.products.glob("C*.build/module.modulemap"), *REPOSITORY.glob("Sources/*/module.modulemap")]
+    program, checksum, stamp = (build.folder / name for name in ("holdfast-fuzz", "checksum.o", "holdfast-fuzz.inputs"))
+    command = ["swiftc", CHECKS, "-assert-config", "Debug", optimisation, "-wmo", "-parse-as-library", "-swift-version",
+               "6", "-module-name", "Fuzz", "-package-name", re.sub(r"\W", "_", REPOSITORY.name.lower()),
+               "-I", build.products / "Modules", "-Xcc", f"-I{REPOSITORY}/Sources/CPage/include",
+               *(word for path in maps for word in ("-Xcc", f"-fmodule-map-file={path}")),
+               "-lssl", "-lcrypto", "-lpcre2-8", "-lz", "-llz4", "-lzstd", "-lsnappy",
+               *sources, checksum, *objects, "-o", program]
+    read = [*sources, CHECKSUM, *objects, *sorted(build.products.glob("Modules/*.swiftmodule"))]
+    inputs = hashlib.sha256(repr([command, [path.stat().st_mtime_ns for path in read]]).encode()).hexdigest()
+    with lock(program):
+        if not (program.exists() and stamp.exists() and stamp.read_text() == inputs):
+            stamp.unlink(missing_ok=True)
+            call("clang", "-O1", "-c", "-I", REPOSITORY / "Sources" / "CSystem" / "include", CHECKSUM, "-o", checksum)
+            call(*command)
+            stamp.write_text(inputs)
+    return program
+
+
+def call(*command):
+    done = subprocess.run(command, capture_output=True, text=True, env={**os.environ, **fast_allocator()})
+    if done.returncode != 0:
+        raise ClusterError(f"{command[0]} could not build the fuzz targets:\n{done.stdout}{done.stderr}")

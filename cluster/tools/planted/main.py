@@ -1,0 +1,193 @@
+"""Brings known defects back, one at a time, and counts the seeds until the simulator finds each.
+
+Each patch in cluster/tools/planted/defects is a defect: wrong code, guarded by `Planted.has("NAME")`. All of them are
+applied to a copy of the sources, so that one build has every defect. The environment variable HOLDFAST_PLANTED switches
+one on.
+"""
+
+import argparse
+import os
+import re
+import statistics
+import subprocess
+import sys
+from pathlib import Path
+
+from arguments import positive
+from builds import DEBUG_OPTIONS, Build, copy_package
+from nodes import REPOSITORY, ClusterError, lock, running_as
+
+DEFECTS = Path(__file__).resolve().with_name("defects")
+COPY = REPOSITORY / ".build" / "planted"
+BUILD = Build(COPY / ".build", "debug", DEBUG_OPTIONS, "planted", COPY)
+FOUND = re.compile(r"seed (\d+)(?:: FAILED|\s+of the simulation)")
+# These defects keep a cluster without a leader while some links are down for good, as in the link graphs.
+IN_LINK_GRAPHS = {"no-pre-vote", "no-check-quorum"}
+# These defects show only in runs with queues.
+IN_QUEUES = {
+    "acks-and-dead-letters", "closes-before-acks", "confirms-by-channel-number", "confirms-too-many", "drops-unsettled",
+    "expires-by-own-clock", "forgets-expiry", "forgets-handed-out", "gives-when-deposed", "hands-out-uncommitted",
+    "keeps-settled", "moves-in-two-entries", "relays-out-of-order", "routes-before-binding", "settles-on-delivery",
+    "settles-unrouted", "shows-open-transaction", "snapshot-forgets-settled", "splits-publish", "stamps-by-own-clock",
+}
+
+
+def bugs():
+    """Names of all planted defects."""
+    return sorted(patch.stem for patch in DEFECTS.glob("*.patch"))
+
+
+class Misfit(ClusterError):
+    """A patch does not fit the sources."""
+
+
+def is_comment(line):
+    """Comments do not count, so that a patch still fits after they were reworded."""
+    return line.lstrip().startswith("//")
+
+
+def hunks(patch):
+    """(file, line, old lines, new lines) of each hunk. `line` is where the hunk was when the patch was made."""
+    path, line, old, new = None, 0, [], []
+    for text in [*patch.read_text(encoding="utf-8").splitlines(), "@@ -0 +0 @@"]:
+        if text.startswith("--- ") or text.startswith("@@ "):
+            if old or new:
+                yield path, line, old, new
+            old, new = [], []
+        if text.startswith("+++ b/"):
+            path = text[6:]
+        elif text.startswith("@@ "):
+            line = int(re.match(r"@@ -(\d+)", text)[1]) - 1
+        elif path and not text.startswith("--- "):
+            if is_comment(text[1:]):
+                continue
+            if text[:1] != "+":
+                old.append(text[1:])
+            if text[:1] != "-":
+                new.append(text[1:])
+
+
+def edits(patch, lines_of):
+    """(file, first line, end line, new lines) of each change. `lines_of(file)` returns the lines of a source file."""
+    for path, line, old, new in hunks(patch):
+        lines = lines_of(path)
+        numbers = [number for number, text in enumerate(lines) if not is_comment(text)]
+        code = [lines[number] for number in numbers] + [None]
+        places = [start for start in range(len(code) - len(old)) if code[start:start + len(old)] == old]
+        if not places:
+            raise Misfit(f"{patch.name}: {path} has changed near line {line + 1}; make the patch fit again")
+        start = min(places, key=lambda place: abs(numbers[place] - line))
+        # The context stays out of the change, so that defects in neighbouring lines do not disturb each other.
+        head = next((n for n, pair in enumerate(zip(old, new)) if pair[0] != pair[1]), min(len(old), len(new)))
+        tail = 0
+        while tail < min(len(old), len(new)) - head and old[-1 - tail] == new[-1 - tail]:
+            tail += 1
+        first, last = start + head, start + len(old) - tail - 1
+        yield path, numbers[first], numbers[last] + 1 if last >= first else numbers[first], new[head:len(new) - tail]
+
+
+def planted_files():
+    """Files that differ from the sources when all defects are planted, as {path: text}."""
+    originals, changes = {}, []
+
+    def lines_of(path):
+        if path not in originals:
+            originals[path] = (REPOSITORY / path).read_text(encoding="utf-8").split("\n")
+        return originals[path]
+
+    for name in bugs():
+        changes += edits(DEFECTS / f"{name}.patch", lines_of)
+    # From the end, so that earlier positions stay right.
+    for path, start, end, new in sorted(changes, key=lambda change: change[:3], reverse=True):
+        originals[path][start:end] = new
+    switch = DEFECTS.with_name("Planted.swift").read_text()
+    return ({path: "\n".join(lines) for path, lines in originals.items()}
+            | {f"Sources/{path.split('/')[1]}/Planted.swift": switch for path in originals})
+
+
+def build():
+    """Builds the simulator with all defects, and returns the path of the program."""
+    with lock(COPY):
+        copy_package(COPY, planted_files())
+        BUILD.run("holdfast-devtools", title="building the simulator with its planted defects")
+    return BUILD.products / "holdfast-devtools"
+
+
+def check_without_defect(program, jobs):
+    """Fails if the program reports a violation without any defect: then finding one would prove nothing."""
+    done = subprocess.run([program, "simulate", "--seeds", "1..200", "--jobs", str(jobs)], capture_output=True,
+                          text=True, env=dict(os.environ, HOLDFAST_PLANTED=""))
+    if done.returncode != 0:
+        raise ClusterError(f"a seed fails without any defect:\n{done.stdout[-4000:]}{done.stderr[-2000:]}")
+
+
+def find(program, bug, first, limit, jobs):
+    """Seeds run until the defect showed, from `first` on and at most `limit`; None if it did not. And how it did."""
+    if bug in IN_LINK_GRAPHS:
+        arguments = ["--link-graphs"]
+    else:
+        arguments = ["--seeds", f"{first}..{first + limit - 1}", "--stop-after", "1", "--jobs", str(jobs)]
+        if bug in IN_QUEUES:
+            arguments.append("--queues")
+    environment = dict(os.environ, SWIFT_BACKTRACE="enable=no", HOLDFAST_PLANTED=bug)
+    try:
+        result = subprocess.run([program, "simulate", *arguments], capture_output=True, text=True,
+                                env=environment, timeout=1200)
+    except subprocess.TimeoutExpired as error:
+        return None, str(error)
+    words = result.stdout + result.stderr
+    if result.returncode == 0:
+        return None, ""
+    if bug in IN_LINK_GRAPHS:
+        failed = [line for line in result.stdout.splitlines() if "FAILED" in line]
+        return (int(failed[0].split()[2].rstrip(":")) + 1, failed[0]) if failed else (None, words[-500:])
+    seeds = [int(number) for number in FOUND.findall(words)]
+    if not seeds:
+        return None, words[-500:]
+    reasons = [line for line in words.splitlines() if "FAILED" in line or "Fatal error" in line]
+    return min(seeds) - first + 1, reasons[0] if reasons else "the process ended by a broken invariant"
+
+
+def main():
+    """The command."""
+    parser = argparse.ArgumentParser(prog="cluster/planted", description=__doc__)
+    parser.add_argument("--trials", type=positive, default=1, metavar="N",
+                        help="separate ranges of seeds for each defect")
+    parser.add_argument("--limit", type=positive, default=4000, metavar="N",
+                        help="seeds after which one counts as missed")
+    parser.add_argument("--only", metavar="BUG", help="one defect alone")
+    parser.add_argument("--jobs", type=positive, default=2, metavar="N", help="threads")
+    parser.add_argument("--build", action="store_true", help="only build the program, and print where it is")
+    options = parser.parse_args()
+    names = bugs()
+    if options.only and options.only not in names:
+        parser.error(f"'{options.only}' is none of {', '.join(names)}")
+    if os.environ.get("CLUSTER_ONLY_CHECK"):
+        return
+    program = build()
+    if options.build:
+        print(program)
+        return
+    if not options.only:
+        check_without_defect(program, options.jobs)
+    missed = []
+    print(f"{'defect':<32} {'seeds (median)':>14}  shown by")
+    for bug in [options.only] if options.only else names:
+        trials = 1 if bug in IN_LINK_GRAPHS else options.trials
+        results = [find(program, bug, 1 + trial * 100_000, options.limit, options.jobs) for trial in range(trials)]
+        counts = [count for count, _ in results if count is not None]
+        if not counts:
+            missed.append(bug)
+        median = f"{statistics.median(counts):g}" if counts else "missed"
+        if 0 < len(counts) < len(results):
+            median += f" ({len(counts)} of {len(results)})"
+        reason = re.sub(r"^.*?FAILED: |;[^;]*events,.*$|^.*Fatal error: ", "", results[0][1])
+        print(f"{bug:<32} {median:>14}  {reason[:110]}", flush=True)
+    if missed:
+        sys.exit(f"not found: {', '.join(missed)}")
+    print("every planted defect was found")
+
+
+if __name__ == "__main__":
+    with running_as("cluster/planted"):
+        sys.exit(main())

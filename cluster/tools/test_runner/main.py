@@ -1,0 +1,189 @@
+"""cluster/test: installs, builds and runs the tests, and ends with one line that counts all of them."""
+
+import argparse
+import os
+import re
+import shutil
+import subprocess
+import sys
+
+from arguments import positive
+from builds import RELEASE, TESTS, selecting
+from nodes import REPOSITORY, ClusterError, default_root, lock, running_as
+from processes import session
+from test_runner.parts import Part, run_parts, say
+from test_runner.reports import Counts, count
+
+PYTHON = REPOSITORY / ".venv" / "bin" / "python3"
+PYTHON_TESTS = REPOSITORY / "cluster" / "tests"
+RESULTS = default_root() / "test-results"
+# A run of tests that takes longer is ended.
+LIMIT_SECONDS = 75 * 60
+PROGRAMS = ("holdfast", "holdfast-devtools")
+# Modules whose tests are in the test target of another module.
+TESTED_WITH = {"CLICore": "CLI", "holdfast": "CLI", "SimulatedIO": "LogStore", "CSystem": "SystemIO"}
+# Lines that Swift Testing prints for tests that start or pass.
+ROUTINE = re.compile(r"^[◇✔] .*\n", re.MULTILINE)
+
+
+def call_needs(function):
+    """Calls a function of needs.sh. Returns its exit code and its output."""
+    command = ["bash", "-c", f'set -euo pipefail; source "$1"; {function}', "test", REPOSITORY / "cluster/lib/needs.sh"]
+    with session(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        output = process.stdout.read()
+        return process.wait(), output
+
+
+def install():
+    code, output = call_needs("require_test_tools")
+    if code != 0:
+        raise ClusterError(f"something could not be installed:\n{output}")
+
+
+def build_part(name, build, *targets):
+    def work():
+        build.run(*targets)
+        if warnings := build.messages():
+            say(warnings)
+
+    return Part(name, work)
+
+
+def run_tests(name, command, report, variables):
+    """Runs a test program with its output in a file. Prints that output if a test has failed."""
+    log = report.with_name(f"{file_name(name)}.txt")
+    with open(log, "wb") as file, session(command, cwd=REPOSITORY, env={**os.environ, **variables}, stdout=file,
+                                          stderr=file) as process:
+        try:
+            code = process.wait(LIMIT_SECONDS)
+        except subprocess.TimeoutExpired:
+            code = None
+    counts = count(name, code, report)
+    if code is None:
+        counts.problems.append(f"{name}: not finished after {LIMIT_SECONDS // 60} minutes, and ended")
+    if counts.problems:
+        say(f"\nOutput of {name} ({log}):\n{ROUTINE.sub('', log.read_text(errors='replace'))}")
+    return counts
+
+
+def file_name(name):
+    return name.lower().replace(" ", "-")
+
+
+def swift_part(needs, pattern=None, targets=()):
+    name = "Swift tests"
+    command = [*TESTS.command("test"), "--skip-build", "--disable-xctest", "--xunit-output", RESULTS / "swift.xml",
+               *(["--filter", pattern] if pattern else [])]
+    return Part(name, lambda: run_tests(name, command, RESULTS / "swift.xml", selecting(targets)), needs)
+
+
+def python_part(name, needs, build, markers, *options):
+    """Runs the tests in cluster/tests that have `markers` with the programs of `build`."""
+    report = RESULTS / f"{file_name(name)}.xml"
+    command = [PYTHON, "-m", "pytest", PYTHON_TESTS, "-m", markers, f"--junitxml={report}", *options]
+    variables = {"CLUSTER_HOLDFAST": str(build.products / "holdfast"),
+                 "CLUSTER_DEVTOOLS": str(build.products / "holdfast-devtools")}
+    if build is RELEASE:
+        variables |= {key: os.environ[key] for key in variables if os.environ.get(key)}
+    return Part(name, lambda: run_tests(name, command, report, variables), needs)
+
+
+def workers(number):
+    """Options of pytest for `number` workers. They take the tests in the order that conftest.py gives them."""
+    return f"--numprocesses={number}", "--dist=loadgroup", "--no-loadscope-reorder"
+
+
+def full_parts(arguments):
+    installed, release = Part("installation", install), build_part("release build", RELEASE, *PROGRAMS)
+    tests = build_part("test build", TESTS)
+    swift = swift_part((tests,), arguments.filter)
+    if arguments.install:
+        return [installed]
+    if arguments.select:
+        selected = python_part("selected tests", (installed, release), RELEASE, "", "-k", arguments.select,
+                               *workers(arguments.workers or 0))
+        return [installed, release, selected, *([tests, swift] if arguments.filter else [])]
+    if arguments.only == "swift" or arguments.filter:
+        return [tests, swift]
+    clients = python_part("client tests", (installed, release), RELEASE, "not simulator and not test_build",
+                          *workers(arguments.workers or 6))
+    if arguments.only == "clients":
+        return [installed, release, clients]
+    simulator = python_part("simulator", (installed, release), RELEASE, "simulator")
+    # The client tests keep two cores busy by themselves, and many have deadlines. So the long computations come first.
+    clients.after = (swift, simulator)
+    return [installed, release, tests, simulator, swift, clients,
+            python_part("fuzz inputs and invariants", (installed, tests), RELEASE, "test_build")]
+
+
+def quick_parts(arguments):
+    targets = ()
+    if arguments.quick:
+        own = f"{TESTED_WITH.get(arguments.quick, arguments.quick)}Tests"
+        has_tests = (REPOSITORY / "Tests" / own).is_dir()
+        if not has_tests:
+            say(f"{arguments.quick} has no Swift tests of its own")
+        targets = ("holdfast", arguments.quick, "TidyTests", *([own] if has_tests else []))
+    build = build_part("test build", TESTS, *targets)
+    clients = python_part("quick client tests", (build,), TESTS, "not slow and not simulator and not test_build",
+                          *workers(arguments.workers or 3))
+    if call_needs("have_quick_tools")[0] != 0:
+        reason = "all quick client tests: their clients are missing; to install them, run: cluster/test --install"
+        clients = Part(clients.name, lambda: Counts(skipped=[reason]))
+    return [build, swift_part((build,), targets=targets), clients]
+
+
+def module(text):
+    names = sorted(path.name for path in (REPOSITORY / "Sources").iterdir() if any(path.rglob("*.*")))
+    if text and text not in names:
+        raise argparse.ArgumentTypeError(f"there is no module {text!r}; the modules are: {', '.join(names)}")
+    return text
+
+
+def parse(arguments):
+    parser = argparse.ArgumentParser(
+        prog="cluster/test", allow_abbrev=False,
+        description="Installs what the tests need, builds, and runs the Swift tests, the client tests against clusters "
+                    "of their own, and the simulator. The last line is 'N passed, N failed'. The output of each part "
+                    "is in .cluster/test-results.")
+    kind = parser.add_mutually_exclusive_group()
+    kind.add_argument("--quick", nargs="?", const="", type=module, metavar="MODULE",
+                      help="after an edit: one build, the Swift tests of MODULE (a folder of Sources; default all), "
+                           "the tidy test, and the client tests that take under a second; installs nothing")
+    kind.add_argument("--only", choices=("swift", "clients"), help="run only these tests")
+    kind.add_argument("--install", action="store_true", help="only install what the tests need")
+    parser.add_argument("--filter", metavar="PATTERN", help="run only the Swift tests that match (swift test --filter)")
+    parser.add_argument("--select", metavar="PATTERN", help="run only the client tests that match (pytest -k)")
+    parser.add_argument("--workers", type=positive, metavar="N",
+                        help="client tests that run at once (default 6; 3 with --quick, 1 with --select)")
+    parsed = parser.parse_args(arguments)
+    if (parsed.filter or parsed.select) and (parsed.quick is not None or parsed.install):
+        parser.error("--filter and --select cannot be combined with --quick or --install")
+    if (parsed.only, True) in (("swift", bool(parsed.select)), ("clients", bool(parsed.filter))):
+        parser.error("--filter chooses Swift tests and --select client tests, but --only leaves those out")
+    if (parsed.workers or 0) > 16:
+        parser.error(f"--workers {parsed.workers}: there are ports for 16 workers at most")
+    return parsed
+
+
+def main():
+    arguments = parse(sys.argv[1:])
+    if os.environ.get("CLUSTER_ONLY_CHECK"):
+        return 0
+    with lock(default_root() / "test"):
+        if RESULTS.exists():
+            shutil.rmtree(RESULTS)
+        RESULTS.mkdir()
+        counts = run_parts(full_parts(arguments) if arguments.quick is None else quick_parts(arguments))
+    for words in counts.skipped:
+        print(f"skipped: {words}")
+    for words in counts.problems:
+        print(f"failed: {words}")
+    if not arguments.install:
+        print(f"{counts.passed} passed, {len(counts.problems)} failed", flush=True)
+    return 1 if counts.problems or not (counts.passed or arguments.install) else 0
+
+
+if __name__ == "__main__":
+    with running_as("cluster/test"):
+        sys.exit(main())

@@ -1,0 +1,45 @@
+"""Counts the results of tests from JUnit reports."""
+
+import xml.etree.ElementTree as ElementTree
+from dataclasses import dataclass, field
+
+
+@dataclass
+class Counts:
+    """`problems` and `skipped` have one line for each test, with its name and the reason."""
+    passed: int = 0
+    problems: list = field(default_factory=list)
+    skipped: list = field(default_factory=list)
+
+    def __add__(self, other):
+        return Counts(self.passed + other.passed, self.problems + other.problems, self.skipped + other.skipped)
+
+
+def count(name, code, report):
+    """Results of the test run `name`, which has ended with exit code `code`.
+
+    A failure that the report does not explain, such as a crash, counts as one failed test.
+    """
+    try:
+        root = ElementTree.parse(report).getroot()
+    except (OSError, ElementTree.ParseError):
+        return Counts(problems=[f"{name}: ended with exit code {code} and without a report"])
+    counts = Counts()
+    for case in root.iter("testcase"):
+        test = f"{case.get('classname')} {case.get('name')}"
+        problem = next((child for child in case if child.tag in ("failure", "error")), None)
+        if problem is not None:
+            counts.problems.append(f"{test}: {summary(problem)}")
+        elif (skip := case.find("skipped")) is not None:
+            counts.skipped.append(f"{test}: {summary(skip)}")
+        else:
+            counts.passed += 1
+    if not counts.problems and (code != 0 or not counts.passed and not counts.skipped):
+        counts.problems.append(f"{name}: ended with exit code {code} after {counts.passed} tests, of which none failed")
+    return counts
+
+
+def summary(element):
+    """Message of a failed or skipped test on one line, cut to 300 characters."""
+    words = " ".join((element.get("message") or element.text or "no reason given").split())
+    return words if len(words) <= 300 else words[:300] + " …"
