@@ -82,6 +82,18 @@ struct AdminTests {
         #expect(cluster.now < 7_000_000_000)
     }
 
+    /// For some of these times, the last attempt begins so late that it ends before any node has refused.
+    @Test(arguments: Array(stride(from: 100, through: 800, by: 50)))
+    func anAttemptThatHadTooLittleTimeDoesNotHideTheReason(refusalMilliseconds: Int) throws {
+        let cluster = FakeCluster()
+        cluster.down = [1, 2, 3]
+        let network = FakeNetwork(cluster)
+        network.refusalMilliseconds = refusalMilliseconds
+        let admin = try HoldfastAdmin(bootstrap: FakeCluster.bootstrap, settings: ClientSettings(), network: network)
+        let error = #expect(throws: HoldfastError.self) { try admin.listTopics() }
+        #expect(error?.description.contains("connection refused") == true)
+    }
+
     @Test func theErrorSaysThatAnUnreachableAddressCameFromTheCluster() throws {
         let cluster = FakeCluster()
         cluster.down = [1]

@@ -12,6 +12,8 @@ final class FakeNetwork: ClientNetwork {
     let cluster: FakeCluster
     /// True holds back the answers to produce requests.
     var holdsAnswers = false
+    /// Time until a node that is down refuses a connection; nil for a thousandth of the timeout.
+    var refusalMilliseconds: Int?
     private(set) var connects: [BrokerAddress] = []
 
     init(_ cluster: FakeCluster) { self.cluster = cluster }
@@ -30,7 +32,11 @@ final class FakeNetwork: ClientNetwork {
         connects.append(address)
         cluster.onConnect(address)
         guard let node = cluster.node(at: address), !cluster.down.contains(node) else {
-            advance(UInt64(timeoutMilliseconds) * 1_000)
+            if let refusalMilliseconds, refusalMilliseconds > timeoutMilliseconds {
+                advance(UInt64(timeoutMilliseconds) * 1_000_000)
+                throw ConnectionLost("connecting to \(address) took too long")
+            }
+            advance(UInt64(refusalMilliseconds.map { $0 * 1_000 } ?? timeoutMilliseconds) * 1_000)
             throw ConnectionLost("connection refused by \(address)")
         }
         return FakeStream(node: node, network: self)

@@ -144,6 +144,7 @@ final class ClusterClient {
         var lastReached = network.monotonicNanoseconds
         defer { reachDeadline = nil }
         var attempts = 0
+        var previous: ExchangeFailure?
         while true {
             reachDeadline = min(deadline, lastReached &+ patience)
             let failure: ExchangeFailure
@@ -160,9 +161,15 @@ final class ClusterClient {
             }
             let pause = backoff(after: attempts)
             if network.monotonicNanoseconds &+ pause >= end {
-                if case .unreachable(let reason) = failure { throw .unreachable(reason) }
-                throw .timedOut(operation: operation, reason: failure.reason)
+                guard case .unreachable(let reason) = failure else {
+                    throw .timedOut(operation: operation, reason: failure.reason)
+                }
+                // An attempt that used up the last millisecond says only that it had too little time.
+                let wasCutShort = network.monotonicNanoseconds &+ 1_000_000 >= end
+                if wasCutShort, case .unreachable(let earlier) = previous { throw .unreachable(earlier) }
+                throw .unreachable(reason)
             }
+            previous = failure
             settings.onRetry?(failure.reason)
             network.pause(nanoseconds: pause)
             attempts += 1
