@@ -86,7 +86,7 @@ func allDependencies(of target: Target, in package: Package) -> Set<String> {
 
 // CLUSTER_TARGETS names the targets that a script in cluster/ needs, with spaces between them. The package then has
 // only these and their dependencies. Without it, SwiftPM could not run the tests of one module without building all.
-if let wanted = Context.environment["CLUSTER_TARGETS"]?.split(separator: " ").map(String.init) {
+if let wanted = Context.environment["CLUSTER_TARGETS"]?.split(separator: " ").map(String.init), !wanted.isEmpty {
     let chosen = package.targets.filter { wanted.contains($0.name) }
     let needed = Set(wanted + chosen.flatMap { allDependencies(of: $0, in: package) })
     package.targets.removeAll { !needed.contains($0.name) }

@@ -55,8 +55,7 @@ struct ProcessDigestTests {
         return Report(digest: words[0], hash: words[1])
     }
 
-    /// Runs in the child process only.
-    @Test(.enabled(if: ProcessInfo.processInfo.environment[fileVariable] != nil))
+    @Test(.enabled(if: ProcessInfo.processInfo.environment[fileVariable] != nil, "runs in a child process only"))
     func writesDigestForParent() throws {
         let environment = ProcessInfo.processInfo.environment
         let seed = try #require(environment[seedVariable].flatMap { UInt64($0) })

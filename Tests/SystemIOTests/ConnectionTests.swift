@@ -281,7 +281,7 @@ import Testing
 
     /// This test takes every descriptor of the process, so it must run alone: HOLDFAST_EXHAUST=1 swift test --filter
     /// thisName.
-    @Test(.enabled(if: getenv("HOLDFAST_EXHAUST") != nil))
+    @Test(.enabled(if: getenv("HOLDFAST_EXHAUST") != nil, "must run alone, with HOLDFAST_EXHAUST=1"))
     func aListenerOutlivesTheLackOfDescriptors() throws {
         let loop = try EventLoop()
         let server = try echo(loop, frames())

@@ -318,7 +318,7 @@ import Testing
     }
 
     /// Measurement instead of a test: prints the cost of the way to the log writer and back. Runs only on request.
-    @Test(.enabled(if: getenv("HOLDFAST_MEASURE") != nil))
+    @Test(.enabled(if: getenv("HOLDFAST_MEASURE") != nil, "a measurement; HOLDFAST_MEASURE=1 runs it"))
     func appendLatency() throws {
         let bench = try Bench(directory.path + "/d")
         let file = try bench.disk.open("log", .createNew)

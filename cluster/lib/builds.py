@@ -59,8 +59,9 @@ class Build:
         """The same build for a copy of the package."""
         return replace(self, package=package, folder=package / ".build")
 
-    def command(self, verb):
-        words = ["swift", verb, "--package-path", str(self.package), "--scratch-path", str(self.folder),
+    @property
+    def command(self):
+        words = ["swift", "build", "--package-path", str(self.package), "--scratch-path", str(self.folder),
                  "-c", self.configuration, *self.options, "-Xswiftc", f"-DUNTRACKED_{self.untracked_inputs()}"]
         for word in front_end_options(self.purpose) if self.purpose else ():
             words += ["-Xswiftc", word]
@@ -79,20 +80,20 @@ class Build:
         messages if the build fails. Returns the names of the Swift modules that were compiled.
         """
         has_tests = not targets or any(name.endswith("Tests") for name in targets)
-        command = self.command("build") + (["--build-tests", "--disable-xctest"] if has_tests else [])
+        command = self.command + (["--build-tests", "--disable-xctest"] if has_tests else [])
         with lock(self.folder / f"{self.configuration}-build"), open(self.log, "wb") as log:
             is_first = not any(self.products.glob("Modules/*.swiftmodule"))
             progress = Progress(title and title + (" (some minutes the first time)" if is_first else ""))
             try:
                 if is_first:
-                    self._run(self.command("build"), FIRST_TARGETS, log, progress)
+                    self._run(self.command, FIRST_TARGETS, log, progress)
                 self._run(command, targets, log, progress)
             finally:
                 progress.end()
         return progress.modules
 
     def _run(self, command, targets, log, progress):
-        environment = {**os.environ, **fast_allocator(), **selecting(targets)}
+        environment = {**os.environ, **fast_allocator(), "CLUSTER_TARGETS": " ".join(targets)}
         with session(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, bufsize=0) as process:
             while True:
                 if select.select([process.stdout], [], [], 1)[0]:
@@ -170,11 +171,6 @@ class Progress:
 def minutes(seconds):
     """Duration as minutes and seconds, such as 3:07."""
     return f"{int(seconds) // 60}:{int(seconds) % 60:02}"
-
-
-def selecting(targets):
-    """Environment variable with which Package.swift has only `targets` and their dependencies."""
-    return {"CLUSTER_TARGETS": " ".join(targets)} if targets else {}
 
 
 @cache

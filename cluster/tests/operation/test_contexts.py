@@ -41,6 +41,8 @@ def attempts():
                          for command, flag in flags.items()}
 
 
+@pytest.mark.slow
+@pytest.mark.xdist_group("closed-ports")
 @pytest.mark.parametrize("command", KAFKA_COMMANDS)
 def test_a_closed_kafka_port_is_named_soon(command, attempts):
     address, results = attempts
@@ -48,6 +50,8 @@ def test_a_closed_kafka_port_is_named_soon(command, attempts):
     assert code == 1 and address in err and "refused" in err, err
 
 
+@pytest.mark.slow
+@pytest.mark.xdist_group("closed-ports")
 @pytest.mark.parametrize("command", ADMIN_COMMANDS)
 def test_a_closed_admin_port_is_named_soon(command, attempts):
     address, results = attempts

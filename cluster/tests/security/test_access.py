@@ -164,7 +164,7 @@ def test_a_command_that_writes_after_its_refusal_still_reads_the_reason(secure, 
         pytest.skip(reason)
     slowly = ["strace", "-f", "-o", "/dev/null", "-e", "trace=write", "-e", "inject=write:delay_enter=100000"]
     done = subprocess.run([*slowly, secure.binary, "topic", "list", "--bootstrap", addresses(secure, SSL), "--tls-ca",
-                           certificates / "ca.crt", "--timeout", "30"], capture_output=True, text=True, timeout=60)
+                           certificates / "ca.crt"], capture_output=True, text=True, timeout=60)
     assert "certificate required" in done.stderr
 
 

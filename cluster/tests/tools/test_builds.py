@@ -34,7 +34,7 @@ def test_only_a_changed_header_of_a_system_library_changes_the_options(scratch):
     build, options = RELEASE.of_copy(scratch), []
     for path in ("Sources/Raft/Raft.swift", "Sources/Server/Server.docc/Changelog.md", "Sources/COpenSSL/shim.h"):
         copy_package(scratch, {path: "changed"})
-        options.append(build.command("build"))
+        options.append(build.command)
     assert options[0] == options[1] != options[2]
 
 

@@ -8,7 +8,7 @@ import subprocess
 import sys
 
 from arguments import positive
-from builds import RELEASE, TESTS, selecting
+from builds import RELEASE, TESTS
 from nodes import REPOSITORY, ClusterError, default_root, lock, running_as
 from processes import session
 from test_runner.parts import Part, run_parts, say
@@ -22,8 +22,8 @@ LIMIT_SECONDS = 75 * 60
 PROGRAMS = ("holdfast", "holdfast-devtools")
 # Modules whose tests are in the test target of another module.
 TESTED_WITH = {"CLICore": "CLI", "holdfast": "CLI", "SimulatedIO": "LogStore", "CSystem": "SystemIO"}
-# Lines that Swift Testing prints for tests that start or pass.
-ROUTINE = re.compile(r"^[◇✔] .*\n", re.MULTILINE)
+# Messages of Swift Testing for tests that start or pass. The arguments of a test may contain line breaks.
+ROUTINE = re.compile(r"^◇ (?s:.*?)started\.\n|^✔ .*\n", re.MULTILINE)
 
 
 def call_needs(function):
@@ -70,11 +70,12 @@ def file_name(name):
     return name.lower().replace(" ", "-")
 
 
-def swift_part(needs, pattern=None, targets=()):
-    name = "Swift tests"
-    command = [*TESTS.command("test"), "--skip-build", "--disable-xctest", "--xunit-output", RESULTS / "swift.xml",
-               *(["--filter", pattern] if pattern else [])]
-    return Part(name, lambda: run_tests(name, command, RESULTS / "swift.xml", selecting(targets)), needs)
+def swift_part(needs, pattern=None):
+    """Runs the program that `swift test` would run. That command would lock the build until the tests have ended."""
+    name, report = "Swift tests", RESULTS / "swift-tests.xml"
+    command = [TESTS.products / "HoldfastPackageTests.xctest", "--testing-library", "swift-testing",
+               "--xunit-output", report, *(["--filter", pattern] if pattern else [])]
+    return Part(name, lambda: run_tests(name, command, report, {}), needs)
 
 
 def python_part(name, needs, build, markers, *options):
@@ -130,7 +131,7 @@ def quick_parts(arguments):
     if call_needs("have_quick_tools")[0] != 0:
         reason = "all quick client tests: their clients are missing; to install them, run: cluster/test --install"
         clients = Part(clients.name, lambda: Counts(skipped=[reason]))
-    return [build, swift_part((build,), targets=targets), clients]
+    return [build, swift_part((build,)), clients]
 
 
 def module(text):
