@@ -118,7 +118,7 @@ def main():
     with lock(COPY):
         check = Check(RELEASE if arguments.build == "release" else TESTS)
         if arguments.direct_dependencies:
-            check.edit("Package.swift", lambda text: re.sub(r"target\.dependencies = ", "_ = ", text))
+            check.edit("Package.swift", lambda text: re.sub(r"target\.dependencies = .*", "_ = names", text))
         check.compile("a clean build", is_clean=True)
         events = check.event_hash()
         if events is None:
