@@ -7,7 +7,7 @@ import socket
 import struct
 import time
 
-PRODUCE, FETCH, LIST_OFFSETS, METADATA, API_VERSIONS = 0, 1, 2, 3, 18
+PRODUCE, FETCH, LIST_OFFSETS, METADATA, OFFSET_COMMIT, OFFSET_FETCH, API_VERSIONS = 0, 1, 2, 3, 8, 9, 18
 CREATE_TOPICS, INIT_PRODUCER_ID, OFFSET_FOR_LEADER_EPOCH = 19, 22, 23
 
 NO_ERROR = 0
@@ -369,3 +369,64 @@ def create_topic(ports, name, partitions, seconds=20):
     until(seconds, f"creating topic {name}", attempt)
     for partition in range(partitions):
         leader_port(ports, name, partition, seconds)
+
+
+def commit_body(group, topic, partitions, offset):
+    """Body of OffsetCommit, version 2, from a client outside the group: one offset for each partition."""
+    rows = b"".join(struct.pack(">iq", partition, offset + partition) + string("") for partition in range(partitions))
+    return (string(group) + struct.pack(">i", -1) + string("") + struct.pack(">qi", -1, 1) + string(topic)
+            + struct.pack(">i", partitions) + rows)
+
+
+def commit(connection, group, topic, partitions, offset):
+    reader = connection.ask(OFFSET_COMMIT, 2, commit_body(group, topic, partitions, offset))
+    reader.take("i")
+    reader.string()
+    errors = {error for _, error in reader.array(lambda: reader.take("ih"))}
+    if errors != {NO_ERROR}:
+        raise WireError(f"OffsetCommit of {group} was answered with errors {sorted(errors)}")
+
+
+def committed(connection, group, topic, partitions):
+    """Committed offsets of the group as {partition: offset}, read with OffsetFetch, version 1."""
+    body = (string(group) + struct.pack(">i", 1) + string(topic) + struct.pack(">i", partitions)
+            + struct.pack(f">{partitions}i", *range(partitions)))
+    reader = connection.ask(OFFSET_FETCH, 1, body)
+    reader.take("i")
+    reader.string()
+
+    def row():
+        partition, offset = reader.take("iq")
+        reader.string()
+        reader.take("h")
+        return partition, offset
+
+    return dict(reader.array(row))
+
+
+def create_topics(ports, names, partitions, seconds=120):
+    """Creates all of `names` with one CreateTopics request, sent to each node until one accepts it."""
+    body = struct.pack(">i", len(names)) + b"".join(
+        string(name) + struct.pack(">ihii", partitions, -1, 0, 0) for name in names
+    ) + struct.pack(">i", seconds * 1000) + b"\0"
+
+    def attempt():
+        for port in ports:
+            with Connection(port, seconds=seconds) as connection:
+                reader = connection.ask(CREATE_TOPICS, 2, body)
+                reader.take("i")
+
+                def answer():
+                    reader.string()
+                    error = reader.take("h")
+                    reader.string()
+                    return error
+
+                errors = set(reader.array(answer))
+            if errors == {NO_ERROR}:
+                return True
+            if not errors <= {NOT_CONTROLLER, *RETRIABLE}:
+                raise ValueError(f"CreateTopics was answered with errors {sorted(errors)}")
+        return None
+
+    until(seconds, f"creating {len(names)} topics", attempt)

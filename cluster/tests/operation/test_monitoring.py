@@ -10,10 +10,9 @@ import pytest
 import yaml
 from confluent_kafka import Consumer, TopicPartition
 
-from bench.costs import commit
 from nodes import REPOSITORY, require_binary
 from spools import Spool
-from wire import Connection, batch, produce_to_leader
+from wire import Connection, batch, commit, produce_to_leader
 
 MONITORING = REPOSITORY / "docker" / "monitoring"
 RULES = MONITORING / "holdfast-alerts.yml"

@@ -15,7 +15,6 @@ import pytest
 from playwright.sync_api import expect
 
 from amqp_client import Client, bodies
-from bench.costs import commit, committed, create_topics
 from bench.open_pages import POLLS, POLL_SECONDS
 from browser import SECONDS, address, chromium, new_tab
 from clients import CODECS, Confluent
@@ -23,7 +22,7 @@ from clusters import follower, kafka_ports
 from keys import admin_token, key_file
 from nodes import ClusterError, ephemeral_cluster, require_binary, wait_until
 from port_blocks import next_offset
-from wire import Connection, batch, create_topic, produce_to_leader
+from wire import Connection, batch, commit, committed, create_topic, create_topics, produce_to_leader
 
 HTML = '<img src="x" onerror="alert(1)"><b>&amp;'
 # Time of the first record in the topic "orders", in seconds since 1970. Each further record is one second later.

@@ -10,10 +10,9 @@ import struct
 import time
 
 from nodes import ClusterError, ephemeral_cluster
-from wire import (CREATE_TOPICS, NOT_CONTROLLER, NO_ERROR, PRODUCE, RETRIABLE, Connection, WireError, batch,
-                  create_topic, leader_port, string, until)
+from wire import (NO_ERROR, PRODUCE, Connection, WireError, batch, commit, committed, create_topic, create_topics,
+                  leader_port, string)
 
-OFFSET_COMMIT, OFFSET_FETCH = 8, 9
 # Partitions of each topic in section p.
 PARTITIONS = 100
 TICKS = os.sysconf("SC_CLK_TCK")
@@ -46,67 +45,6 @@ def restart_seconds(cluster, patience=300):
         node.start()
     cluster.wait_ready(patience)
     return time.monotonic() - began
-
-
-def commit_body(group, topic, partitions, offset):
-    """Body of OffsetCommit, version 2, from a client outside the group: one offset for each partition."""
-    rows = b"".join(struct.pack(">iq", partition, offset + partition) + string("") for partition in range(partitions))
-    return (string(group) + struct.pack(">i", -1) + string("") + struct.pack(">qi", -1, 1) + string(topic)
-            + struct.pack(">i", partitions) + rows)
-
-
-def commit(connection, group, topic, partitions, offset):
-    reader = connection.ask(OFFSET_COMMIT, 2, commit_body(group, topic, partitions, offset))
-    reader.take("i")
-    reader.string()
-    errors = {error for _, error in reader.array(lambda: reader.take("ih"))}
-    if errors != {NO_ERROR}:
-        raise WireError(f"OffsetCommit of {group} was answered with errors {sorted(errors)}")
-
-
-def committed(connection, group, topic, partitions):
-    """Committed offsets of the group as {partition: offset}, read with OffsetFetch, version 1."""
-    body = (string(group) + struct.pack(">i", 1) + string(topic) + struct.pack(">i", partitions)
-            + struct.pack(f">{partitions}i", *range(partitions)))
-    reader = connection.ask(OFFSET_FETCH, 1, body)
-    reader.take("i")
-    reader.string()
-
-    def row():
-        partition, offset = reader.take("iq")
-        reader.string()
-        reader.take("h")
-        return partition, offset
-
-    return dict(reader.array(row))
-
-
-def create_topics(ports, names, partitions, seconds=120):
-    """Creates all of `names` with one CreateTopics request, sent to each node until one accepts it."""
-    body = struct.pack(">i", len(names)) + b"".join(
-        string(name) + struct.pack(">ihii", partitions, -1, 0, 0) for name in names
-    ) + struct.pack(">i", seconds * 1000) + b"\0"
-
-    def attempt():
-        for port in ports:
-            with Connection(port, seconds=seconds) as connection:
-                reader = connection.ask(CREATE_TOPICS, 2, body)
-                reader.take("i")
-
-                def answer():
-                    reader.string()
-                    error = reader.take("h")
-                    reader.string()
-                    return error
-
-                errors = set(reader.array(answer))
-            if errors == {NO_ERROR}:
-                return True
-            if not errors <= {NOT_CONTROLLER, *RETRIABLE}:
-                raise ValueError(f"CreateTopics was answered with errors {sorted(errors)}")
-        return None
-
-    until(seconds, f"creating {len(names)} topics", attempt)
 
 
 def write_everywhere(ports, names, partitions):

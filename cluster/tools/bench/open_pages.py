@@ -15,11 +15,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
-from bench.costs import commit, create_topics
 from bench.neighbours import TOPIC, leader_of, produce_for
 from keys import admin_token
 from nodes import ClusterError
-from wire import Connection, batch, create_topic, produce_to_leader
+from wire import Connection, batch, commit, create_topic, create_topics, produce_to_leader
 
 POLL_SECONDS = 2
 PAGES = 50
