@@ -13,25 +13,19 @@ from bench.costs import idle_percent, processor_seconds, resident_megabytes, res
 from bench.rabbitmq import rabbitmq_cluster
 from nodes import ClusterError
 
-QUEUE_SECTIONS = {
-    "s": "speed with 100 bytes: confirmed publishes, consume and ack, latency with one in flight",
-    "w": "memory with a million waiting messages",
-    "q": "100 to 100,000 queues: creation, memory, idle processor time and restart",
-    "k": "disk space while 10 GB pass a queue whose first message is never acked (Holdfast alone)",
-}
 OURS, RELAYED, THEIRS = "Holdfast", "Holdfast by a follower", "RabbitMQ"
 UNLIMITED = 10 ** 12
 SIZE, UNCONFIRMED, LARGE_SIZE = 100, 1000, 10_000
-# Rows of section s: label, series, key of its result, and the target for ours divided by RabbitMQ's.
+# Rows of the section queue-speed: label, series, key of its result, and the target for ours divided by RabbitMQ's.
 SPEEDS = (
-    ("(s) confirmed publishes/s, 1,000 unconfirmed", "publish", "per_s", ("≥", 5)),
+    ("confirmed publishes/s, 1,000 unconfirmed", "publish", "per_s", ("≥", 5)),
     ("    processor time of all nodes per message, µs", "publish", "nodes_us", None),
     ("    processor time of the client per message, µs", "publish", "client_us", None),
-    ("(s) consumed/s, prefetch 1,000, an ack for each", "ack each", "per_s", ("≥", 2)),
+    ("consumed/s, prefetch 1,000, an ack for each", "ack each", "per_s", ("≥", 2)),
     ("    processor time of all nodes per message, µs", "ack each", "nodes_us", None),
-    ("(s) consumed/s, prefetch 1,000, an ack for 100", "ack many", "per_s", ("≥", 2)),
+    ("consumed/s, prefetch 1,000, an ack for 100", "ack many", "per_s", ("≥", 2)),
     ("    processor time of all nodes per message, µs", "ack many", "nodes_us", None),
-    ("(s) one in flight: median, µs", "latency", "median_us", ("≤", 0.5)),
+    ("one in flight: median, µs", "latency", "median_us", ("≤", 0.5)),
     ("    99th percentile, µs", "latency", "p99_us", None),
 )
 COSTS = (("created in, s", "created_s"), ("memory of the largest node, MB", "resident_mb"),
@@ -62,12 +56,7 @@ class Against:
     def __init__(self, bench):
         self.bench, self.arguments, self.note = bench, bench.arguments, bench.note
         self.brokers = [OURS, THEIRS] if self.arguments.against == "rabbitmq" else [OURS]
-        self.lines = [("figure", OURS, "by a follower", THEIRS, "ratio", "target", "met")]
-
-    def measure(self):
-        for section in [s for s in QUEUE_SECTIONS if s in self.arguments.sections]:
-            self.note(f"\n({section}) {QUEUE_SECTIONS[section]}")
-            getattr(self, f"section_{section}")()
+        self.lines = [("section", "figure", OURS, "by a follower", THEIRS, "ratio", "target", "met")]
 
     def row(self, label, values, ratio=None, most=None):
         """Adds a line with `values` by broker. The target is for their `ratio`, or is the `most` that ours may be."""
@@ -78,8 +67,9 @@ class Against:
             target, met = f"≤ {most:,}", ours <= most
         elif ratio is not None and times is not None:
             target, met = f"{ratio[0]} {ratio[1]} ×", times >= ratio[1] if ratio[0] == "≥" else times <= ratio[1]
-        self.lines.append((label, *(figure(values.get(name)) for name in (OURS, RELAYED, THEIRS)), figure(times),
-                           target, {True: "yes", False: "NO", None: ""}[met]))
+        cells = (figure(values.get(name)) for name in (OURS, RELAYED, THEIRS))
+        self.lines.append((self.bench.section, label, *cells, figure(times), target,
+                           {True: "yes", False: "NO", None: ""}[met]))
 
     def keep(self, name, result):
         self.bench.raw.setdefault(name, []).append(result)
@@ -89,7 +79,7 @@ class Against:
     @contextmanager
     def cluster(self, broker):
         self.note(f"  starting {broker}")
-        cluster = self.bench.own_cluster("queues") if broker == OURS else rabbitmq_cluster(self.arguments.port_offset)
+        cluster = self.bench.own_cluster() if broker == OURS else rabbitmq_cluster(self.arguments.port_offset)
         try:
             self.declare(cluster, "first")
             if broker == THEIRS:
@@ -112,7 +102,7 @@ class Against:
         """Declares the queues PREFIX-1 to PREFIX-COUNT, or as many as the time allows."""
         return self.client(cluster.wait_ready(), "declare", prefix, count, max(1, int(seconds * 1000)))
 
-    def section_s(self):
+    def section_queue_speed(self):
         with ExitStack() as stack:
             nodes = {broker: stack.enter_context(self.cluster(broker)).wait_ready() for broker in self.brokers}
             nodes[RELAYED] = next(node for node in nodes[OURS].cluster.nodes if node is not nodes[OURS])
@@ -134,7 +124,7 @@ class Against:
         self.keep(f"{name}, latency",
                   self.client(node, "publish", f"{prefix}-2", UNLIMITED, milliseconds // 2, SIZE, 1))
 
-    def section_w(self):
+    def section_backlog(self):
         count, added = self.arguments.messages, {}
         for broker in self.brokers:
             with self.cluster(broker) as cluster:
@@ -146,16 +136,16 @@ class Against:
                     sizes.append(resident_megabytes(cluster))
             self.keep(f"{broker}, resident MB", sizes)
             added[broker] = [sizes[0], *(after - before for before, after in zip(sizes, sizes[1:]))]
-        self.row("(w) memory of the largest node at its start, MB", {name: mb[0] for name, mb in added.items()})
+        self.row("memory of the largest node at its start, MB", {name: mb[0] for name, mb in added.items()})
         self.row(f"    more with {count:,} waiting messages, MB", {name: mb[1] for name, mb in added.items()}, most=50)
         self.row(f"    more with another {count:,}, MB", {OURS: added[OURS][2]}, most=50)
 
-    def section_q(self):
+    def section_queues(self):
         steps = [step for step in (100, 1_000, 10_000, 30_000) if step < self.arguments.queues]
         curves = {broker: self.curve(broker, [*steps, self.arguments.queues]) for broker in self.brokers}
         for count in sorted({count for curve in curves.values() for count in curve}):
             for number, (label, key) in enumerate(COSTS):
-                self.row(f"(q) {count:,} queues: {label}" if number == 0 else f"    {label}",
+                self.row(f"{count:,} queues: {label}" if number == 0 else f"    {label}",
                          {broker: curve[count][key] for broker, curve in curves.items() if count in curve})
 
     def curve(self, broker, steps):
@@ -184,7 +174,7 @@ class Against:
             return f"> {patience}"
         return took + self.client(cluster.wait_ready(), "publish", queue, 1, UNLIMITED, SIZE, 1)["seconds"]
 
-    def section_k(self):
+    def section_unacked(self):
         count = max(2, int(self.arguments.gigabytes * 1e9 / LARGE_SIZE))
         with self.cluster(OURS) as cluster, ExitStack() as stack:
             leader, sizes = cluster.wait_ready(), [disk_megabytes(cluster)]
@@ -194,7 +184,7 @@ class Against:
                 sizes.append(disk_megabytes(cluster))
                 time.sleep(0.5)
             if holder.poll() is not None or publisher.returncode != 0 or not (line := holder.stdout.readline()):
-                raise ClusterError("a client of section k has failed")
+                raise ClusterError("a client of the section unacked has failed")
             # The leader looks for segments to empty every 15 s (NodeSettings.rewriteCheckMilliseconds).
             for _ in range(self.bench.scaled(40, 4)):
                 time.sleep(0.5)
@@ -203,8 +193,8 @@ class Against:
             holder.communicate()
             # The held message must still be there.
             self.client(leader, "consume", "first-1", 1, 1)
-        passed = self.keep("kept", {**json.loads(line), "disk_mb": [round(size) for size in sizes]})
-        self.row(f"(k) {self.arguments.gigabytes:g} GB pass a held message in, s", {OURS: passed["seconds"]})
+        passed = self.keep("unacked", {**json.loads(line), "disk_mb": [round(size) for size in sizes]})
+        self.row(f"{self.arguments.gigabytes:g} GB pass a held message in, s", {OURS: passed["seconds"]})
         self.row("    disk of the largest node at the start, MB", {OURS: sizes[0]})
         self.row("    at most, MB", {OURS: max(sizes)})
         self.row("    at the end, MB", {OURS: sizes[-1]})

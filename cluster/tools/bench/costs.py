@@ -1,7 +1,7 @@
-"""Sections of cluster/bench that measure what state costs: committed offsets (g) and partitions (p).
+"""Sections of cluster/bench that measure what state costs: groups and partitions.
 
-Each section has a cluster of its own, so that the nodes hold nothing else in memory. Memory is the resident memory of
-the largest node. A restart is measured after `kill -9` of all nodes, from their start until all are ready.
+Memory is the resident memory of the largest node. A restart is measured after `kill -9` of all nodes, from their start
+until all are ready.
 """
 
 import json
@@ -9,11 +9,11 @@ import os
 import struct
 import time
 
-from nodes import ClusterError, ephemeral_cluster
+from nodes import ClusterError
 from wire import (NO_ERROR, PRODUCE, Connection, WireError, batch, commit, committed, create_topic, create_topics,
                   leader_port, string)
 
-# Partitions of each topic in section p.
+# Partitions of each topic in the section partitions.
 PARTITIONS = 100
 TICKS = os.sysconf("SC_CLK_TCK")
 
@@ -66,20 +66,11 @@ def write_everywhere(ports, names, partitions):
 
 
 class Costs:
-    """Sections g and p of `Bench`."""
+    """Part of `Bench`."""
 
-    def own_cluster(self, name):
-        return ephemeral_cluster(f"bench-{name}", self.arguments.port_offset, self.binary)
-
-    def discard(self, cluster):
-        if self.arguments.keep:
-            cluster.kill_all()
-        else:
-            cluster.delete()
-
-    def section_g(self):
+    def section_groups(self):
         groups, partitions, topic = self.scaled(1000, 100), 100, "bench-offsets"
-        cluster = self.own_cluster("offsets")
+        cluster = self.own_cluster()
         try:
             ports = [node.kafka_port for node in cluster.nodes]
             create_topic(ports, topic, 1)
@@ -98,28 +89,28 @@ class Costs:
                         raise ClusterError(f"the offsets of group-{number} are not those committed: {found}")
             self.offsets = {"groups": groups, "partitions": partitions, "before_mb": before, "after_mb": after,
                             "restarted_mb": resident_megabytes(cluster), "commit_s": took, "restart_s": restart}
-            self.raw["g"] = self.offsets
+            self.raw["groups"] = self.offsets
             self.note(f"  {json.dumps(self.offsets)}")
         finally:
             self.discard(cluster)
 
-    def row_g(self):
+    def row_groups(self):
         seen = self.offsets
         added = seen["after_mb"] - seen["before_mb"]
-        label = f"(g) {seen['groups']:,} groups × {seen['partitions']} offsets"
+        label = f"{seen['groups']:,} groups × {seen['partitions']} offsets"
         self.row(f"{label}: memory added", f"{added:.0f} MB", "≤ 100 MB", added <= 100)
         self.row("    kill -9 of all: all ready", f"{seen['restart_s']:.2f} s", "≤ 5 s", seen["restart_s"] <= 5)
         self.row("    one group after the other, all committed in", f"{seen['commit_s']:.2f} s")
 
-    def section_p(self):
-        cluster = self.own_cluster("partitions")
+    def section_partitions(self):
+        cluster = self.own_cluster()
         try:
             self.curve, made = [self.cost_of(cluster, 0, 0.0)], 0
             for step in self.scaled((1_000, 10_000, 30_000, 100_000), (1_000, 5_000)):
                 self.curve.append(self.grow(cluster, made, step // PARTITIONS))
                 made = step // PARTITIONS
                 self.note(f"  {json.dumps(self.curve[-1])}")
-            self.raw["p"] = self.curve
+            self.raw["partitions"] = self.curve
         finally:
             self.discard(cluster)
 
@@ -142,10 +133,10 @@ class Costs:
         return {"partitions": partitions, "took_s": took, "resident_mb": resident, "idle_percent": idle,
                 "restart_s": restart_seconds(cluster), "restarted_mb": resident_megabytes(cluster)}
 
-    def row_p(self):
+    def row_partitions(self):
         for seen in self.curve:
             for which, kind in ((seen, "made"), (seen.get("filled"), "a record in each, written")):
                 if which is not None:
-                    self.row(f"(p) {which['partitions']:,} partitions, {kind} in {which['took_s']:.2f} s",
+                    self.row(f"{which['partitions']:,} partitions, {kind} in {which['took_s']:.2f} s",
                              f"{which['resident_mb']:.0f} MB, idle {which['idle_percent']:.1f} % of a core, all ready "
                              f"in {which['restart_s']:.2f} s")

@@ -1,14 +1,11 @@
-"""Section m of cluster/bench: start time and memory of one node whose log has very many small entries."""
+"""Section long-log of cluster/bench: start time and memory of one node whose log has very many small entries."""
 
 import json
 import subprocess
 import time
 
 from bench.costs import restart_seconds
-from nodes import ClusterError, ephemeral_cluster, require_binary
-
-# Disk space for one entry and its share of the index files, in bytes.
-ENTRY_BYTES = 300
+from nodes import ClusterError, require_binary
 
 
 def holdfast(cluster, *words, program=None):
@@ -20,11 +17,11 @@ def holdfast(cluster, *words, program=None):
 
 
 class LongLog:
-    """Section m of `Bench`."""
+    """Part of `Bench`."""
 
-    def section_m(self):
+    def section_long_log(self):
         entries = self.arguments.entries
-        seen = self.raw["m"] = {"entries": entries}
+        seen = self.raw["long-log"] = {"entries": entries}
 
         def fill(cluster):
             cluster.nodes[0].format()
@@ -33,7 +30,7 @@ class LongLog:
                      program=require_binary("CLUSTER_DEVTOOLS"))
             seen["fill_s"] = time.monotonic() - began
 
-        cluster = ephemeral_cluster("bench-entries", self.arguments.port_offset, self.binary, nodes=1, prepare=fill)
+        cluster = self.own_cluster(nodes=1, prepare=fill)
         try:
             [node] = cluster.nodes
             seen["restart_s"] = restart_seconds(cluster)
@@ -47,8 +44,8 @@ class LongLog:
         finally:
             self.discard(cluster)
 
-    def row_m(self):
-        seen = self.raw["m"]
-        self.row(f"(m) one node, {seen['entries']:,} entries: ready after kill -9", f"{seen['restart_s']:.2f} s")
+    def row_long_log(self):
+        seen = self.raw["long-log"]
+        self.row(f"one node, {seen['entries']:,} entries: ready after kill -9", f"{seen['restart_s']:.2f} s")
         self.row("    resident when ready; largest until then", f"{seen['resident_mb']:.0f}; {seen['peak_mb']:.0f} MB")
         self.row(f"    resident after reading the oldest {seen['read']:,} records", f"{seen['reading_mb']:.0f} MB")

@@ -10,43 +10,31 @@ import subprocess
 import sys
 import threading
 import time
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
 from arguments import positive as at_least_one, whole
-from bench.against import QUEUE_SECTIONS, Against
-from bench.comparison import FIGURES, compare
-from bench.costs import Costs
-from bench.long_log import ENTRY_BYTES, LongLog
+from bench.against import Against
+from bench.comparison import compare
+from bench.costs import Costs, resident_megabytes
+from bench.long_log import LongLog
 from bench.neighbours import Neighbours
 from bench.open_pages import OpenPages
 from bench.outage import Outage
+from bench.sections import AGAINST, BESIDE, PLAIN, SECTIONS, method, needed_gigabytes
 from nodes import ClusterError, default_root, ephemeral_cluster, lock, require_binary, running_as, wait_until
 from wire import WireError, create_topic, leader_port
 
 PROGRAMS = {"floor.c": ["-pthread"], "latency.c": [], "pipeline.c": [], "transaction.c": [], "crowd.c": [],
             "queues.c": [], "producer.c": ["-lrdkafka"], "consumer.c": ["-lrdkafka"]}
-SECTIONS = {
-    "a": "one 1 KB record in flight: latency",
-    "b": "librdkafka producer: throughput with records of 1 KB and of 100 bytes",
-    "c": "one record of 100 bytes or 1 KB per request, 1,000 requests in flight on one connection",
-    "f": "(a) and (c) with 100 bytes for a topic with holdfast.flush=async, which acknowledges from memory",
-    "d": "librdkafka consumer: throughput from the start of a topic",
-    "e": "resident memory: idle, and after many records were written",
-    "t": "a transaction of 100 records in 5 partitions: latency, compared with single records",
-    "r": "restart after kill -9 of all nodes: time until ready",
-    "g": "committed offsets of 1,000 groups on 100 partitions each: memory and restart",
-    "p": "1,000 to 100,000 partitions: memory, idle processor time, creation and restart",
-    "n": "a producer beside 1,000 silent connections, 1,000 idle consumers, a slow leader disk: latency and memory",
-    "o": "open pages of the browser: processor time of one, and a producer's latency beside 50",
-    "m": "one node with 100 million small entries in its log: restart and memory",
-    "l": "a local spool: latency, and time to empty it after an outage, compared with writing to the cluster itself",
-}
+TOPIC = "bench"
 
 
 @dataclass
 class Row:
     """One line of the table. `met` is None without a target; `ratio` is ours divided by the floor."""
+    section: str
     figure: str
     ours: str
     target: str = ""
@@ -77,13 +65,13 @@ class Bench(Costs, LongLog, Neighbours, OpenPages, Outage):
         self.rows = []
         self.raw = {}
         self.floors = {}
+        self.section = None
         self.cluster = None
-        self.stored = {}
         self.binary = binary or require_binary()
         self.note = note
 
     def row(self, *values):
-        self.rows.append(Row(*values))
+        self.rows.append(Row(self.section, *values))
 
     @property
     def ports(self):
@@ -104,29 +92,50 @@ class Bench(Costs, LongLog, Neighbours, OpenPages, Outage):
             raise ClusterError(f"{' '.join(command)} failed (exit {done.returncode})")
         return json.loads(done.stdout)
 
-    def median_run(self, name, key, program, *arguments):
-        """Runs a program several times and returns the result whose `key` is the median. `raw` keeps all results."""
-        results = []
-        for index in range(self.arguments.runs):
-            before = self.written_bytes()
-            result = self.run(program, *arguments)
-            if "sent_bytes" in result:
-                written = (self.written_bytes() - before) / len(self.cluster.nodes)
-                result["written_per_byte"] = round(written / result["sent_bytes"], 3)
-            results.append(result)
-            note(f"  run {index + 1} of {self.arguments.runs}: {json.dumps(results[-1])}")
-        self.raw[name] = results
-        return sorted(results, key=lambda result: result[key])[len(results) // 2]
+    def record(self, series, program, *arguments):
+        """Runs a program against `cluster`, and adds its result to `raw[series]`."""
+        before = self.written_bytes()
+        result = self.run(program, *arguments)
+        if "sent_bytes" in result:
+            written = (self.written_bytes() - before) / len(self.cluster.nodes)
+            result["written_per_byte"] = round(written / result["sent_bytes"], 3)
+        self.raw.setdefault(series, []).append(result)
+        note(f"  run {len(self.raw[series])} of {self.arguments.runs}: {json.dumps(result)}")
+
+    def record_runs(self, series, program, *arguments):
+        for _ in range(self.arguments.runs):
+            self.record(series, program, *arguments)
+
+    def median(self, series, key):
+        """Result of the run whose `key` is the median."""
+        return sorted(self.raw[series], key=lambda result: result[key])[len(self.raw[series]) // 2]
 
     def written_bytes(self):
         return sum(node.written_bytes() for node in self.cluster.running())
 
-    def topic(self, name, partitions=1):
-        create_topic(self.ports, name, partitions)
-        return name
+    def own_cluster(self, suffix="", **options):
+        """Starts a cluster in the folder of the current section. It replaces an earlier one with the same `suffix`."""
+        return ephemeral_cluster(f"bench-{self.section}{suffix}", self.arguments.port_offset, self.binary, **options)
 
-    def leader(self, topic):
-        return leader_port(self.ports, topic)
+    def discard(self, cluster):
+        if self.arguments.keep:
+            cluster.kill_all()
+        else:
+            cluster.delete()
+
+    @contextmanager
+    def new_topic(self, partitions=1):
+        """Sets `cluster` to a new cluster that has `TOPIC`. Yields the host and port of its leader, and `TOPIC`."""
+        self.cluster = self.own_cluster()
+        try:
+            create_topic(self.ports, TOPIC, partitions)
+            yield "127.0.0.1", leader_port(self.ports, TOPIC), TOPIC
+        finally:
+            self.discard(self.cluster)
+
+    def fill_topic(self, count):
+        note(f"  writing {count:,} records of 1 KB")
+        return self.run("producer", self.cluster.bootstrap, TOPIC, count, 1024)
 
     def measure_floor(self):
         note("\nThe floor: three threads, each with pwrite + fdatasync on its own preallocated file")
@@ -138,186 +147,156 @@ class Bench(Costs, LongLog, Neighbours, OpenPages, Outage):
     def floor(self, label, key):
         return statistics.mean(result[key] for result in self.floors[label])
 
-    # Sections. section_X measures; row_X adds its lines to the table.
+    def section_latency(self):
+        with self.new_topic() as target:
+            self.record_runs("latency", "latency", *target, 1024, self.scaled(20000, 2000))
 
-    def section_a(self):
-        topic = self.topic("bench-latency")
-        rounds = self.scaled(20000, 2000)
-        self.latency = self.median_run("a", "median_us", "latency", "127.0.0.1", self.leader(topic), topic, 1024,
-                                       rounds)
+    def row_latency(self):
+        floor, seen = self.floor("1 KB", "median_us"), self.median("latency", "median_us")
+        ours = seen["median_us"]
+        self.row("1 KB, one in flight: median", f"{ours:.0f} µs", f"≤ {3 * floor:.0f} µs (3 × floor)",
+                 ours <= 3 * floor, f"{floor:.0f} µs", ours / floor)
+        self.row("    99th percentile", f"{seen['p99_us']:.0f} µs")
 
-    def row_a(self):
-        floor, ours = self.floor("1 KB", "median_us"), self.latency["median_us"]
-        self.rows.append(Row("(a) 1 KB, one in flight: median", f"{ours:.0f} µs",
-                             f"≤ {3 * floor:.0f} µs (3 × floor)", ours <= 3 * floor, f"{floor:.0f} µs", ours / floor))
-        self.rows.append(Row("    99th percentile", f"{self.latency['p99_us']:.0f} µs"))
-
-    def section_b(self):
-        count = self.scaled(1_000_000, 100_000)
-        self.throughput = {}
+    def section_throughput(self):
         for size in (1024, 100):
-            topic = self.topic(f"bench-{size}")
-            self.throughput[size] = self.median_run(f"b{size}", "records_per_s", "producer", self.cluster.bootstrap,
-                                                    topic, count, size)
-            self.stored[topic] = (count + 1) * self.arguments.runs
+            # Each run has its own cluster, because a run with 1 KB takes 3 GB of disk.
+            for _ in range(self.arguments.runs):
+                with self.new_topic():
+                    self.record(f"throughput-{size}", "producer", self.cluster.bootstrap, TOPIC,
+                                self.scaled(1_000_000, 100_000), size)
 
-    def row_b(self):
-        floor = self.floor("1 MB", "mb_per_s_per_thread")
-        large, small = self.throughput[1024]["mb_per_s"], self.throughput[100]["records_per_s"]
-        self.rows.append(Row("(b) librdkafka producer, 1 KB", f"{large:.0f} MB/s", "≥ 180 MB/s", large >= 180,
-                             f"{floor:.0f} MB/s", large / floor))
-        self.row_written(self.throughput[1024])
-        self.rows.append(Row("(b) librdkafka producer, 100 bytes", f"{small:,.0f} records/s", "≥ 1,000,000 records/s",
-                             small >= 1_000_000, f"{floor:.0f} MB/s", small * 100 / 1e6 / floor))
+    def row_throughput(self):
+        floor, seen = self.floor("1 MB", "mb_per_s_per_thread"), self.median("throughput-1024", "records_per_s")
+        large, small = seen["mb_per_s"], self.median("throughput-100", "records_per_s")["records_per_s"]
+        self.row("librdkafka producer, 1 KB", f"{large:.0f} MB/s", "≥ 180 MB/s", large >= 180, f"{floor:.0f} MB/s",
+                 large / floor)
+        self.row_written("throughput-1024")
+        self.row("librdkafka producer, 100 bytes", f"{small:,.0f} records/s", "≥ 1,000,000 records/s",
+                 small >= 1_000_000, f"{floor:.0f} MB/s", small * 100 / 1e6 / floor)
 
-    def row_written(self, result):
-        written = result["written_per_byte"]
-        self.rows.append(Row("    written to disk per byte produced, each node", f"{written:.2f}", "≤ 1.2",
-                             written <= 1.2))
+    def row_written(self, series):
+        # The first run on a cluster also pays for the files that the nodes prepare, so this figure has its own median.
+        written = self.median(series, "written_per_byte")["written_per_byte"]
+        self.row("    written to disk per byte produced, each node", f"{written:.2f}", "≤ 1.2", written <= 1.2)
 
-    def section_c(self):
-        self.pipeline = {}
+    def section_pipeline(self):
         for size, count in ((100, self.scaled(1_000_000, 100_000)), (1024, self.scaled(500_000, 50_000))):
-            topic = self.topic(f"bench-pipeline-{size}")
-            self.pipeline[size] = self.median_run(f"c{size}", "records_per_s", "pipeline", "127.0.0.1",
-                                                  self.leader(topic), topic, size, count, 1000)
-            self.stored[topic] = (count + count // 10 + 1) * self.arguments.runs
+            with self.new_topic() as target:
+                self.record_runs(f"pipeline-{size}", "pipeline", *target, size, count, 1000)
 
-    def row_c(self):
+    def row_pipeline(self):
         floor = 1e6 / self.floor("1 KB", "median_us")
         for size, label, target in ((100, "100 bytes", 150_000), (1024, "1 KB", 90_000)):
-            ours = self.pipeline[size]["records_per_s"]
-            self.rows.append(Row(f"(c) {label}, 1,000 in flight", f"{ours:,.0f} acks/s", f"≥ {target:,} acks/s",
-                                 ours >= target, f"{floor:,.0f} fsyncs/s", ours / floor))
-            self.row_written(self.pipeline[size])
+            ours = self.median(f"pipeline-{size}", "records_per_s")["records_per_s"]
+            self.row(f"{label}, 1,000 in flight", f"{ours:,.0f} acks/s", f"≥ {target:,} acks/s", ours >= target,
+                     f"{floor:,.0f} fsyncs/s", ours / floor)
+            self.row_written(f"pipeline-{size}")
 
-    def section_f(self):
-        topic = self.topic("bench-async")
-        command = [self.binary, "topic", "configure", topic, "holdfast.flush=async", "--bootstrap",
-                   self.cluster.bootstrap]
-        subprocess.run(list(map(str, command)), check=True, stdout=subprocess.DEVNULL)
-        count = self.scaled(1_000_000, 100_000)
-        arguments = ("127.0.0.1", self.leader(topic), topic)
-        self.relaxed = {
-            "latency": self.median_run("f1", "median_us", "latency", *arguments, 1024, self.scaled(20000, 2000)),
-            "pipeline": self.median_run("f2", "records_per_s", "pipeline", *arguments, 100, count, 1000),
-        }
+    def section_async_flush(self):
+        with self.new_topic() as target:
+            command = [self.binary, "topic", "configure", TOPIC, "holdfast.flush=async", "--bootstrap",
+                       self.cluster.bootstrap]
+            subprocess.run(list(map(str, command)), check=True, stdout=subprocess.DEVNULL)
+            self.record_runs("async-flush-latency", "latency", *target, 1024, self.scaled(20000, 2000))
+            self.record_runs("async-flush-pipeline", "pipeline", *target, 100, self.scaled(1_000_000, 100_000), 1000)
 
-    def row_f(self):
-        floor, latency = self.floor("1 KB", "median_us"), self.relaxed["latency"]
-        self.rows.append(Row("(f) as (a), acknowledged from memory: median", f"{latency['median_us']:.0f} µs", "", None,
-                             f"{floor:.0f} µs", latency["median_us"] / floor))
-        self.rows.append(Row("    99th percentile", f"{latency['p99_us']:.0f} µs"))
-        self.rows.append(Row("(f) as (c), acknowledged from memory",
-                             f"{self.relaxed['pipeline']['records_per_s']:,.0f} acks/s"))
+    def row_async_flush(self):
+        floor, latency = self.floor("1 KB", "median_us"), self.median("async-flush-latency", "median_us")
+        self.row("1 KB, one in flight: median", f"{latency['median_us']:.0f} µs", "", None, f"{floor:.0f} µs",
+                 latency["median_us"] / floor)
+        self.row("    99th percentile", f"{latency['p99_us']:.0f} µs")
+        rate = self.median("async-flush-pipeline", "records_per_s")["records_per_s"]
+        self.row("100 bytes, 1,000 in flight", f"{rate:,.0f} acks/s")
 
-    def section_d(self):
-        topic, count = self.topic("bench-1024"), self.scaled(2_000_000, 200_000)
-        missing = count - self.stored.get(topic, 0)
-        if missing > 0:
-            note(f"  writing {missing:,} records of 1 KB to read back")
-            self.run("producer", self.cluster.bootstrap, topic, missing, 1024)
-            self.stored[topic] = count
-        self.reading = self.median_run("d", "mb_per_s", "consumer", self.cluster.bootstrap, topic, count)
+    def section_consumer(self):
+        count = self.scaled(2_000_000, 200_000)
+        with self.new_topic():
+            self.fill_topic(count)
+            self.record_runs("consumer", "consumer", self.cluster.bootstrap, TOPIC, count)
 
-    def row_d(self):
-        ours = self.reading["mb_per_s"]
-        self.rows.append(Row("(d) librdkafka consumer, 1 KB", f"{ours:,.0f} MB/s", "≥ 1,200 MB/s", ours >= 1200))
+    def row_consumer(self):
+        ours = self.median("consumer", "mb_per_s")["mb_per_s"]
+        self.row("librdkafka consumer, 1 KB", f"{ours:,.0f} MB/s", "≥ 1,200 MB/s", ours >= 1200)
 
-    def resident(self):
-        return [kilobytes / 1024 for kilobytes in
-                (node.resident_kilobytes() for node in self.cluster.nodes) if kilobytes is not None]
-
-    def section_e(self):
-        gigabytes = self.arguments.gigabytes
-        records = int(gigabytes * 1e9 / 1024)
-        topic, peak, done = self.topic("bench-memory"), [0.0], threading.Event()
+    def section_memory(self):
+        sizes, done = [], threading.Event()
 
         def sample():
             while not done.wait(0.1):
-                peak[0] = max([peak[0], *self.resident()])
+                sizes.append(resident_megabytes(self.cluster))
 
-        sampler = threading.Thread(target=sample, daemon=True)
-        sampler.start()
-        note(f"  writing {gigabytes:g} GB in records of 1 KB")
-        try:
-            self.raw["e"] = self.run("producer", self.cluster.bootstrap, topic, records, 1024)
-        finally:
-            done.set()
-            sampler.join()
-        self.memory = (max(self.resident()), max([peak[0], *self.resident()]))
-        note(f"  {json.dumps(self.raw['e'])}")
+        with self.new_topic():
+            sizes.append(resident_megabytes(self.cluster))
+            sampler = threading.Thread(target=sample, daemon=True)
+            sampler.start()
+            try:
+                written = self.fill_topic(int(self.arguments.gigabytes * 1e9 / 1024))
+            finally:
+                done.set()
+                sampler.join()
+            sizes.append(resident_megabytes(self.cluster))
+        self.raw["memory"] = {**written, "idle_mb": sizes[0], "after_mb": sizes[-1], "peak_mb": max(sizes)}
+        note(f"  {json.dumps(self.raw['memory'])}")
 
-    def row_e(self):
-        after, peak = self.memory
-        label = f"(e) resident after {self.arguments.gigabytes:g} GB, largest node"
-        self.rows.append(Row("(e) resident, idle, largest node", f"{self.idle:.0f} MB", "≤ 40 MB", self.idle <= 40))
-        self.rows.append(Row(label, f"{after:.0f} MB", "≤ 400 MB", after <= 400))
-        self.rows.append(Row("    largest seen while writing", f"{peak:.0f} MB"))
+    def row_memory(self):
+        idle, after, peak = (self.raw["memory"][f"{key}_mb"] for key in ("idle", "after", "peak"))
+        self.row("resident, idle, largest node", f"{idle:.0f} MB", "≤ 40 MB", idle <= 40)
+        self.row(f"resident after {self.arguments.gigabytes:g} GB, largest node", f"{after:.0f} MB", "≤ 400 MB",
+                 after <= 400)
+        self.row("    largest seen while writing", f"{peak:.0f} MB")
 
-    def section_t(self):
-        topic = self.topic("bench-transactions", 5)
-        self.transaction = self.median_run("t", "transaction_us", "transaction", "127.0.0.1", self.leader(topic), topic,
-                                           1024, self.scaled(3000, 500))
+    def section_transactions(self):
+        with self.new_topic(partitions=5) as target:
+            self.record_runs("transactions", "transaction", *target, 1024, self.scaled(3000, 500))
 
-    def row_t(self):
-        seen = self.transaction
+    def row_transactions(self):
+        seen = self.median("transactions", "transaction_us")
         one, same, whole, commit = (
             seen[f"{key}_us"] for key in ("produce", "same_records", "transaction", "commit"))
-        self.rows.append(Row("(t) 100 records over 5 partitions: the commit", f"{commit:.0f} µs",
-                             f"≤ {3 * one:.0f} µs (3 × one acks=all)", commit <= 3 * one, f"{one:.0f} µs",
-                             commit / one))
-        self.rows.append(Row("    the whole transaction, 3 requests", f"{whole:.0f} µs",
-                             f"≤ {3 * same:.0f} µs (3 × the records alone)", whole <= 3 * same, f"{same:.0f} µs",
-                             whole / same))
+        self.row("100 records over 5 partitions: the commit", f"{commit:.0f} µs",
+                 f"≤ {3 * one:.0f} µs (3 × one acks=all)", commit <= 3 * one, f"{one:.0f} µs", commit / one)
+        self.row("    the whole transaction, 3 requests", f"{whole:.0f} µs",
+                 f"≤ {3 * same:.0f} µs (3 × the records alone)", whole <= 3 * same, f"{same:.0f} µs", whole / same)
         parts = f"add {seen['add_us']:.0f}, produce {seen['write_us']:.0f}, end {commit:.0f} µs"
-        self.rows.append(Row(f"    of it: {parts}", f"{whole:.0f} µs", "", None, f"{one:.0f} µs", whole / one))
+        self.row(f"    of it: {parts}", f"{whole:.0f} µs", "", None, f"{one:.0f} µs", whole / one)
 
-    def section_r(self):
-        if not sum(self.stored.values()):
-            topic, count = self.topic("bench-1024"), self.scaled(1_000_000, 100_000)
-            self.run("producer", self.cluster.bootstrap, topic, count, 1024)
-            self.stored[topic] = count
-        self.cluster.kill_all()
-        began = time.monotonic()
-        for node in self.cluster.nodes:
-            node.start()
-        majority = len(self.cluster.nodes) // 2 + 1
-        wait_until(lambda: sum(node.ready() for node in self.cluster.nodes) >= majority, 120, "a majority to be ready")
-        self.restart_majority = time.monotonic() - began
-        self.cluster.wait_ready(120)
-        self.restart = time.monotonic() - began
+    def section_restart(self):
+        seen = self.raw["restart"] = {"records": int(self.arguments.gigabytes * 1e9 / 1024)}
+        with self.new_topic():
+            self.fill_topic(seen["records"])
+            self.cluster.kill_all()
+            began, nodes = time.monotonic(), self.cluster.nodes
+            for node in nodes:
+                node.start()
+            wait_until(lambda: sum(node.ready() for node in nodes) > len(nodes) // 2, 120, "a majority to be ready")
+            seen["majority_s"] = time.monotonic() - began
+            self.cluster.wait_ready(120)
+            seen["all_s"] = time.monotonic() - began
 
-    def row_r(self):
-        stored = sum(self.stored.values())
-        self.rows.append(Row(f"(r) kill -9 of all, {stored:,} records: all ready", f"{self.restart:.2f} s",
-                             "≤ 5 s per 1,000,000", self.restart <= 5 * max(1, stored / 1_000_000)))
-        self.rows.append(Row("    a majority ready", f"{self.restart_majority:.2f} s"))
+    def row_restart(self):
+        seen = self.raw["restart"]
+        self.row(f"kill -9 of all, {seen['records']:,} records: all ready", f"{seen['all_s']:.2f} s",
+                 "≤ 5 s per 1,000,000", seen["all_s"] <= 5 * max(1, seen["records"] / 1_000_000))
+        self.row("    a majority ready", f"{seen['majority_s']:.2f} s")
 
-    def play(self, order):
-        for section in [s for s in order if s in self.arguments.sections]:
-            note(f"\n({section}) {SECTIONS[section]}")
-            getattr(self, f"section_{section}")()
-
-    def measure_speed(self):
-        self.measure_floor()
-        note("\nStarting three nodes")
-        self.cluster = ephemeral_cluster("bench", self.arguments.port_offset, self.binary)
-        try:
-            self.idle = max(self.resident())
-            # The restart needs a filled log. Memory comes last, because that section writes most.
-            self.play("acftbrde")
-            note("\nThe floor again, to show whether the speed of the machine has changed")
-            self.measure_floor()
-        finally:
-            self.discard(self.cluster)
+    def play(self, owner, names):
+        """Runs the sections `names`. `owner` has their methods."""
+        for name in names:
+            self.section = name
+            note(f"\n{name}: {SECTIONS[name].summary}")
+            method(owner, "section", name)()
 
     def measure(self):
-        if set(self.arguments.sections) & set("acftbrde"):
-            self.measure_speed()
-        self.play("gpnoml")
-        for section in [s for s in "abcftdergpnoml" if s in self.arguments.sections]:
-            getattr(self, f"row_{section}")()
+        if with_floor := [name for name in self.arguments.sections if SECTIONS[name].floor]:
+            self.measure_floor()
+            self.play(self, with_floor)
+            note("\nThe floor again, to show whether the speed of the machine has changed")
+            self.measure_floor()
+        self.play(self, [name for name in self.arguments.sections if name not in with_floor])
+        for name in self.arguments.sections:
+            self.section = name
+            method(self, "row", name)()
 
     def print_table(self):
         print(f"\n{os.cpu_count()} cores, {platform.system()} {platform.release()}, three nodes on this machine, "
@@ -326,8 +305,8 @@ class Bench(Costs, LongLog, Neighbours, OpenPages, Outage):
             print(f"floor {label}: " + "; then ".join(
                 f"median {result['median_us']:.0f} µs, {result['mb_per_s_per_thread']:.0f} MB/s per thread"
                 for result in results))
-        print_aligned([("figure", "ours", "target", "met", "floor", "ratio")] + [
-            (row.figure, row.ours, row.target, {True: "yes", False: "NO", None: ""}[row.met], row.floor,
+        print_aligned([("section", "figure", "ours", "target", "met", "floor", "ratio")] + [
+            (row.section, row.figure, row.ours, row.target, {True: "yes", False: "NO", None: ""}[row.met], row.floor,
              "" if row.ratio is None else f"{row.ratio:.2f}") for row in self.rows])
 
     def save(self):
@@ -347,7 +326,7 @@ def print_aligned(lines):
 def measure_once(arguments, binary):
     """Measures the chosen sections once with the program `binary`. Returns the raw results of each series."""
     bench = Bench(argparse.Namespace(**{**vars(arguments), "runs": 1}), binary)
-    bench.measure_speed()
+    bench.measure()
     return bench.raw
 
 
@@ -361,78 +340,73 @@ def positive(text):
     return value
 
 
-def sections(text):
-    letters = "".join(SECTIONS | QUEUE_SECTIONS)
-    if not text or not set(text) <= set(letters):
-        raise argparse.ArgumentTypeError(f"{text!r}: sections are chosen by the letters {letters}")
-    return text
-
-
 def program(text):
     if not os.access(text, os.X_OK) or os.path.isdir(text):
         raise argparse.ArgumentTypeError(f"{text!r} is not an executable file")
     return os.path.abspath(text)
 
 
-def comparable():
-    return "".join(dict.fromkeys(series[0] for series in FIGURES))
+def listed(names):
+    return "".join(f"\n  {name:14}{SECTIONS[name].summary}" for name in names)
 
 
-def listed(some):
-    return "".join(f"\n  {letter}  {words}" for letter, words in some.items())
+def chosen_sections(parser, parsed):
+    """Names of the sections to run, in the order of `SECTIONS`. Exits with code 2 if --sections has a wrong name."""
+    possible, when = ((BESIDE, "with --beside") if parsed.beside else
+                      (AGAINST, "with --against") if parsed.against else (PLAIN, "without --against"))
+    names = possible if parsed.sections is None else parsed.sections.split(",")
+    for name in names:
+        if name not in possible:
+            problem = f"{name} cannot run {when}" if name in SECTIONS else f"there is no section {name!r}"
+            parser.error(f"--sections: {problem}; the sections {when} are: {', '.join(possible)}")
+    return [name for name in possible if name in names]
 
 
 def parse(arguments):
     parser = argparse.ArgumentParser(
         prog="cluster/bench", allow_abbrev=False, formatter_class=argparse.RawDescriptionHelpFormatter,
-        description="Measures a new three-node cluster and the bare disk. Sections:" + listed(SECTIONS)
-                    + "\nSections with --against:" + listed(QUEUE_SECTIONS))
+        description="Measures a new three-node cluster and the bare disk. Sections:" + listed(PLAIN)
+                    + "\nSections with --against:" + listed(AGAINST))
     parser.add_argument("--quick", action="store_true", help="short runs, only to check that everything works")
-    parser.add_argument("--sections", type=sections, help="letters of the sections to measure (default all)")
+    parser.add_argument("--sections", metavar="NAME,…", help="sections to measure, with commas (default all)")
     parser.add_argument("--runs", type=whole, help="runs per figure; their median counts (default 3, quick 1)")
     other = parser.add_mutually_exclusive_group()
     other.add_argument("--beside", type=program, metavar="PROGRAM",
-                       help=f"compare this build of holdfast with another one, run by run (sections {comparable()})")
+                       help="compare this build of holdfast with another one, run by run, in the sections "
+                            + ", ".join(BESIDE))
     other.add_argument("--against", choices=("rabbitmq", "nothing"),
                        help="measure queues over AMQP, beside three nodes of Debian's RabbitMQ or alone")
-    parser.add_argument("--messages", type=at_least_one, help="messages of section w (default 1000000, quick 50000)")
-    parser.add_argument("--queues", type=at_least_one, help="queues of section q (default 100000, quick 1000)")
+    parser.add_argument("--messages", type=at_least_one,
+                        help="messages of the section backlog (default 1000000, quick 50000)")
+    parser.add_argument("--queues", type=at_least_one, help="queues of the section queues (default 100000, quick 1000)")
     parser.add_argument("--limit", type=at_least_one, default=30, metavar="SECONDS",
-                        help="time in which a broker may create the queues of section q; a restart may take twice "
-                             "as long (default 30)")
-    parser.add_argument("--gigabytes", type=positive, help="what sections e, k and l write (default 10, quick 0.2)")
-    parser.add_argument("--entries", type=whole, help="log entries of section m (default 100000000, quick 1000000)")
+                        help="time in which a broker may create the queues of the section queues; a restart may take "
+                             "twice as long (default 30)")
+    parser.add_argument("--gigabytes", type=positive,
+                        help="GB that the sections memory, restart, spool and unacked write (default 2, quick 0.2)")
+    parser.add_argument("--entries", type=whole,
+                        help="log entries of the section long-log (default 20000000, quick 1000000)")
     parser.add_argument("--port-offset", type=whole, default=3000, help="first port offset to try (default 3000)")
-    parser.add_argument("--keep", action="store_true", help="keep the cluster's data and logs in .cluster/bench.run")
+    parser.add_argument("--keep", action="store_true",
+                        help="keep the data and logs of each section's last cluster in .cluster/bench-SECTION.run")
     parsed = parser.parse_args(arguments)
-    possible = comparable() if parsed.beside else "".join(QUEUE_SECTIONS if parsed.against else SECTIONS)
-    parsed.sections = parsed.sections or possible
-    if not set(parsed.sections) <= set(possible):
-        parser.error(f"--beside compares sections {possible} only" if parsed.beside else
-                     f"sections {''.join(QUEUE_SECTIONS)} need --against, and the others cannot have it")
+    parsed.sections = chosen_sections(parser, parsed)
     parsed.messages = parsed.messages or (50_000 if parsed.quick else 1_000_000)
     parsed.queues = parsed.queues or (1000 if parsed.quick else 100_000)
     parsed.runs = parsed.runs or (1 if parsed.quick else 3)
-    parsed.gigabytes = parsed.gigabytes or (0.2 if parsed.quick else 10.0)
-    parsed.entries = parsed.entries or (1_000_000 if parsed.quick else 100_000_000)
+    parsed.gigabytes = parsed.gigabytes or (0.2 if parsed.quick else 2.0)
+    parsed.entries = parsed.entries or (1_000_000 if parsed.quick else 20_000_000)
     return parsed
 
 
 def check_disk(arguments):
-    """Raises ClusterError if there is no room for three copies of the records and for files prepared in advance."""
-    written = 0.4 if arguments.quick else 0
-    if not arguments.quick:
-        written = arguments.runs * 1.4 + 2.1
-    if set("ekl") & set(arguments.sections):
-        written += arguments.gigabytes
-    needed = 3 * written * 1.3 + 2
-    if "m" in arguments.sections:
-        needed = max(needed, arguments.entries * ENTRY_BYTES / 1e9 + 2)
+    """Raises ClusterError if the disk has no room for the chosen sections."""
+    needed = needed_gigabytes(arguments)
     default_root().mkdir(parents=True, exist_ok=True)
     free = shutil.disk_usage(default_root()).free / 1e9
     if free < needed:
-        raise ClusterError(f"about {needed:.0f} GB are needed in {default_root()}, but only {free:.0f} GB are free; "
-                           "write less with --gigabytes, --entries, --runs or --quick")
+        raise ClusterError(f"about {needed:.1f} GB are needed in {default_root()}, but only {free:.1f} GB are free; "
+                           "write less with --sections, --gigabytes, --entries, --runs or --quick")
 
 
 def main():
@@ -445,11 +419,11 @@ def main():
         compile_programs(bench.directory)
         if arguments.beside:
             builds = (arguments.beside, bench.binary)
-            print_aligned(compare(builds, arguments.runs, lambda binary: measure_once(arguments, binary), note))
+            print_aligned(compare(builds, arguments, lambda binary: measure_once(arguments, binary), note))
             return 0
         if arguments.against:
             against = Against(bench)
-            against.measure()
+            bench.play(against, arguments.sections)
             print_aligned(against.lines)
         else:
             bench.measure()

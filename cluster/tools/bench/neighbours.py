@@ -1,4 +1,4 @@
-"""Section n of cluster/bench: what a producer notices of bad neighbours and of a slow disk under the leader.
+"""Section neighbours of cluster/bench: what a producer notices of bad neighbours and of the leader's slow disk.
 
 The producer has one record of 1 KB in flight. Each disturbance is compared with the calm times before and after it.
 """
@@ -82,8 +82,8 @@ def slow_disk(cluster):
 class Neighbours:
     """Part of `Bench`."""
 
-    def section_n(self):
-        cluster, program = self.own_cluster("neighbours"), self.directory / "crowd"
+    def section_neighbours(self):
+        cluster, program = self.own_cluster(), self.directory / "crowd"
         disturbances = {
             f"{CONNECTIONS:,} silent connections": crowd(program, cluster),
             f"{CONNECTIONS:,} idle consumers": crowd(program, cluster, IDLE_TOPIC, PARTITIONS)}
@@ -97,24 +97,24 @@ class Neighbours:
             create_topic(ports, IDLE_TOPIC, PARTITIONS)
             # Fill the nodes' caches first, or their growth would count as the cost of a disturbance.
             self.run("pipeline", "127.0.0.1", leader_port(ports, TOPIC), TOPIC, 1024, self.scaled(80_000, 2000), 1000)
-            self.raw["n"] = {}
+            self.raw["neighbours"] = {}
             before = produce_for(cluster, self.scaled(8, 1))
             for name, disturbance in disturbances.items():
                 with disturbance as figures:
                     # The node closes silent connections after 10 s. A full run includes that moment.
                     figures.update(produce_for(cluster, self.scaled(15, 2)))
                 after = produce_for(cluster, self.scaled(8, 1))
-                self.raw["n"][name] = {"with": figures, "without": [before, after]}
-                self.note(f"  {name}: {json.dumps(self.raw['n'][name])}")
+                self.raw["neighbours"][name] = {"with": figures, "without": [before, after]}
+                self.note(f"  {name}: {json.dumps(self.raw['neighbours'][name])}")
                 before = after
         finally:
             self.discard(cluster)
 
-    def row_n(self):
-        for name, seen in self.raw["n"].items():
+    def row_neighbours(self):
+        for name, seen in self.raw["neighbours"].items():
             ours, calm = seen["with"], seen["without"]
             usual = statistics.mean(result["p99_us"] for result in calm)
-            self.row(f"(n) {name}: 99th percentile", f"{ours['p99_us']} µs", "≤ 2 × without",
+            self.row(f"{name}: 99th percentile", f"{ours['p99_us']} µs", "≤ 2 × without",
                      ours["p99_us"] <= 2 * usual, f"{usual:.0f} µs", ours["p99_us"] / usual)
             for label, key, unit in (("slowest record", "worst_us", "µs"), ("records written", "records_per_s", "/s"),
                                      ("resident, largest node", "resident_mb", "MB")):

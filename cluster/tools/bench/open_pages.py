@@ -1,4 +1,4 @@
-"""Section o of cluster/bench: what open pages cost a node, and what a producer notices of them.
+"""Section pages of cluster/bench: what open pages cost a node, and what a producer notices of them.
 
 The pages are replayed, because 50 browsers would only measure this machine. A browser test checks that a real page
 makes the requests in `POLLS`.
@@ -160,17 +160,17 @@ def fill(cluster, topics):
 class OpenPages:
     """Part of `Bench`."""
 
-    def section_o(self):
+    def section_pages(self):
         topics = self.scaled(10_000, 500)
-        with self.filled("pages", topics) as cluster:
+        with self.filled(topics) as cluster:
             load = self.load_of_one_page(cluster)
-            with self.filled("other-pages", topics) as other:
+            with self.filled(topics, "-other") as other:
                 latency = beside_pages(cluster, other, self.arguments.runs * self.scaled(15, 1))
-        self.raw["o"] = {"topics": topics, "load": load, **latency}
+        self.raw["pages"] = {"topics": topics, "load": load, **latency}
 
     @contextmanager
-    def filled(self, name, topics):
-        cluster = self.own_cluster(name)
+    def filled(self, topics, suffix=""):
+        cluster = self.own_cluster(suffix)
         try:
             fill(cluster, topics)
             yield cluster
@@ -188,16 +188,16 @@ class OpenPages:
             page.close()
         return load
 
-    def row_o(self):
-        seen = self.raw["o"]
+    def row_pages(self):
+        seen = self.raw["pages"]
         for view in POLLS:
             idle, added = max(seen["load"][view], key=lambda pair: pair[1])
-            self.row(f"(o) {seen['topics']:,} topics, one page on {view.partition('?')[0]}: load added",
+            self.row(f"{seen['topics']:,} topics, one page on {view.partition('?')[0]}: load added",
                      f"{added:.2f} % of a core", "< 1 %", added < 1, f"{idle:.2f} %", (idle + added) / idle)
         for label, key, most in (("median", "median_us", 1.1), ("99th percentile", "p99_us", 1.25)):
             for case, words in (("without", "no pages"), ("elsewhere", "pages on another cluster")):
                 ours, peer = (statistics.median(result[key] for result in seen[name]) for name in ("with", case))
-                self.row(f"(o) producer beside {PAGES} pages, against {words}: {label}", f"{ours:.0f} µs",
+                self.row(f"producer beside {PAGES} pages, against {words}: {label}", f"{ours:.0f} µs",
                          f"≤ {most} ×", ours <= most * peer, f"{peer:.0f} µs", ours / peer)
-        self.row("(o) polls that the pages made, of those due", f"{seen['polls_done']:.0%}", "≥ 95 %",
+        self.row("polls that the pages made, of those due", f"{seen['polls_done']:.0%}", "≥ 95 %",
                  seen["polls_done"] >= 0.95)

@@ -1,4 +1,4 @@
-"""Section l of cluster/bench: a spool, beside a producer that writes to the cluster itself."""
+"""Section spool of cluster/bench: a spool, beside a producer that writes to the cluster itself."""
 
 import json
 import statistics
@@ -14,15 +14,15 @@ TOPIC, RECORD_BYTES = "bench-spool", 1024
 class Outage:
     """Part of `Bench`."""
 
-    def section_l(self):
+    def section_spool(self):
         self.spool_latency()
         count = int(self.arguments.gigabytes * 1e9 / RECORD_BYTES)
-        self.raw["l-plain"] = [self.on_new_cluster(self.write_plainly, count)]
-        self.raw["l-emptying"] = [self.on_new_cluster(self.fill_and_empty, count)]
-        self.raw["l-plain"].append(self.on_new_cluster(self.write_plainly, count))
+        self.raw["spool-plain"] = [self.on_new_cluster(self.write_plainly, count)]
+        self.raw["spool-emptying"] = [self.on_new_cluster(self.fill_and_empty, count)]
+        self.raw["spool-plain"].append(self.on_new_cluster(self.write_plainly, count))
 
     def on_new_cluster(self, measure, *arguments):
-        cluster = self.own_cluster("spool")
+        cluster = self.own_cluster()
         spools = []
         try:
             create_topic([node.kafka_port for node in cluster.nodes], TOPIC, 1)
@@ -48,7 +48,7 @@ class Outage:
                     results[name].append(self.run("latency", "127.0.0.1", port, TOPIC, RECORD_BYTES, rounds))
             return results
 
-        self.raw["l-latency"] = self.on_new_cluster(latencies)
+        self.raw["spool-latency"] = self.on_new_cluster(latencies)
 
     def write_plainly(self, cluster, _, count):
         return self.run("producer", cluster.bootstrap, TOPIC, count, RECORD_BYTES)
@@ -68,19 +68,19 @@ class Outage:
         return {"seconds": round(seconds, 2), "filling_seconds": filling["seconds"],
                 "resident_mb": spool.resident_kilobytes("VmHWM") // 1024}
 
-    def row_l(self):
-        plain = statistics.mean(result["seconds"] for result in self.raw["l-plain"])
-        spool = self.raw["l-emptying"][0]
-        self.row(f"(l) emptying a spool of {self.arguments.gigabytes:g} GB; floor: plain producer",
+    def row_spool(self):
+        plain = statistics.mean(result["seconds"] for result in self.raw["spool-plain"])
+        spool = self.raw["spool-emptying"][0]
+        self.row(f"emptying a spool of {self.arguments.gigabytes:g} GB; floor: plain producer",
                  f"{spool['seconds']:.1f} s", "≤ 1.5 × floor", spool["seconds"] <= 1.5 * plain, f"{plain:.1f} s",
                  spool["seconds"] / plain)
         self.row("    filling it", f"{spool['filling_seconds']:.1f} s", "", None, f"{plain:.1f} s",
                  spool["filling_seconds"] / plain)
         self.row("    most memory of the spool while it empties", f"{spool['resident_mb']} MB")
-        for name, key, words in (("spool", "median_us", "(l) 1 KB, one in flight, to a spool; floor: to the cluster"),
+        for name, key, words in (("spool", "median_us", "1 KB, one in flight, to a spool; floor: to the cluster"),
                                  ("spool", "p99_us", "    99th percentile"),
                                  ("through", "median_us", "    median with --through")):
-            ours, floor = (statistics.median(result[key] for result in self.raw["l-latency"][series])
+            ours, floor = (statistics.median(result[key] for result in self.raw["spool-latency"][series])
                            for series in (name, "cluster"))
             is_target = (name, key) == ("spool", "median_us")
             self.row(words, f"{ours:.0f} µs", "≤ floor" if is_target else "", ours <= floor if is_target else None,

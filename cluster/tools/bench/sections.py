@@ -1,0 +1,123 @@
+"""The sections of cluster/bench, in the order in which they run.
+
+A new section needs one entry in `SECTIONS`, and its code. For the name `long-log`, `Bench.section_long_log` measures
+and `Bench.row_long_log` adds the lines to the table. A section of --against has one method for both, in `Against`.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+# Disk space in GB for one node besides its records: the active segment, the spare one, snapshots and index files.
+NODE_GIGABYTES = 0.3
+# Disk space in GB that must stay free. A node refuses records below its setting min-free-bytes.
+RESERVE_GIGABYTES = 0.4
+
+
+@dataclass(frozen=True)
+class Figure:
+    """A line of --beside. It compares `key` of the results of `series`."""
+    label: str
+    series: str
+    key: str
+    more_is_better: bool = True
+
+
+@dataclass(frozen=True)
+class Section:
+    """One value of --sections."""
+    summary: str
+    # Function of the parsed arguments: the most disk space that the section takes at one time, in GB.
+    disk: Callable
+    # Whether the bare disk is measured before and after the section.
+    floor: bool = False
+    # Figures that --beside compares. --beside refuses a section without figures.
+    beside: tuple = ()
+    # Whether the section runs with --against, and only then.
+    against: bool = False
+
+
+def stored(gigabytes=0, nodes=3):
+    """Disk space in GB for `nodes` nodes that each store `gigabytes` of records. Headers and indexes add 5 %."""
+    return nodes * (gigabytes * 1.05 + NODE_GIGABYTES)
+
+
+def one_run(arguments, gigabytes):
+    """Size of one run that writes `gigabytes`. With --quick it writes a quarter at most."""
+    return gigabytes / 4 if arguments.quick else gigabytes
+
+
+def all_runs(arguments, gigabytes):
+    """Size of the runs that share a cluster. With --beside each run has its own."""
+    return one_run(arguments, gigabytes) * (1 if arguments.beside else arguments.runs)
+
+
+SECTIONS = {
+    "latency": Section(
+        "one record of 1 KB in flight", lambda arguments: stored(all_runs(arguments, 0.03)), floor=True,
+        beside=(Figure("1 KB, one in flight: median, µs", "latency", "median_us", more_is_better=False),)),
+    "throughput": Section(
+        "librdkafka producer with records of 1 KB and of 100 bytes", lambda arguments: stored(one_run(arguments, 1.03)),
+        floor=True, beside=(Figure("librdkafka producer, 1 KB: MB/s", "throughput-1024", "mb_per_s"),
+                            Figure("librdkafka producer, 100 bytes: records/s", "throughput-100", "records_per_s"))),
+    "pipeline": Section(
+        "one record of 100 bytes or 1 KB per request, 1,000 requests in flight on one connection",
+        lambda arguments: stored(all_runs(arguments, 0.62)), floor=True,
+        beside=(Figure("100 bytes, 1,000 in flight: acks/s", "pipeline-100", "records_per_s"),
+                Figure("1 KB, 1,000 in flight: acks/s", "pipeline-1024", "records_per_s"))),
+    "async-flush": Section(
+        "latency and pipeline for a topic with holdfast.flush=async, which acknowledges from memory",
+        lambda arguments: stored(all_runs(arguments, 0.26)), floor=True),
+    "consumer": Section(
+        "librdkafka consumer: throughput from the start of a topic", lambda arguments: stored(one_run(arguments, 2.05)),
+        beside=(Figure("librdkafka consumer, 1 KB: MB/s", "consumer", "mb_per_s"),)),
+    "memory": Section(
+        "resident memory: idle, and after many records were written", lambda arguments: stored(arguments.gigabytes)),
+    "transactions": Section(
+        "a transaction of 100 records in 5 partitions: latency, compared with single records",
+        lambda arguments: stored(all_runs(arguments, 0.7)),
+        beside=(Figure("a transaction of 100 records: µs", "transactions", "transaction_us", more_is_better=False),)),
+    "restart": Section(
+        "time until ready after kill -9 of all nodes, with a filled log",
+        lambda arguments: stored(arguments.gigabytes)),
+    "groups": Section(
+        "committed offsets of 1,000 groups on 100 partitions each: memory and restart", lambda _: stored()),
+    "partitions": Section(
+        "1,000 to 100,000 partitions: memory, idle processor time, creation and restart", lambda _: stored(0.1)),
+    "neighbours": Section(
+        "a producer beside 1,000 silent connections, 1,000 idle consumers, a slow leader disk",
+        lambda arguments: stored(one_run(arguments, 0.7))),
+    "pages": Section(
+        "open pages of the browser: processor time of one, and a producer's latency beside 50",
+        lambda arguments: stored(all_runs(arguments, 0.6)) + stored()),
+    "long-log": Section(
+        "one node with millions of small entries in its log: restart and memory",
+        lambda arguments: stored(arguments.entries * 300 / 1e9, nodes=1)),
+    "spool": Section(
+        "a local spool: latency, and time to empty it after an outage, compared with writing to the cluster",
+        lambda arguments: max(stored(arguments.gigabytes, nodes=4), stored(all_runs(arguments, 0.03), nodes=5))),
+    "queue-speed": Section(
+        "messages of 100 bytes: confirmed publishes, consume and ack, latency with one in flight",
+        lambda arguments: stored(all_runs(arguments, 0.5)) + stored(), against=True),
+    "backlog": Section(
+        "memory with a million waiting messages", lambda arguments: stored(arguments.messages * 600 / 1e9),
+        against=True),
+    "queues": Section(
+        "100 to 100,000 queues: creation, memory, idle processor time and restart", lambda _: stored(0.1),
+        against=True),
+    "unacked": Section(
+        "disk space while messages pass a queue whose first message is never acked (Holdfast alone)",
+        lambda arguments: stored(arguments.gigabytes), against=True),
+}
+PLAIN = [name for name, section in SECTIONS.items() if not section.against]
+AGAINST = [name for name, section in SECTIONS.items() if section.against]
+BESIDE = [name for name, section in SECTIONS.items() if section.beside]
+
+
+def method(owner, prefix, name):
+    return getattr(owner, f"{prefix}_{name.replace('-', '_')}")
+
+
+def needed_gigabytes(arguments):
+    """Free disk space that the chosen sections need. Each deletes its data when it ends, except with --keep."""
+    sizes = [SECTIONS[name].disk(arguments) for name in arguments.sections]
+    return (sum if arguments.keep else max)(sizes) + RESERVE_GIGABYTES
