@@ -70,6 +70,8 @@ class Build:
     def untracked_inputs(self):
         """Hash of the inputs that SwiftPM does not watch. It is part of the options, so a change rebuilds all."""
         headers = [path for found in self.package.glob("Sources/*/module.modulemap") for path in found.parent.iterdir()]
+        # SwiftPM notices a header of a C target only if a C file includes it.
+        headers += self.package.glob("Sources/*/include/**/*.h")
         paths = sorted(headers) + ([FRONT_END] if self.purpose else [])
         return hashlib.sha256(b"".join(path.read_bytes() for path in paths)).hexdigest()[:16]
 

@@ -21,6 +21,8 @@ def session(command, **options):
             if _is_ending:
                 raise KeyboardInterrupt
             yield process
+            if _is_ending:
+                raise KeyboardInterrupt
         finally:
             _end([process])
             _running.discard(process)
@@ -30,7 +32,14 @@ def end_all_sessions():
     """Ends the sessions of all threads, and those that they start later. Only the main thread gets Ctrl-C."""
     global _is_ending
     _is_ending = True
-    _end(list(_running))
+    # A second Ctrl-C would leave processes behind.
+    handlers = {number: signal.signal(number, lambda *_: None)
+                for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)}
+    try:
+        _end(list(_running))
+    finally:
+        for number, handler in handlers.items():
+            signal.signal(number, handler)
 
 
 def _end(processes):

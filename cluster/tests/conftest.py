@@ -24,10 +24,14 @@ RABBITMQ = int(os.environ.get("CLUSTER_TEST_RABBITMQ") or 0)
 _numbers = itertools.count(1)
 
 
-def pytest_configure():
+def pytest_configure(config):
     # SIGTERM and SIGHUP interrupt the run as Ctrl-C does, so that the fixtures stop their nodes.
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
+    # cluster/test sends SIGTERM to the workers, too. Their controller waits until they have ended: if it were
+    # interrupted itself, it would kill them before their fixtures have stopped.
+    if config.getoption("numprocesses", None):
+        signal.signal(signal.SIGTERM, lambda *_: None)
     # Tests start the programs in cluster/tools, which need this path; needs.sh sets the same.
     os.environ["PYTHONPATH"] = f"{REPOSITORY}/cluster/lib:{REPOSITORY}/cluster/tools"
     if worker := os.environ.get("PYTEST_XDIST_WORKER"):
@@ -49,7 +53,8 @@ def pytest_runtest_makereport(item, call):
     """Adds the ends of the nodes' logs to the report of a failed test."""
     report = (yield).get_result()
     if report.failed:
-        for value in getattr(item, "funcargs", {}).values():
+        fixtures = getattr(item, "funcargs", {}).values()
+        for value in itertools.chain.from_iterable(one if isinstance(one, tuple) else [one] for one in fixtures):
             if isinstance(value, Cluster):
                 for node in value.nodes:
                     report.sections.append((f"log of node {node.number} ends", node.log_tail(12)))

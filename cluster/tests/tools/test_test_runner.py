@@ -1,8 +1,12 @@
 """cluster/test never reports success for a run in which something has failed or has not run."""
 
+import subprocess
+import sys
+
 import pytest
 
 from nodes import ClusterError
+from test_runner.main import workers
 from test_runner.parts import Part
 from test_runner.reports import Counts, count
 
@@ -37,3 +41,19 @@ def test_a_failed_part_counts_and_keeps_its_successors_from_running(error):
         part.run(clock=lambda: 0)
     assert [part.result for part in (build, tests, other)] == ["failed", "not run", "2 passed, 0 failed"]
     assert len(build.counts.problems) == 1
+
+
+def test_a_part_without_its_tests_is_shown_as_skipped():
+    part = Part("tests", lambda: Counts(skipped=["the clients are missing"]))
+    part.run(clock=lambda: 0)
+    assert part.result == "skipped"
+
+
+@pytest.mark.slow
+def test_a_test_that_kills_its_worker_runs_once_and_fails(tmp_path):
+    (tmp_path / "test_crash.py").write_text(
+        "import os\n\ndef test_crash():\n    os.mkdir(f'run-{os.getpid()}')\n    os.abort()\n")
+    done = subprocess.run([sys.executable, "-m", "pytest", "--junitxml=report.xml", *workers(1)], cwd=tmp_path,
+                          capture_output=True, timeout=120)
+    assert len(list(tmp_path.glob("run-*"))) == 1
+    assert count("run", done.returncode, tmp_path / "report.xml").problems

@@ -29,9 +29,10 @@ ROUTINE = re.compile(r"^◇ (?s:.*?)started\.\n|^✔ .*\n", re.MULTILINE)
 def call_needs(function):
     """Calls a function of needs.sh. Returns its exit code and its output."""
     command = ["bash", "-c", f'set -euo pipefail; source "$1"; {function}', "test", REPOSITORY / "cluster/lib/needs.sh"]
-    with session(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
-        output = process.stdout.read()
-        return process.wait(), output
+    # The command stays in our session, because sudo remembers a password only for the same terminal.
+    done = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                          text=True)
+    return done.returncode, done.stdout
 
 
 def install():
@@ -91,11 +92,14 @@ def python_part(name, needs, build, markers, *options):
 
 def workers(number):
     """Options of pytest for `number` workers. They take the tests in the order that conftest.py gives them."""
-    return f"--numprocesses={number}", "--dist=loadgroup", "--no-loadscope-reorder"
+    # A crashed worker is not replaced: its successor would have no ports, and would repeat the test that crashed.
+    return f"--numprocesses={number}", "--dist=loadgroup", "--no-loadscope-reorder", "--max-worker-restart=0"
 
 
 def full_parts(arguments):
     installed, release = Part("installation", install), build_part("release build", RELEASE, *PROGRAMS)
+    if os.environ.get("CLUSTER_HOLDFAST") and os.environ.get("CLUSTER_DEVTOOLS"):
+        release = Part("given programs", lambda: None)
     tests = build_part("test build", TESTS)
     swift = swift_part((tests,), arguments.filter)
     if arguments.install:
@@ -111,10 +115,10 @@ def full_parts(arguments):
     if arguments.only == "clients":
         return [installed, release, clients]
     simulator = python_part("simulator", (installed, release), RELEASE, "simulator")
+    replay = python_part("fuzz inputs and invariants", (installed, tests), RELEASE, "test_build")
     # The client tests keep two cores busy by themselves, and many have deadlines. So the long computations come first.
-    clients.after = (swift, simulator)
-    return [installed, release, tests, simulator, swift, clients,
-            python_part("fuzz inputs and invariants", (installed, tests), RELEASE, "test_build")]
+    clients.after = (swift, simulator, replay)
+    return [installed, release, tests, simulator, swift, replay, clients]
 
 
 def quick_parts(arguments):

@@ -46,7 +46,7 @@ class Part:
             return "not run"
         if self.counts.passed:
             return f"{self.counts.passed} passed, {len(self.counts.problems)} failed"
-        return "failed" if self.counts.problems else "done"
+        return "failed" if self.counts.problems else "skipped" if self.counts.skipped else "done"
 
     def run(self, clock):
         try:
