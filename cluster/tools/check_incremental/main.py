@@ -48,10 +48,13 @@ class Check:
         print(f"  {'ok    ' if is_true else 'FAILED'} {statement}", flush=True)
 
     def hashes(self):
-        """Hash of each object file, by its path below the build's folder."""
-        products = self.build.products
-        return {str(path.relative_to(products)): hashlib.sha256(path.read_bytes()).digest()
-                for path in products.glob("*.build/*.o")}
+        """Hash of the code and data of each object file, by its path below the build's folder."""
+        products, stripped, hashes = self.build.products, COPY / "stripped.o", {}
+        for path in products.glob("*.build/*.o"):
+            # Debug information and .swift_modhash differ even between two clean builds of a module that imports C.
+            subprocess.run(["objcopy", "--strip-debug", "--remove-section=.swift_modhash", path, stripped], check=True)
+            hashes[str(path.relative_to(products))] = hashlib.sha256(stripped.read_bytes()).digest()
+        return hashes
 
     def event_hash(self):
         """Hash of all events of some simulated clusters; None if one of them fails."""
@@ -91,9 +94,9 @@ class Check:
         incremental = self.hashes()
         self.compile("  a clean build of the same sources", is_clean=True)
         clean = self.hashes()
-        stale = sorted({path.split(".")[0] for path in clean if incremental.get(path) != clean[path]})
-        self.expect(clean and not stale, f"all {len(clean)} object files are the same as in the clean build"
-                    + (f"; they differ in {', '.join(stale)}" if stale else ""))
+        stale = sorted(path for path in clean if incremental.get(path) != clean[path])
+        self.expect(clean and not stale, f"all {len(clean)} object files have the same code as in the clean build"
+                    + (f"; {len(stale)} differ: {', '.join(stale[:10])}" if stale else ""))
 
 
 def parse(arguments):
