@@ -128,8 +128,11 @@ def quick_parts(arguments):
         has_tests = (REPOSITORY / "Tests" / own).is_dir()
         if not has_tests:
             say(f"{arguments.quick} has no Swift tests of its own")
-        targets = ("holdfast", arguments.quick, "TidyTests", *([own] if has_tests else []))
+        targets = (arguments.quick, "TidyTests", *([own] if has_tests else []))
+        targets += () if arguments.filter else ("holdfast",)
     build = build_part("test build", TESTS, *targets)
+    if arguments.filter:
+        return [build, swift_part((build,), arguments.filter)]
     clients = python_part("quick client tests", (build,), TESTS, "not slow and not simulator and not test_build",
                           *workers(arguments.workers or 3))
     if call_needs("have_quick_tools")[0] != 0:
@@ -157,13 +160,17 @@ def parse(arguments):
                            "the tidy test, and the client tests that take under a second; installs nothing")
     kind.add_argument("--only", choices=("swift", "clients"), help="run only these tests")
     kind.add_argument("--install", action="store_true", help="only install what the tests need")
-    parser.add_argument("--filter", metavar="PATTERN", help="run only the Swift tests that match (swift test --filter)")
+    parser.add_argument("--filter", metavar="PATTERN",
+                        help="run only the Swift tests that match (swift test --filter); builds the tests of all "
+                             "modules, or with --quick MODULE only those of that module")
     parser.add_argument("--select", metavar="PATTERN", help="run only the client tests that match (pytest -k)")
     parser.add_argument("--workers", type=positive, metavar="N",
                         help="client tests that run at once (default 6; 3 with --quick, 1 with --select)")
     parsed = parser.parse_args(arguments)
-    if (parsed.filter or parsed.select) and (parsed.quick is not None or parsed.install):
-        parser.error("--filter and --select cannot be combined with --quick or --install")
+    if parsed.install and (parsed.filter or parsed.select):
+        parser.error("--filter and --select cannot be combined with --install")
+    if parsed.quick is not None and parsed.select:
+        parser.error("--select cannot be combined with --quick")
     if (parsed.only, True) in (("swift", bool(parsed.select)), ("clients", bool(parsed.filter))):
         parser.error("--filter chooses Swift tests and --select client tests, but --only leaves those out")
     if (parsed.workers or 0) > 16:

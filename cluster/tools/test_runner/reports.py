@@ -34,7 +34,9 @@ def count(name, code, report):
             counts.skipped.append(f"{test}: {summary(skip)}")
         else:
             counts.passed += 1
-    if not counts.problems and (code != 0 or not counts.passed and not counts.skipped):
+    if counts == Counts():
+        counts.problems.append(f"{name}: no test has run (exit code {code}); does --filter or --select match none?")
+    elif not counts.problems and code != 0:
         counts.problems.append(f"{name}: ended with exit code {code} after {counts.passed} tests, of which none failed")
     return counts
 
