@@ -9,6 +9,7 @@ import os
 import signal
 import subprocess
 import sys
+import traceback
 
 CLONE_NEWNS = 0x00020000
 CLONE_NEWPID = 0x20000000
@@ -42,12 +43,18 @@ def run_inside(body):
 
 
 def _inside(body):
+    signals = []
+
+    def interrupt(number, _):
+        signals.append(number)
+        raise KeyboardInterrupt
+
     try:
         die_with_parent()
         # With a process group of its own, this process gets Ctrl-C only once: from its parent.
         os.setpgid(0, 0)
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-            signal.signal(number, signal.default_int_handler)
+            signal.signal(number, interrupt)
         subprocess.run(["mount", "--make-rprivate", "/"], check=True)
         subprocess.run(["mount", "-t", "proc", "proc", "/proc"], check=True)
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
@@ -57,9 +64,13 @@ def _inside(body):
     except (OSError, subprocess.CalledProcessError) as error:
         print(f"cluster/faults: cannot set up namespaces: {error}", file=sys.stderr)
         code = 1
+    except Exception:  # The forked process must not return into the code of its parent.
+        traceback.print_exc()
+        code = 1
     sys.stdout.flush()
     sys.stderr.flush()
-    return code
+    # A KeyboardInterrupt within a library can come out as another error. The run was interrupted all the same.
+    return 130 if signals else code
 
 
 class NetworkSpace:
