@@ -18,7 +18,7 @@ from pathlib import Path
 from nodes import REPOSITORY, ClusterError, lock, running_as
 from processes import session
 
-FRONT_END = Path(__file__).with_name("compiler.sh")
+FRONT_END = REPOSITORY / "cluster" / "lib" / "compiler.sh"
 # Options of the builds for tests.
 # - Debug configuration: only debug builds contain the additional checks.
 # - Optimised: many Swift tests simulate clusters and would take seven times as long.

@@ -1,10 +1,12 @@
 """What incremental builds depend on. cluster/check-incremental tries real edits, which takes too long for a test."""
 
 import shutil
+import subprocess
+import sys
 
 import pytest
 
-from builds import RELEASE, copy_package
+from builds import RELEASE, TESTS, copy_package
 from nodes import REPOSITORY
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("builds")]
@@ -37,6 +39,12 @@ def test_only_a_changed_c_header_changes_the_options(scratch, header):
         copy_package(scratch, {path: "changed"})
         options.append(build.command)
     assert options[0] == options[1] != options[2]
+
+
+def test_a_test_builds_with_the_same_options_as_a_script():
+    """Otherwise each would compile all modules again after the other."""
+    printed = subprocess.check_output([sys.executable, "-c", "import builds; print(builds.TESTS.command)"], text=True)
+    assert printed == f"{TESTS.command}\n"
 
 
 def test_a_copy_of_the_package_follows_the_sources_and_keeps_unchanged_files(scratch):
