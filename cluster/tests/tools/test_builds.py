@@ -1,4 +1,4 @@
-"""What incremental builds depend on. cluster/check-incremental tries real edits, which takes too long for a test."""
+"""Conditions for correct incremental builds. cluster/check-incremental tries real edits, which takes much longer."""
 
 import shutil
 import subprocess
