@@ -9,9 +9,8 @@ package struct FrameSplitter {
     package private(set) var bufferedBytes = 0
     /// Unread part of the oldest chunk.
     private var current = ByteSlice.empty
-    /// Later chunks; those before `nextChunk` have been taken.
-    private var chunks: [ByteSlice] = []
-    private var nextChunk = 0
+    /// Later chunks.
+    private var chunks = Deque<ByteSlice>()
     /// Bytes from earlier chunks that come before `current`. Their memory grows as they arrive.
     private var carried = ByteWriter(capacity: 0)
 
@@ -51,8 +50,8 @@ package struct FrameSplitter {
     private mutating func gather(_ count: Int) -> Bool {
         while carried.count == 0 ? current.count < count : carried.count < count {
             if current.isEmpty {
-                guard nextChunk < chunks.count else { return false }
-                advance()
+                guard let next = chunks.popFirst() else { return false }
+                current = next
                 continue
             }
             let part = min(count - carried.count, current.count)
@@ -60,15 +59,6 @@ package struct FrameSplitter {
             drop(part)
         }
         return true
-    }
-
-    private mutating func advance() {
-        swap(&current, &chunks[nextChunk])
-        nextChunk += 1
-        if nextChunk * 2 >= chunks.count {
-            chunks.removeFirst(nextChunk)
-            nextChunk = 0
-        }
     }
 
     private mutating func take(_ count: Int) -> ByteSlice {

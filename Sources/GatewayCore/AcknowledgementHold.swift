@@ -1,11 +1,12 @@
 import Broker
+import Bytes
 
 /// Acknowledgements that wait although their entries are applied. A spool with `--through` holds them until the cluster
 /// has the records. They are released in the order in which they were added.
 package final class AcknowledgementHold {
     /// Whether new acknowledgements wait. While it is false, none are held.
     package private(set) var isOn = true
-    private var held: [(index: UInt64, since: UInt64, send: () -> Void)] = []
+    private var held = Deque<(index: UInt64, since: UInt64, send: () -> Void)>()
     /// For each partition, the last log entry with records whose Kafka producer waits for their delivery.
     package var awaited: [PartitionKey: UInt64] = [:]
 

@@ -1,3 +1,4 @@
+import Bytes
 import CSystem
 import Glibc
 import Ports
@@ -24,7 +25,7 @@ package final class EventLoop: Clock {
     private var turnEndHooks: [() -> Void] = []
     private var flushables: [any TurnFlushable] = []
     /// Connections whose input waits because a turn had no time left, in the order in which they are served.
-    private var postponed: ArraySlice<Connection> = []
+    private var postponed = Deque<Connection>()
     private var stopRequested = false
     private var connectionsMade: UInt64 = 0
     private let readyEvents: UnsafeMutablePointer<holdfast_ready>
@@ -163,7 +164,6 @@ extension EventLoop {
     private func servePostponed() {
         while let connection = postponed.popFirst() {
             // A slice keeps the elements that were removed from it alive.
-            if postponed.isEmpty { postponed = [] }
             connection.takeTurn()
             if isTurnSpent { return }
         }

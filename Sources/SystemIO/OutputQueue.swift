@@ -15,14 +15,13 @@ struct OutputQueue {
         }
     }
 
-    private var chunks: [Chunk] = []
-    private var head = 0
+    private var chunks = Deque<Chunk>()
     /// Number of bytes of the first chunk that are already sent.
     private(set) var headWritten = 0
     /// Number of queued bytes that are not sent yet.
     private(set) var count = 0
 
-    var isEmpty: Bool { head == chunks.count }
+    var isEmpty: Bool { chunks.isEmpty }
 
     mutating func append(_ chunk: Chunk) {
         guard chunk.count > 0 else { return }
@@ -32,7 +31,6 @@ struct OutputQueue {
 
     mutating func removeAll() {
         chunks = []
-        head = 0
         headWritten = 0
         count = 0
     }
@@ -40,9 +38,9 @@ struct OutputQueue {
     /// Parts of files at the front of the queue, up to the next bytes; empty if bytes come first.
     func headFiles() -> [FileChunk] {
         var files: [FileChunk] = []
-        for index in head..<chunks.count {
-            guard case .file(let chunk) = chunks[index], files.count < 64 else { break }
-            files.append(chunk)
+        for chunk in chunks {
+            guard case .file(let file) = chunk, files.count < 64 else { break }
+            files.append(file)
         }
         return files
     }
@@ -54,8 +52,8 @@ struct OutputQueue {
         var used = 0
         var bytes = 0
         var skip = headWritten
-        for index in head..<chunks.count {
-            guard case .bytes(let slice) = chunks[index] else { return (used, bytes, true) }
+        for chunk in chunks {
+            guard case .bytes(let slice) = chunk else { return (used, bytes, true) }
             if used == capacity { break }
             let base = slice.unsafeBytes.baseAddress?.advanced(by: skip)
             (pieces + used).initialize(to: holdfast_piece(base: base, length: slice.count - skip))
@@ -70,18 +68,9 @@ struct OutputQueue {
         guard written >= 0 && written <= count else { fatalError("OutputQueue: \(written) of \(count) bytes written") }
         count -= written
         headWritten += written
-        while head < chunks.count, headWritten >= chunks[head].count {
-            headWritten -= chunks[head].count
-            // Release the memory now: the array itself becomes shorter only from time to time.
-            chunks[head] = .bytes(.empty)
-            head += 1
-        }
-        if head == chunks.count {
-            chunks.removeAll(keepingCapacity: chunks.capacity <= 1024)
-            head = 0
-        } else if head >= 256 && head * 2 > chunks.count {
-            chunks.removeFirst(head)
-            head = 0
+        while let length = chunks.first?.count, headWritten >= length {
+            headWritten -= length
+            chunks.removeFirst()
         }
     }
 }

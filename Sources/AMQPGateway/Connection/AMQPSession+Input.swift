@@ -22,18 +22,17 @@ struct Intake {
     /// Channel whose unfinished message still refers to a receive buffer.
     var borrower: Channel?
     /// Frames that come before those in `AMQPSession.input`.
-    private var deferred: ArraySlice<AMQPFrame> = []
+    private var deferred = Deque<AMQPFrame>()
     private(set) var deferredBytes = 0
 
     mutating func putOff(_ frame: AMQPFrame, asFirst: Bool) {
-        deferred.insert(frame, at: asFirst ? deferred.startIndex : deferred.endIndex)
+        if asFirst { deferred.prepend(frame) } else { deferred.append(frame) }
         deferredBytes += frame.payload.count + Self.frameCost
     }
 
     mutating func takeDeferred() -> AMQPFrame? {
         guard deferredBytes > 0, let frame = deferred.popFirst() else { return nil }
         deferredBytes -= frame.payload.count + Self.frameCost
-        if deferred.isEmpty { deferred = [] }
         return frame
     }
 

@@ -1,4 +1,5 @@
 import Broker
+import Bytes
 import Node
 import Ports
 
@@ -19,7 +20,7 @@ final class Relay: RelayReceiver {
     private var waiting: [LeaderClient] = []
     /// Whether a leader may have appeared since `waiting` was last looked at. A refusal is repeated only with a tick.
     private var mayFindLeader = false
-    private var due: ArraySlice<RelayedConnection> = []
+    private var due = Deque<RelayedConnection>()
     private var bytesInTurn = 0
     /// Connections whose client has closed, with the time until which their sessions may read the rest.
     private var lingering: [(connection: RelayedConnection, deadline: UInt64)] = []
@@ -155,7 +156,7 @@ final class Relay: RelayReceiver {
     /// Passes the events of relayed connections on to their links.
     func serve() {
         while isDue { bytesInTurn += due.removeFirst().serve() }
-        if due.isEmpty { due = [] } else { hub.requestTurn?() }
+        if !due.isEmpty { hub.requestTurn?() }
     }
 
     func abandon() {

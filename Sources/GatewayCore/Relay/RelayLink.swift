@@ -1,3 +1,4 @@
+import Bytes
 import Node
 import Ports
 
@@ -12,7 +13,7 @@ final class RelayLink {
     private unowned let node: Node
     var streams: [UInt64: RelayStream] = [:]
     /// Streams that have both bytes and credit, in the order of their turns.
-    private var ready: ArraySlice<RelayStream> = []
+    private var ready = Deque<RelayStream>()
     /// Bytes that were sent, and whose arrival the peer has not reported yet.
     private var bytesUnderWay = 0
     /// Bytes that have arrived here and are not reported yet.
@@ -44,7 +45,6 @@ final class RelayLink {
     func proceed() {
         while !ready.isEmpty, bytesUnderWay < Self.budget, node.transport.hasRoom(for: Self.pieceBytes, to: peer) {
             let stream = ready.removeFirst()
-            if ready.isEmpty { ready = [] }
             let limit = min(Self.pieceBytes, Self.budget - bytesUnderWay)
             guard let (pieces, count) = stream.takeTurn(limit: limit) else { continue }
             bytesUnderWay += count

@@ -30,7 +30,7 @@ final class RelayStream {
     /// Nil when the stream has ended.
     private(set) var link: RelayLink?
     private(set) var end: (any RelayEnd)?
-    private var output: ArraySlice<ByteSlice> = []
+    private var output = Deque<ByteSlice>()
     private(set) var queuedBytes = 0
     /// Bytes that this side may still send.
     private var credit: Int
@@ -92,8 +92,7 @@ final class RelayStream {
         while missing > 0, let piece = output.first {
             let length = min(piece.count, missing)
             pieces.append(piece.slice(0, length))
-            output[output.startIndex] = piece.dropFirst(length)
-            if length == piece.count { output.removeFirst() }
+            if length == piece.count { output.removeFirst() } else { output[0] = piece.dropFirst(length) }
             missing -= length
         }
         credit -= count
@@ -105,7 +104,6 @@ final class RelayStream {
     func endTurn() -> Bool {
         isInLine = queuedBytes > 0 && credit > 0
         guard queuedBytes == 0 else { return isInLine }
-        output = []
         if let closing { finish(isAbort: false, reason: closing.reason) } else { end?.onSent() }
         return false
     }

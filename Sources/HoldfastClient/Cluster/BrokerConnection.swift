@@ -20,7 +20,7 @@ final class BrokerConnection {
     private var versions: [Int16: Int16] = [:]
     private var output = ByteWriter(capacity: 0)
     private var nextCorrelationId: Int32 = 0
-    private var pending = Fifo<Pending>()
+    private var pending = Deque<Pending>()
     /// True after the first answer to a normal request: if the broker closes the connection later, no login is missing.
     var hasServed = false
 

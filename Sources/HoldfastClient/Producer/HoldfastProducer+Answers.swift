@@ -128,7 +128,7 @@ extension HoldfastProducer {
         for position in partitions.indices {
             partitions[position].nextSequence = 0
             partitions[position].hasGap = false
-            for batch in partitions[position].waiting.elements { batch.baseSequence = nil }
+            for batch in partitions[position].waiting { batch.baseSequence = nil }
         }
     }
 

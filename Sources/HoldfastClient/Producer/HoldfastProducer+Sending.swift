@@ -115,7 +115,7 @@ extension HoldfastProducer {
         lanes.remove(lane)
         lastTrouble = reason
         needsLeaders = true
-        let batches = lane.batches.elements + lane.unconfirmed
+        let batches = Array(lane.batches) + lane.unconfirmed
         let retryAt = network.monotonicNanoseconds &+ cluster.backoff(after: 0)
         for batch in batches {
             batch.mayBeStored = true

@@ -1,8 +1,10 @@
+import Bytes
+
 /// A connection to a leader, with the batches that were sent on it and are not yet answered.
 final class ProducerLane {
     let node: Int32
     let connection: BrokerConnection
-    var batches = Fifo<ProducerBatch>()
+    var batches = Deque<ProducerBatch>()
     /// Batches with `Acknowledgement.none` that the next flush will send.
     var unconfirmed: [ProducerBatch] = []
 

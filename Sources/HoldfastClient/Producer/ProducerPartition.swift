@@ -15,9 +15,9 @@ struct ProducerPartition {
     let number: Int32
     var open: Open?
     /// Closed batches that are not in flight, in the order in which they must be stored.
-    var waiting = Fifo<ProducerBatch>()
+    var waiting = Deque<ProducerBatch>()
     /// Sent batches without an answer, in the order of sending.
-    var inFlight = Fifo<ProducerBatch>()
+    var inFlight = Deque<ProducerBatch>()
     var nextSequence: Int32 = 0
     /// After a failure, no batch is sent before this time (monotonic nanoseconds).
     var retryAt: UInt64 = 0
@@ -45,15 +45,15 @@ struct ProducerPartition {
         if inFlight.first === batch {
             _ = inFlight.popFirst()
         } else {
-            inFlight.elements.removeAll { $0 === batch }
+            inFlight.removeAll { $0 === batch }
         }
     }
 
     /// Puts a batch back into `waiting`, before the batches with later records.
     mutating func putBack(_ batch: ProducerBatch) {
-        let all = waiting.elements
+        let all = Array(waiting)
         let place = all.firstIndex { $0.tickets[0] > batch.tickets[0] } ?? all.count
-        waiting.elements = all[..<place] + [batch] + all[place...]
+        waiting = Deque(all[..<place] + [batch] + all[place...])
     }
 
     func isFirst(_ batch: ProducerBatch) -> Bool {
@@ -64,10 +64,10 @@ struct ProducerPartition {
     /// Removes and returns the first waiting batch that may be stored already.
     mutating func takeUndecided() -> ProducerBatch? {
         guard waiting.contains(where: \.mayBeStored) else { return nil }
-        var all = waiting.elements
+        var all = Array(waiting)
         guard let place = all.firstIndex(where: \.mayBeStored) else { return nil }
         let taken = all.remove(at: place)
-        waiting.elements = all
+        waiting = Deque(all)
         return taken
     }
 

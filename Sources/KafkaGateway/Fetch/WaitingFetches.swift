@@ -1,4 +1,5 @@
 import Broker
+import Bytes
 import GatewayCore
 
 /// The node's waiting fetches, by partition and by deadline. A fetch costs nothing until one of its partitions changes
@@ -17,7 +18,7 @@ final class WaitingFetches {
     private var deadlines = FetchDeadlines()
     private var arrivals: UInt64 = 0
     /// Fetches that need a new search, in the order in which they get it.
-    private var woken: ArraySlice<FetchWait> = []
+    private var woken = Deque<FetchWait>()
     /// Time of the last tick, in monotonic nanoseconds.
     private var tickedAt: UInt64 = 0
 
@@ -63,7 +64,7 @@ final class WaitingFetches {
                 remove(watch)
             }
         }
-        woken += Self.inOrder(waiting)
+        woken.append(contentsOf: Self.inOrder(waiting))
     }
 
     func tick() { tickedAt = hub.now }
@@ -78,8 +79,6 @@ final class WaitingFetches {
             if let fetch = woken.popFirst(), fetch.isWoken { search(fetch) }
             if let fetch = due(at: tickedAt) { answer(fetch) }
         } while (!woken.isEmpty || due(at: tickedAt) != nil) && (hub.stopwatch?() ?? 0) < limit
-        // A slice keeps the elements that were removed from it alive.
-        if woken.isEmpty { woken = [] }
     }
 
     func abandon() { woken = [] }

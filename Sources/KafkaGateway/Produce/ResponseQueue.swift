@@ -14,30 +14,27 @@ struct ResponseQueue {
         /// Produce response that waits until enough disks have the records.
         case gated(DurabilityGate, ProduceAnswer)
         case ready([StoredBytes])
-        case sent
 
         var heldBytes: Int {
             switch self {
             case .waiting(let bytes): bytes
             case .gated(_, let answer): answer.heldBytes
             case .ready(let pieces): pieces.reduce(0) { $0 + $1.length }
-            case .sent: 0
             }
         }
     }
 
-    private var slots: [Slot] = []
-    private var head = 0
+    private var slots = Deque<Slot>()
     private var firstTicket: Ticket = 0
     private(set) var gatedCount = 0
     /// Number of produce responses that wait for more disks than a majority, or only for the leader's disk.
     private(set) var diskCount = 0
     private(set) var heldBytes = 0
 
-    var isEmpty: Bool { head == slots.count }
-    var count: Int { slots.count - head }
+    var isEmpty: Bool { slots.isEmpty }
+    var count: Int { slots.count }
 
-    var nextTicket: Ticket { firstTicket + UInt64(slots.count - head) }
+    var nextTicket: Ticket { firstTicket + UInt64(slots.count) }
 
     mutating func add(_ slot: Slot) -> Ticket {
         let ticket = nextTicket
@@ -66,14 +63,13 @@ struct ResponseQueue {
 
     /// Takes ready responses from the head of the queue. `isOpen` tells whether a produce response may be sent.
     mutating func takeSendable(into output: inout PieceCollector, _ isOpen: (DurabilityGate) -> Bool) {
-        while head < slots.count {
-            switch slots[head] {
+        while let slot = slots.first {
+            switch slot {
             case .waiting: return
             case .gated(let gate, let answer):
                 guard isOpen(gate) else { return }
                 output.append(answer, more: gatedCount - 1)
             case .ready(let response): for piece in response { output.append(piece) }
-            case .sent: fatalError("a response is sent twice")
             }
             advance()
         }
@@ -85,7 +81,7 @@ struct ResponseQueue {
         _ correct: (DurabilityGate, inout ProduceAnswer, KafkaErrorCode) -> Void
     ) {
         guard gatedCount > 0 else { return }
-        for position in head..<slots.count {
+        for position in slots.indices {
             guard case .gated(let gate, var answer) = slots[position], let code = failure(gate) else { continue }
             correct(gate, &answer, code)
             var writer = ByteWriter()
@@ -96,7 +92,7 @@ struct ResponseQueue {
 
     /// Changes the waiting responses to produce requests that have batches in the log entry at `index`.
     mutating func changeGated(at index: UInt64, _ change: (inout ProduceAnswer) -> Void) {
-        for position in head..<slots.count {
+        for position in slots.indices {
             guard case .gated(let gate, var answer) = slots[position], gate.entries.contains(index) else { continue }
             change(&answer)
             set(position, .gated(gate, answer))
@@ -105,13 +101,13 @@ struct ResponseQueue {
 
     /// Deadline of the first response if it waits for disks, otherwise nil. Later responses cannot be sent before it.
     var nextDeadline: UInt64? {
-        guard head < slots.count, case .gated(let gate, _) = slots[head] else { return nil }
+        guard case .gated(let gate, _)? = slots.first else { return nil }
         return gate.deadline
     }
 
     private func position(of ticket: Ticket) -> Int? {
-        guard ticket >= firstTicket, ticket - firstTicket < UInt64(slots.count - head) else { return nil }
-        return head + Int(ticket - firstTicket)
+        guard ticket >= firstTicket, ticket - firstTicket < UInt64(slots.count) else { return nil }
+        return Int(ticket - firstTicket)
     }
 
     private mutating func set(_ position: Int, _ slot: Slot) {
@@ -128,15 +124,7 @@ struct ResponseQueue {
     }
 
     private mutating func advance() {
-        set(head, .sent)
-        head += 1
+        note(slots.removeFirst(), -1)
         firstTicket += 1
-        if head == slots.count {
-            slots.removeAll(keepingCapacity: true)
-            head = 0
-        } else if head > 4096, head * 2 > slots.count {
-            slots.removeFirst(head)
-            head = 0
-        }
     }
 }

@@ -1,4 +1,5 @@
 import Broker
+import Bytes
 
 /// The desk's log entries on their way to the commit, and the clients that wait for them.
 ///
@@ -19,12 +20,12 @@ struct CommitOrder {
     }
 
     /// Entries that Raft has not taken yet, because this node is handing over its leadership.
-    private(set) var unproposed = Queue<Proposal>()
+    private(set) var unproposed = Deque<Proposal>()
     private(set) var unproposedBytes = 0
-    private var proposed = Queue<(proposal: Proposal, round: UInt64)>()
+    private var proposed = Deque<(proposal: Proposal, round: UInt64)>()
     /// Applied commands whose closures are not called yet.
-    private var results = Queue<(done: (ApplyResult?) -> Void, result: ApplyResult)>()
-    private var waits = Queue<Wait>()
+    private var results = Deque<(done: (ApplyResult?) -> Void, result: ApplyResult)>()
+    private var waits = Deque<Wait>()
 
     /// Numbers of entries that were added and applied.
     private var added: UInt64 = 0
@@ -117,7 +118,7 @@ struct CommitOrder {
     /// Answers all clients, because leadership has ended.
     mutating func end() {
         while let answer = takeAnswer() { answer() }
-        for case .command(_, let done) in proposed.removeAll().map(\.proposal) + unproposed.removeAll() { done(nil) }
-        for wait in waits.removeAll() { wait.done(false) }
+        for case .command(_, let done) in proposed.takeAll().map(\.proposal) + unproposed.takeAll() { done(nil) }
+        for wait in waits.takeAll() { wait.done(false) }
     }
 }

@@ -39,9 +39,9 @@ final class LiveQueue {
     var dispatch: Dispatch
     var reader = QueueReader()
     var consumers: ConsumerRing
-    var requests = Queue<Request>()
+    var requests = Deque<Request>()
     /// Messages that will become dead letters when they are read.
-    var dying = Queue<(offset: Int64, reason: DeathReason)>()
+    var dying = Deque<(offset: Int64, reason: DeathReason)>()
     /// Number of messages that clients hold.
     var held = 0
     /// Published messages that are not applied yet, and the size of their bodies in bytes.

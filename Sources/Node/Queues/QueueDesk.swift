@@ -46,7 +46,7 @@ package final class QueueDesk {
     /// Queues whose deliveries wait until a majority has confirmed that this node leads.
     var hungry: [LiveQueue] = []
     /// Queues whose dead letters wait for the next tick, and the rest of `movesPerTick` in this one.
-    var movers = Queue<LiveQueue>()
+    var movers = Deque<LiveQueue>()
     var movesLeft = movesPerTick
     /// Queues to be looked at in a later tick, by that tick.
     private var timers: [Int: [QueueID]] = [:]
@@ -55,7 +55,7 @@ package final class QueueDesk {
     private var isWorking = false
 
     /// Queues that may have messages from the log in memory, in the order in which they first got some.
-    var readers = Queue<LiveQueue>()
+    var readers = Deque<LiveQueue>()
     var windowBytes = 0
     /// Counters of the queues that were deleted in this term.
     var deletedCounters = QueueCounters()
@@ -120,7 +120,7 @@ package final class QueueDesk {
         let consumers = queue.consumers.all
         queue.consumers = ConsumerRing(hasSingleActive: false)
         for consumer in consumers { consumer.queueDeleted() }
-        for request in queue.requests.removeAll() { request.refuse(QueueRefusal(missing: "queue", queue.name)) }
+        for request in queue.requests.takeAll() { request.refuse(QueueRefusal(missing: "queue", queue.name)) }
     }
 
     /// Takes over what was applied to the queue.
@@ -161,7 +161,7 @@ package final class QueueDesk {
         unexamined = unexamined.dropFirst(Self.topicsPerTick)
         commits.mayAskMajority = true
         movesLeft = Self.movesPerTick
-        if readers.count > 2 * queues.count { readers = Queue(readers.removeAll().filter { !$0.isGone }) }
+        if readers.count > 2 * queues.count { readers.removeAll(where: \.isGone) }
     }
 
     func onApplied(_ changes: BrokerChanges) {
@@ -214,10 +214,10 @@ package final class QueueDesk {
     func close(answers: Bool) {
         isOpen = false
         var last = commits
-        let requests = queues.sorted { $0.key < $1.key }.flatMap { $0.value.requests.removeAll() }
+        let requests = queues.sorted { $0.key < $1.key }.flatMap { $0.value.requests.takeAll() }
         for queue in queues.values { queue.consumers = ConsumerRing(hasSingleActive: false) }
         (queues, queueOfName, exclusiveQueues, due, hungry, timers) = ([:], [:], [:], [], [], [:])
-        (open, commits, readers, router) = (OpenDelivery(), CommitOrder(), Queue(), Router())
+        (open, commits, readers, router) = (OpenDelivery(), CommitOrder(), Deque(), Router())
         guard answers else { return }
         last.end()
         for request in requests { request.refuse(.notLeading) }

@@ -8,7 +8,7 @@ struct DiskWork {
     typealias JobContinuation = (Replica, DiskFailure?) -> Void
 
     /// Batches complete in the order in which they were submitted.
-    private var batches = Queue<(token: UInt64, completed: BatchContinuation)>()
+    private var batches = Deque<(token: UInt64, completed: BatchContinuation)>()
     /// Reads and jobs complete in any order.
     private var reads: [UInt64: ReadContinuation] = [:]
     private var jobs: [UInt64: JobContinuation] = [:]

@@ -1,10 +1,10 @@
 import Broker
+import Bytes
 import LogStore
 
 /// The newest log entries, in memory without gaps: all that are not flushed, and older ones if they fit.
 package struct EntryCache {
-    private var entries: [LogEntry] = []
-    private var head = 0
+    private var entries = Deque<LogEntry>()
     /// Index of the first entry held; undefined while the cache is empty.
     package private(set) var firstIndex: UInt64 = 1
     package private(set) var bytes = 0
@@ -13,8 +13,8 @@ package struct EntryCache {
 
     package init() {}
 
-    package var isEmpty: Bool { head == entries.count }
-    package var lastIndex: UInt64? { isEmpty ? nil : firstIndex + UInt64(entries.count - head) - 1 }
+    package var isEmpty: Bool { entries.isEmpty }
+    package var lastIndex: UInt64? { isEmpty ? nil : firstIndex + UInt64(entries.count) - 1 }
 
     package mutating func append(_ entry: LogEntry) {
         if let last = lastIndex {
@@ -35,20 +35,16 @@ package struct EntryCache {
     package func entry(_ index: UInt64) -> LogEntry? {
         guard !isEmpty, index >= firstIndex else { return nil }
         let offset = index - firstIndex
-        guard offset < UInt64(entries.count - head) else { return nil }
-        return entries[head + Int(offset)]
+        guard offset < UInt64(entries.count) else { return nil }
+        return entries[Int(offset)]
     }
 
     package mutating func truncate(after index: UInt64) {
-        while let last = lastIndex, last > index {
-            count(entries.removeLast(), sign: -1)
-        }
-        if isEmpty { removeAll() }
+        while let last = lastIndex, last > index, let entry = entries.popLast() { count(entry, sign: -1) }
     }
 
     package mutating func removeAll() {
-        entries.removeAll(keepingCapacity: true)
-        head = 0
+        entries.removeAll()
         (bytes, queueBytes) = (0, 0)
     }
 
@@ -60,21 +56,9 @@ package struct EntryCache {
     package mutating func evict(through index: UInt64, downTo limit: Int) {
         // A small entry takes about a kilobyte with its buffers, far more than its payload.
         let mostEntries = max(limit / 1024, 1024)
-        while bytes > limit || entries.count - head > mostEntries, !isEmpty, firstIndex <= index {
-            count(entries[head], sign: -1)
-            entries[head] = .released
-            head += 1
+        while bytes > limit || entries.count > mostEntries, !isEmpty, firstIndex <= index {
+            count(entries.removeFirst(), sign: -1)
             firstIndex += 1
         }
-        if head > 1024, head * 2 > entries.count {
-            entries.removeFirst(head)
-            head = 0
-        }
     }
-}
-
-extension LogEntry {
-    /// Replaces an evicted entry, so that its memory is freed before the array is compacted.
-    fileprivate static let released = LogEntry.make(
-        after: 0, index: 0, term: 0, kind: .noop, timestamp: 0, payload: [])
 }

@@ -1,7 +1,9 @@
+import Bytes
+
 /// Entries that this leader has proposed and not applied yet.
 struct OwnProposals {
     /// Time when each entry was proposed, in monotonic nanoseconds, to measure how long a commit takes.
-    private var times = Queue<(index: UInt64, time: UInt64)>()
+    private var times = Deque<(index: UInt64, time: UInt64)>()
     private(set) var bytes = 0
 
     mutating func add(_ index: UInt64, bytes count: Int, at time: UInt64) {

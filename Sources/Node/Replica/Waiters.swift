@@ -1,4 +1,5 @@
 import Broker
+import Bytes
 
 package enum ProposalOutcome {
     /// Committed by a majority, and applied on this node, with this result.
@@ -20,7 +21,7 @@ struct WaiterQueue {
         let target: any ProposalWaiter
     }
 
-    private var waiters = Queue<Waiter>()
+    private var waiters = Deque<Waiter>()
 
     mutating func add(_ waiter: Waiter) {
         guard (waiters.last?.index ?? 0) <= waiter.index else { fatalError("WaiterQueue: \(waiter.index) comes late") }
@@ -33,5 +34,5 @@ struct WaiterQueue {
         return waiters.removeFirst()
     }
 
-    mutating func takeAll() -> [Waiter] { waiters.removeAll() }
+    mutating func takeAll() -> Deque<Waiter> { waiters.takeAll() }
 }
