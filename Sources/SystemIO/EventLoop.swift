@@ -163,7 +163,6 @@ extension EventLoop {
     /// Serves at least one connection, so that clients make progress even if peers fill every turn.
     private func servePostponed() {
         while let connection = postponed.popFirst() {
-            // A slice keeps the elements that were removed from it alive.
             connection.takeTurn()
             if isTurnSpent { return }
         }
