@@ -15,8 +15,8 @@ package final class AMQPGateway: Gateway {
     package let settings: AMQPSettings
     let replica: Replica
     package internal(set) var metrics = AMQPMetrics()
-    /// Gets a line for the operator's log when a connection is closed because of its client.
-    package var onWarning: ((String) -> Void)?
+    /// Called when a connection is closed because of its client, for the operator's log.
+    package var onWarning: ((_ host: String, _ reason: String) -> Void)?
 
     /// All sessions, oldest first. Those that have ended stay until the next sweep.
     private var sessions: [AMQPSession] = []

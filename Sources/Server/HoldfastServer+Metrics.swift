@@ -121,6 +121,7 @@ extension HoldfastServer {
         page.counter("holdfast_refused_admin_requests_total", "wrong tokens, hosts or origins", adminRefusals.count)
         page.counter("holdfast_rejected_peer_frames_total", "undecodable frames from peers", node.rejectedFrames)
         page.counter("holdfast_lost_log_lines_total", "log lines dropped for a slow reader", logger.lostLines)
+        page.counter("holdfast_left_out_log_lines_total", "lines of events that came too often", logger.leftOutLines)
         page.gauge("holdfast_connected_peers", "links to other nodes that are up", node.connectedPeers.count)
     }
 

@@ -28,7 +28,7 @@ extension HoldfastServer {
         }
         guard replica.isLeader else { return passOn(path: path, body, answer) }
         guard let desk = replica.desk else { return answer(AdminProblem.notReady.response) }
-        if !QueueRequest.isRead(path) { logger.info("change requested", ["path": path, "parameters": body.text]) }
+        if !QueueRequest.isRead(path) { logger.audit("change requested", ["path": path, "parameters": body.text]) }
         // A deposed leader must not answer from an old state.
         desk.whenStored { [unowned self] isLeading in
             guard isLeading else { return answer(AdminProblem.noLeader("\(configuration.node)").response) }

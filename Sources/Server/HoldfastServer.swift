@@ -110,6 +110,7 @@ package final class HoldfastServer {
         ])
         loop.run()
         queue.shutDown()
+        logger.finish()
         logger.info("stopped", ["exit": exitCode])
         return exitCode
     }
@@ -126,6 +127,7 @@ package final class HoldfastServer {
     private func scheduleGatewayTick() {
         loop.schedule(afterNanoseconds: 50_000_000) { [unowned self] in
             self.gateways.tick()
+            self.logger.reportLeftOut()
             self.scheduleGatewayTick()
         }
     }
@@ -314,7 +316,7 @@ extension HoldfastServer {
         replica.onRemoved = { [unowned self] in self.leaveCluster($0) }
         node.serve(.admin) { [unowned self] in self.answerForwarded($0, $1) }
         node.serve(.api) { [api] in HoldfastServer.serve($0, $1, by: api.carryOut) }
-        amqp.onWarning = { [logger] in logger.warning($0) }
+        amqp.onWarning = { [logger] in logger.warning("error of an AMQP client", ["host": $0, "reason": $1]) }
         node.onPeerEvent = { [unowned self] in self.log($0) }
     }
 

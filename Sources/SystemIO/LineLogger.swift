@@ -6,10 +6,14 @@ import Synchronization
 /// Each line is one `write`, so lines of several threads do not mix. Values are quoted and escaped, so bytes from the
 /// network can neither forge a line nor control a terminal. If the process that reads the log stops reading, lines are
 /// dropped and counted, so that the node does not stall.
+///
+/// `LogBudget` limits the lines of each event. So an event must be a fixed text, and its first field should name the
+/// client or the queue that it concerns.
 package final class LineLogger: Sendable {
     package let level: LogLevel
     private let descriptor: Int32
     private let prefix: String
+    private let budget = Mutex(LogBudget())
     private let lost = Atomic<UInt64>(0)
     /// Whether the last line was dropped, for lack of room in the pipe. Threads lock this while they write a line.
     private let isStalled = Mutex(false)
@@ -30,15 +34,39 @@ package final class LineLogger: Sendable {
     }
 
     package var lostLines: UInt64 { lost.load(ordering: .relaxed) }
+    package var leftOutLines: UInt64 { budget.withLock { $0.leftOut } }
 
     package func log(_ level: LogLevel, _ event: String, _ fields: @autoclosure () -> LogFields = [:]) {
         guard level >= self.level else { return }
+        let fields = fields()
+        if level > .debug {
+            reportLeftOut()
+            let subject = withoutPort(fields.first?.value.description ?? "")
+            guard budget.withLock({ $0.admit(event, about: subject) }) else { return }
+        }
+        write(level, event, fields)
+    }
+
+    /// Logs a request of an administrator, at the level `info`. Such a line is never left out.
+    package func audit(_ event: String, _ fields: LogFields) { if level <= .info { write(.info, event, fields) } }
+
+    /// Logs how many lines were left out, if their period is over at `now` (monotonic nanoseconds). Call it regularly.
+    package func reportLeftOut(now: UInt64 = SystemClock.monotonicNanoseconds) {
+        for (event, count) in budget.withLock({ $0.advance(to: now) }) {
+            write(max(level, .warning), "lines were left out", ["of": event, "count": count])
+        }
+    }
+
+    /// Logs how many lines were left out so far. Call it before the process ends.
+    package func finish() { reportLeftOut(now: SystemClock.monotonicNanoseconds + LogBudget.periodNanoseconds) }
+
+    private func write(_ level: LogLevel, _ event: String, _ fields: LogFields) {
         var line = [UInt8]()
         line.reserveCapacity(256)
         line.append(contentsOf: Self.timestamp(holdfast_wall_milliseconds()).utf8)
         line.append(contentsOf: " \(level.word) \(prefix)event=".utf8)
         Self.append(event, to: &line)
-        for (key, value) in fields() {
+        for (key, value) in fields {
             line.append(UInt8(ascii: " "))
             line.append(contentsOf: key.utf8)
             line.append(UInt8(ascii: "="))

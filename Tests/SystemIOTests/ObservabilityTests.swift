@@ -63,6 +63,37 @@ import Testing
         #expect(written[0].hasSuffix("yyy...\""))
     }
 
+    @Test func oneHostGetsItsShareOfAnEventAndTheRestIsCounted() throws {
+        let written = try lines { logger in
+            for port in 0..<1000 { logger.warning("refused", ["peer": "10.0.0.9:\(port)"]) }
+            logger.warning("refused", ["peer": "10.0.0.1:1"])
+            logger.finish()
+            #expect(logger.leftOutLines == 980)
+            logger.warning("refused", ["peer": "10.0.0.9:1"])
+        }
+        try #require(written.count == 23)
+        #expect(written[20].hasSuffix("peer=10.0.0.1:1"))
+        #expect(written[21].hasSuffix("event=\"lines were left out\" of=refused count=980"))
+    }
+
+    @Test func manyHostsHideNeitherOtherEventsNorAdministrators() throws {
+        let written = try lines { logger in
+            for host in 0..<1000 { logger.info("closed", ["peer": "host\(host):1"]) }
+            for _ in 0..<100 { logger.audit("change", [:]) }
+            logger.info("elected")
+        }
+        #expect(["closed", "change", "elected"].map { word in written.count { $0.contains(word) } } == [60, 100, 1])
+    }
+
+    @Test func eventsWithEverNewTextsShareOneBudget() {
+        var budget = LogBudget()
+        #expect(budget.advance(to: 0).isEmpty)
+        let admitted = (0..<10_000).count { budget.admit("event \($0)", about: "") }
+        #expect(admitted == 256 + 20)
+        #expect(budget.advance(to: LogBudget.periodNanoseconds - 1).isEmpty)
+        #expect(budget.advance(to: LogBudget.periodNanoseconds).map(\.leftOut) == [10_000 - admitted])
+    }
+
     @Test func droppedLinesAreCounted() {
         let logger = LineLogger(descriptor: -1)
         logger.info("a")
@@ -76,7 +107,7 @@ import Testing
         defer { for end in ends { close(end) } }
         let logger = LineLogger(descriptor: ends[1])
         let value = String(repeating: "y", count: 1000)
-        for _ in 0..<200 { logger.info("a", ["x": value]) }
+        for _ in 0..<200 { logger.audit("a", ["x": value]) }
         let lost = logger.lostLines
         #expect(lost > 50 && lost < 200)
         var room = [UInt8](repeating: 0, count: 1 << 16)

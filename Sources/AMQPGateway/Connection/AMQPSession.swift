@@ -133,7 +133,7 @@ final class AMQPSession: ClientSession {
             let isClientsFault = error.code != .connectionForced
             if isClientsFault {
                 gateway.metrics.connectionErrors += 1
-                gateway.onWarning?("AMQP client at \(link.client.host): \(error)")
+                gateway.onWarning?(link.client.host, error.description)
             }
             let method = isClientsFault ? currentMethod : 0
             if phase != .awaitsHeader { send(.connectionClose(CloseReply(error, method: method))) }

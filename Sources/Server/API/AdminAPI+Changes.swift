@@ -69,7 +69,7 @@ extension AdminAPI {
         try given.finish()
         guard replica.isLeader else { throw .noLeader("\(own)") }
         guard replica.admission != nil else { throw .notReady }
-        server.logger.info("change requested", ["path": Self.prefix + path, "name": name])
+        server.logger.audit("change requested", ["path": Self.prefix + path, "name": name])
     }
 
     private func sendMessage(_ given: inout Parameters, _ answer: @escaping Answer) throws(AdminProblem) {

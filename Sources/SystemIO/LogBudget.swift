@@ -1,0 +1,45 @@
+/// Limits the lines of the log, so that no client can fill a disk, or hide other events behind its own.
+///
+/// Each event has a budget for a period. Lines about one subject, such as a host or a queue, get only a share of it.
+struct LogBudget {
+    static let periodNanoseconds: UInt64 = 10_000_000_000
+    static let linesPerEvent = 60
+    static let linesPerSubject = 20
+    /// Most events with a budget of their own in one period. Further ones share one.
+    private static let maximumEvents = 256
+
+    private struct Usage {
+        var lines = 0
+        var linesBySubject: [String: Int] = [:]
+        var leftOut = 0
+    }
+
+    /// Number of lines that were left out since the start.
+    private(set) var leftOut: UInt64 = 0
+    private var usages: [String: Usage] = [:]
+    /// End of the period, in monotonic nanoseconds.
+    private var periodEnd: UInt64 = 0
+
+    /// Counts a line. Returns false if it must be left out.
+    mutating func admit(_ event: String, about subject: String) -> Bool {
+        let name = usages.count < Self.maximumEvents || usages[event] != nil ? event : "other events"
+        var usage = usages.removeValue(forKey: name) ?? Usage()
+        defer { usages[name] = usage }
+        guard usage.lines < Self.linesPerEvent, usage.linesBySubject[subject, default: 0] < Self.linesPerSubject else {
+            usage.leftOut += 1
+            leftOut += 1
+            return false
+        }
+        usage.lines += 1
+        usage.linesBySubject[subject, default: 0] += 1
+        return true
+    }
+
+    /// Begins a new period if the last one is over at `now`. Returns the events that have lost lines in it, by name.
+    mutating func advance(to now: UInt64) -> [(event: String, leftOut: Int)] {
+        guard now >= periodEnd else { return [] }
+        periodEnd = now + Self.periodNanoseconds
+        defer { usages = [:] }
+        return usages.filter { $0.value.leftOut > 0 }.map { ($0.key, $0.value.leftOut) }.sorted { $0.0 < $1.0 }
+    }
+}
