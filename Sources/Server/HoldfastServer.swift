@@ -24,7 +24,7 @@ package final class HoldfastServer {
     private(set) var clientListeners: ClientListeners?
     /// Set if this node is the store of a spool.
     package var spool: (any SpoolReporter)?
-    private var adminServer: HTTPServer?
+    private(set) var adminServer: HTTPServer?
     let adminGuard: AdminGuard
     private(set) lazy var api = AdminAPI(self)
     var adminRefusals = RefusalFilter()

@@ -1,6 +1,9 @@
+import Bytes
+
 package struct HTTPServerSettings: Sendable {
     package var host: String
     package var port: UInt16
+    /// Above this number, the host with the most connections loses the one whose last request is oldest.
     package var maximumConnections = 64
     /// Largest request in bytes, head and body together.
     package var requestLimit = 8 * 1024
@@ -40,9 +43,35 @@ final class UnreadAnswers {
     }
 }
 
+/// Open connections of an `HTTPServer`, in the order of their last requests.
+final class HTTPConnections {
+    private var shares: HostShares<Connection>
+    private var places: [UInt64: UInt64] = [:]
+    private var lastPlace: UInt64 = 0
+    /// Number of connections that were closed to make room.
+    private(set) var displaced: UInt64 = 0
+
+    init(limit: Int) { shares = HostShares(limit: limit) }
+
+    /// Called when a connection is new, and for each of its requests.
+    func noteActivity(of connection: Connection) {
+        remove(connection)
+        lastPlace += 1
+        places[connection.id] = lastPlace
+        guard let loser = shares.add(connection, id: lastPlace, host: withoutPort(connection.peer)) else { return }
+        displaced += 1
+        loser.close(.closedLocally("too many connections"))
+    }
+
+    func remove(_ connection: Connection) {
+        if let place = places.removeValue(forKey: connection.id) { shares.remove(place) }
+    }
+}
+
 /// HTTP/1.1 server of the admin port: GET, HEAD and POST, one request at a time per connection. Event-loop thread only.
 package final class HTTPServer {
     private let listener: Listener
+    private let connections: HTTPConnections
 
     /// `route` is called on the loop for every request. It answers through the `HTTPReply`, at once or later.
     package init(
@@ -52,11 +81,12 @@ package final class HTTPServer {
         connection.receiveBuffer = 4096
         connection.readBudget = settings.requestLimit
         let listenerSettings = ListenerSettings(
-            host: settings.host, port: settings.port, maximumConnections: settings.maximumConnections,
-            connection: connection)
+            host: settings.host, port: settings.port, maximumConnections: .max, connection: connection)
+        let connections = HTTPConnections(limit: settings.maximumConnections)
+        self.connections = connections
         let unread = UnreadAnswers(limit: settings.unreadLimit)
         listener = try Listener(loop: loop, settings: listenerSettings) { connection in
-            HTTPSession(connection, loop, settings, unread, route)
+            HTTPSession(connection, loop, settings, connections, unread, route)
         }
     }
 
@@ -69,6 +99,8 @@ package final class HTTPServer {
 
     package var port: UInt16 { listener.port }
     package var connectionCount: Int { listener.connectionCount }
+    /// Number of connections that were closed to make room for others.
+    package var displacedConnections: UInt64 { connections.displaced }
 
     /// Stops accepting and ends every connection.
     package func close() {

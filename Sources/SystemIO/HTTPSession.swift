@@ -5,6 +5,7 @@ final class HTTPSession: ConnectionHandler {
     let connection: Connection
     private let settings: HTTPServerSettings
     private let loop: EventLoop
+    private let connections: HTTPConnections
     private let unread: UnreadAnswers
     private let route: (HTTPRequest, HTTPReply) -> Void
     /// Received bytes that are not parsed yet.
@@ -13,14 +14,16 @@ final class HTTPSession: ConnectionHandler {
     private var deadline: TimerID?
 
     init(
-        _ connection: Connection, _ loop: EventLoop, _ settings: HTTPServerSettings, _ unread: UnreadAnswers,
-        _ route: @escaping (HTTPRequest, HTTPReply) -> Void
+        _ connection: Connection, _ loop: EventLoop, _ settings: HTTPServerSettings, _ connections: HTTPConnections,
+        _ unread: UnreadAnswers, _ route: @escaping (HTTPRequest, HTTPReply) -> Void
     ) {
         self.connection = connection
         self.loop = loop
         self.settings = settings
+        self.connections = connections
         self.unread = unread
         self.route = route
+        connections.noteActivity(of: connection)
         awaitRequest(within: settings.requestNanoseconds)
     }
 
@@ -47,6 +50,7 @@ final class HTTPSession: ConnectionHandler {
     }
 
     func connectionClosed(_ connection: Connection, reason: CloseReason) {
+        connections.remove(connection)
         cancelDeadline()
         request = nil
         buffer = []
@@ -77,6 +81,7 @@ final class HTTPSession: ConnectionHandler {
             buffer.removeFirst(next)
             cancelDeadline()
             request = parsed
+            connections.noteActivity(of: connection)
             connection.pauseReading()
             route(parsed, HTTPReply(self))
         } catch {

@@ -22,7 +22,8 @@ package final class PeerLinks: Transport {
     private let entropy = SystemEntropy()
     private let tls: PeerTLS?
     private let acceptor: Acceptor
-    private var unproven: UnprovenConnections
+    /// Closures that close the accepted connections whose other side has not proved the cluster key yet.
+    private var unproven: HostShares<(_ reason: String) -> Void>
     private var links: [NodeID: PeerLink] = [:]
     private var refusals = RefusalFilter()
     private var isShutDown = false
@@ -40,7 +41,7 @@ package final class PeerLinks: Transport {
         self.logger = logger
         resolver = NameResolver(loop: loop)
         self.tls = tls
-        unproven = UnprovenConnections(limit: settings.maximumUnproven)
+        unproven = HostShares(limit: settings.maximumUnproven)
         acceptor = try Acceptor(loop: loop, host: settings.listenHost, port: settings.listenPort)
         acceptor.onAccept = { [weak self] descriptor, address in
             guard let self else { return _ = holdfast_close(descriptor) }
@@ -78,7 +79,7 @@ package final class PeerLinks: Transport {
         isShutDown = true
         for link in links.values { drop(link) }
         acceptor.close()
-        unproven.closeAll("shutting down")
+        for close in unproven.items() { close("shutting down") }
     }
 
     // MARK: Transport
@@ -125,15 +126,20 @@ extension PeerLinks {
 
     private func accept(_ descriptor: Int32, from address: String) {
         let id = loop.newConnectionID()
-        if let tls { unproven.add(id, from: address) { tls.cancel(id, $0) } }
+        if let tls { addUnproven(id, from: address) { tls.cancel(id, $0) } }
         openSession(id, descriptor, address, to: nil) { [self] result in
             unproven.remove(id)
             switch result {
             case .failure(let reason): tellIncoming(address, "\(reason)")
             case .success(let session):
-                unproven.add(id, from: address) { session.connection.close(.closedLocally($0)) }
+                addUnproven(id, from: address) { session.connection.close(.closedLocally($0)) }
             }
         }
+    }
+
+    private func addUnproven(_ id: UInt64, from address: String, close: @escaping (_ reason: String) -> Void) {
+        let closeLoser = unproven.add(close, id: id, host: withoutPort(address))
+        closeLoser?("more than \(settings.maximumUnproven) connections have not completed the handshake")
     }
 
     /// Takes over a connected socket and calls `done` once: immediately, or after the TLS handshake.

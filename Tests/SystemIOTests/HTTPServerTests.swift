@@ -185,17 +185,26 @@ import Testing
         server.close()
     }
 
-    @Test func connectionsAreLimited() throws {
+    @Test func aNewConnectionDisplacesTheOneThatWasIdleLongest() throws {
         let loop = try EventLoop()
-        let server = try HTTPServer(loop: loop, settings: settings { $0.maximumConnections = 1 }, respond: describe)
-        let first = try RawClient(port: server.port)
-        #expect(turn(loop) { server.connectionCount == 1 })
-        let second = try RawClient(port: server.port)
+        let server = try HTTPServer(loop: loop, settings: settings { $0.maximumConnections = 2 }, respond: describe)
+        func isAnswered(_ client: RawClient) -> Bool {
+            let known = client.received.count
+            client.send(Array("GET / HTTP/1.1\r\n\r\n".utf8), loop)
+            return turn(loop) {
+                client.poll()
+                return client.received.count > known
+            }
+        }
+        let (busy, idle) = (try RawClient(port: server.port), try RawClient(port: server.port))
+        #expect(isAnswered(idle) && isAnswered(busy))
+        let late = try RawClient(port: server.port)
+        #expect(isAnswered(late) && isAnswered(busy))
         #expect(turn(loop) {
-            second.poll()
-            return second.isAtEnd
+            idle.poll()
+            return idle.isAtEnd
         })
-        _ = first
+        #expect(server.displacedConnections == 1)
         server.close()
     }
 }

@@ -79,13 +79,6 @@ import Testing
         }
     }
 
-    @Test func theBusiestHostLosesItsOldestUnprovenConnection() {
-        var unproven = UnprovenConnections(limit: 3)
-        var closed: [UInt64] = []
-        for id: UInt64 in 1...6 { unproven.add(id, from: id == 1 ? "a:1" : "b:\(id)") { _ in closed.append(id) } }
-        #expect(closed == [2, 3, 4])
-    }
-
     @Test func repeatedRefusalsAreLoggedOnce() {
         var filter = RefusalFilter()
         let second: UInt64 = 1_000_000_000

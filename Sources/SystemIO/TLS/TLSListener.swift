@@ -1,3 +1,4 @@
+import Bytes
 import CSystem
 
 /// TLS port with its own thread, so that slow handshakes do not delay the node. For each client, this thread passes the
@@ -53,6 +54,8 @@ private final class TLSDoor {
     private let logger: LineLogger
     private let onArrival: @Sendable (TLSListener.Arrival) -> Void
     private var connectionCount = 0
+    /// Clients whose handshake is not complete. They get half of the places, so that strangers cannot fill the port.
+    private var handshakes: HostShares<TLSPipe>
 
     init(
         loop: EventLoop, context: TLSContext, maximumConnections: Int, hosts: HostLimit, logger: LineLogger,
@@ -64,6 +67,7 @@ private final class TLSDoor {
         self.hosts = hosts
         self.logger = logger
         self.onArrival = onArrival
+        handshakes = HostShares(limit: max(maximumConnections / 2, 1))
     }
 
     func accept(_ descriptor: Int32, _ address: SocketAddress) {
@@ -73,19 +77,26 @@ private final class TLSDoor {
             return
         }
         connectionCount += 1
+        let id = loop.newConnectionID()
         do throws(SystemError) {
             // The loop keeps the pipe alive while its sockets are open.
-            _ = try TLSPipe(
+            let pipe = try TLSPipe(
                 loop: loop, client: descriptor, context: context,
-                onOpen: { [onArrival] in onArrival(.init(descriptor: $0, peer: peer, subject: $1)) },
-                // After the port is closed, only this closure keeps the `TLSDoor` alive.
-                onClose: { [self] in closed(peer, $0) })
+                onOpen: { [self] in
+                    handshakes.remove(id)
+                    onArrival(.init(descriptor: $0, peer: peer, subject: $1))
+                },
+                // After the port is closed, only these closures keep the `TLSDoor` alive.
+                onClose: { [self] in closed(id, peer, $0) })
+            let loser = handshakes.add(pipe, id: id, host: withoutPort(peer))
+            loser?.close("more than \(handshakes.limit) handshakes are not complete")
         } catch {
-            closed(peer, "\(error)")
+            closed(id, peer, "\(error)")
         }
     }
 
-    private func closed(_ peer: String, _ reason: String?) {
+    private func closed(_ id: UInt64, _ peer: String, _ reason: String?) {
+        handshakes.remove(id)
         connectionCount -= 1
         hosts.release(peer)
         if let reason { logger.info("tls connection refused", ["peer": peer, "reason": reason]) }

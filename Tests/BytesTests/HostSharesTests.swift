@@ -1,0 +1,23 @@
+import Bytes
+import Testing
+
+@Suite struct HostSharesTests {
+    private func losers(_ hosts: String, limit: Int) -> [Int] {
+        var shares = HostShares<Int>(limit: limit)
+        return hosts.enumerated().compactMap { shares.add($0.offset, id: UInt64($0.offset), host: "\($0.element)") }
+    }
+
+    @Test func theBusiestHostLosesItsOldestItem() {
+        #expect(losers("abbbbb", limit: 3) == [1, 2, 3])
+        #expect(losers("bbba", limit: 3) == [0])
+        #expect(losers("abcde", limit: 3) == [0, 1])
+    }
+
+    @Test func aRemovedItemLeavesItsPlace() {
+        var shares = HostShares<String>(limit: 1)
+        #expect(shares.add("old", id: 1, host: "a") == nil)
+        #expect(shares.remove(1) == "old")
+        #expect(shares.add("new", id: 2, host: "b") == nil)
+        #expect(shares.items() == ["new"])
+    }
+}
