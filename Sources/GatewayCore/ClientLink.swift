@@ -69,6 +69,7 @@ package final class ClientLink {
     /// Called when the client has proven that it is `user`.
     func become(_ user: String) {
         login = nil
+        hub.awaitingLogin.remove(number)
         client.principal = ClientIdentity.principal(of: user)
         rights = Rights(hub, of: client)
         usage = QuotaUsage()

@@ -24,7 +24,8 @@ package final class GatewayHub {
     private var held: [ClientLink] = []
     /// Links that do not read for now, because of a quota.
     private var muted: [ClientLink] = []
-    private var awaitingLogin: [ClientLink] = []
+    /// Links whose clients have not logged in yet, also those that other nodes relay.
+    var awaitingLogin = HostShares<ClientLink>(limit: .max)
     private var batches: [CommandBatch] = []
     /// Changes by applied entries that `endTurn` has not passed to the gateways yet.
     private var changes = BrokerChanges()
@@ -87,10 +88,22 @@ package final class GatewayHub {
             host: connection.clientHost, listener: listener)
         let link = open(connection, client, of: gateway, isForwarded: false)
         if listener.needsLogin {
-            link.login = Login(deadline: now + UInt64(settings.access.loginMilliseconds) * 1_000_000)
-            awaitingLogin.append(link)
+            awaitLogin(of: link, Login(deadline: now + UInt64(settings.access.loginMilliseconds) * 1_000_000))
         }
         return link
+    }
+
+    /// Most connections that wait for their login. Above it, the host with the most loses its oldest one.
+    package var maximumWaitingLogins: Int {
+        get { awaitingLogin.limit }
+        set { awaitingLogin.limit = max(newValue, 1) }
+    }
+
+    func awaitLogin(of link: ClientLink, _ login: Login) {
+        link.login = login
+        guard let loser = awaitingLogin.add(link, id: link.number, host: link.client.host) else { return }
+        metrics.closedBeforeLogin += 1
+        loser.abort(reason: "more than \(maximumWaitingLogins) connections have not logged in")
     }
 
     func open(
@@ -112,7 +125,7 @@ package final class GatewayHub {
         congested.removeAll { $0 === link }
         held.removeAll { $0 === link }
         muted.removeAll { $0 === link }
-        awaitingLogin.removeAll { $0 === link }
+        awaitingLogin.remove(link.number)
     }
 
     /// Called when a simulated process has ended. Clients get no more answers, and reference cycles are broken.
@@ -123,7 +136,7 @@ package final class GatewayHub {
         congested = []
         held = []
         muted = []
-        awaitingLogin = []
+        awaitingLogin = HostShares(limit: maximumWaitingLogins)
         batches = []
         parked = []
         confirming = []
@@ -199,10 +212,8 @@ package final class GatewayHub {
     }
 
     private func dismissStrangers(now: UInt64) {
-        guard !awaitingLogin.isEmpty else { return }
-        awaitingLogin.removeAll { $0.login == nil }
-        for link in awaitingLogin {
-            if let login = link.login, login.deadline <= now { link.close(reason: login.reason) }
+        for link in awaitingLogin.items(where: { $0.isOpen && $0.login?.deadline ?? .max <= now }) {
+            if let login = link.login { link.close(reason: login.reason) }
         }
     }
 

@@ -26,6 +26,8 @@ package struct GatewayMetrics: Sendable {
     /// Connections that were closed because they were silent, and because of their unread answers.
     package internal(set) var closedSilent: UInt64 = 0
     package internal(set) var closedUnread: UInt64 = 0
+    /// Connections that were closed because too many waited for their login.
+    package internal(set) var closedBeforeLogin: UInt64 = 0
     /// Operations that access rules did not allow.
     package internal(set) var refusedForRights: UInt64 = 0
     /// Requests that exceeded a quota, and the total time for which their connections were not read from.

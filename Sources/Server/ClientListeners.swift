@@ -28,6 +28,7 @@ final class ClientListeners {
             hub.replica.isCongested || hub.examinedBytes > limit
         }
         maximumConnections = Self.connectionLimit(configuration, logger)
+        kafka.hub.maximumWaitingLogins = maximumConnections / 2
         hosts = HostLimit(maximum: configuration.connectionsPerHost ?? max(maximumConnections / 2, 1), logger: logger)
         for door in configuration.doors {
             let kind = ClientDoor.Kind.kafka(maximumFrame: configuration.maximumRequestBytes)

@@ -130,7 +130,7 @@ extension HoldfastServer {
         for (reason, count) in [
             ("silent", gateways.metrics.closedSilent), ("unread", gateways.metrics.closedUnread),
             ("host", clientListeners?.hosts.refusedConnections ?? 0),
-            ("admin", adminServer?.displacedConnections ?? 0),
+            ("admin", adminServer?.displacedConnections ?? 0), ("login", gateways.metrics.closedBeforeLogin),
         ] {
             page.counter(
                 "holdfast_dropped_connections_total", "client connections closed because of a limit", count,

@@ -113,4 +113,30 @@ struct HandshakeTests {
         #expect(client.socket.closeReason?.hasPrefix("missed heartbeats") == true)
         #expect(try without.drain() == ["a"] && without.heartbeats == 0, "a client without heartbeats may be silent")
     }
+
+    /// A stranger tries ever new names from another host, or one name from the user's own host.
+    @Test(arguments: ["10.0.0.9", "10.0.0.1"]) func waitingGuessesDoNotDelayAUser(strangersHost: String) throws {
+        let cluster = try clusterWithUser()
+        var refusedBefore: UInt64?
+        for number in 0..<30 {
+            let name = strangersHost == "10.0.0.9" ? "user\(number)" : "bob"
+            cluster.dial(from: strangersHost, needsLogin: true).send(.login("PLAIN", ByteString("\0\(name)\0guess")))
+        }
+        let link = try #require(cluster.dial(from: "10.0.0.1", needsLogin: true).socket.link)
+        link.logIn(("ann", ByteSlice(utf8: "secret"))) { _ in refusedBefore = link.hub.metrics.refusedLogins }
+        cluster.settle()
+        #expect(refusedBefore == 2 && link.client.user == "ann")
+    }
+
+    @Test func theHostWithTheMostWaitingLoginsLosesItsOldest() throws {
+        let cluster = try clusterWithUser()
+        cluster.gateway.hub.maximumWaitingLogins = 4
+        let known = cluster.dial(from: "10.0.0.9", needsLogin: true)
+        try known.call(amqplain("secret"), .opening())
+        let slow = cluster.dial(from: "10.0.0.1", needsLogin: true)
+        let strangers = (0..<10).map { _ in cluster.dial(from: "10.0.0.9", needsLogin: true) }
+        #expect(strangers.map { $0.socket.closeReason != nil } == (0..<10).map { $0 < 7 })
+        #expect(try slow.call(amqplain("secret"), .opening()).last?.method == .channelOpenOk)
+        #expect(known.socket.closeReason == nil && cluster.gateway.hub.metrics.closedBeforeLogin == 7)
+    }
 }

@@ -108,7 +108,7 @@ extension ClientLink {
         guard let (name, password) = credentials else { return refuseLogin(answer) }
         let (mechanism, credential) = hub.credential(of: name, nil)
         login?.step = .isComparing
-        hub.passwords.add(self) { [self] done in
+        hub.passwords.add(self, user: name) { [self] done in
             replica.compute({ credential.recognizes(password, mechanism) }) { [self] isRecognized in
                 if !isClosed {
                     if isRecognized, isCurrent(credential, of: name, mechanism) {

@@ -59,4 +59,16 @@ struct ClientTurnsTests {
         first?()
         #expect(count == 50_000)
     }
+
+    @Test func workOfDisconnectedClientsDoesNotPileUp() throws {
+        let cluster = try TestCluster.ready()
+        let turns = ClientTurns()
+        turns.add(try cluster.connect().link) { _ in }
+        for _ in 0..<500 {
+            let client = try cluster.connect()
+            turns.add(client.link) { $0() }
+            client.disconnect()
+        }
+        #expect(turns.count <= 64)
+    }
 }
