@@ -19,7 +19,7 @@ struct LimitTests {
         let cases: [(ByteSlice, [(AclOperation, String)])] = [
             (.publish("a"), [(.write, "q")]), (.publish("a", by: "e"), [(.write, "e")]), (.get, [(.read, "q")]),
             (.publish("a") { $0.headers = ["BCC": .array([.text("r")])] }, [(.write, "q"), (.write, "r")]),
-            (.consume(), [(.read, "q")]), (.methods(.queuePurge(name: "q")), [(.read, "q")]),
+            (.consume(), [(.read, "q")]), (.methods(.queuePurge(name: "q")), [(.delete, "q")]),
             (.methods(.queueDeclare(name: "q", options: .passive)), [(.describe, "q")]),
             (.methods(.queueBind(queue: "q", exchange: "e", key: "")), [(.write, "q"), (.read, "e")]),
             (
@@ -31,8 +31,8 @@ struct LimitTests {
                 .methods(.exchangeDeclare(name: "f", type: "topic", arguments: ["alternate-exchange": .text("e")])),
                 [(.create, "f"), (.read, "f"), (.write, "e")]
             ),
-            (.methods(.queueDelete(name: "d", ifUnused: false, ifEmpty: false)), [(.create, "d")]),
-            (.methods(.exchangeDelete(name: "f", ifUnused: false)), [(.create, "f")]),
+            (.methods(.queueDelete(name: "d", ifUnused: false, ifEmpty: false)), [(.delete, "d")]),
+            (.methods(.exchangeDelete(name: "f", ifUnused: false)), [(.delete, "f")]),
         ]
         for (number, (input, rights)) in cases.enumerated() {
             // Each right is left out once. The last user has them all.

@@ -21,7 +21,7 @@ extension Channel {
             try consumeReplies(consumer, options)
             return confirm()
         }
-        let queue = try queue(name, for: .read)
+        let queue = try queueToConsume(name)
         var wishes = ConsumerOptions()
         wishes.isExclusive = options.contains(.exclusive)
         wishes.acknowledges = !options.contains(.noAck)
@@ -61,7 +61,7 @@ extension Channel {
     }
 
     func get(_ name: ByteString, acknowledges: Bool) throws(AMQPError) {
-        let queue = try queue(name, for: .read)
+        let queue = try queueToConsume(name)
         try session.hold(0)
         ask(
             { desk.get(queue, acknowledges: acknowledges, by: client, $0) },

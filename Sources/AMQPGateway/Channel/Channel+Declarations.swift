@@ -5,20 +5,21 @@ import GatewayCore
 import Node
 import Records
 
-/// Methods of the classes `exchange` and `queue`. They need the rights that they need in RabbitMQ.
+/// Methods of the classes `exchange` and `queue`. AMQPGateway.md lists the rights that they need.
 extension Channel {
     func handleDeclaration(_ method: AMQPMethod) throws(AMQPError) {
         switch method {
         case .exchangeDeclare(let name, let type, let options, let arguments):
             try declareExchange(name, type, options, arguments)
         case .exchangeDelete(let name, let ifUnused, let noWait):
-            try require(.create, .exchange, name)
+            try require(.delete, .exchange, name)
             ask({ desk.delete(exchange: named(name), ifUnused: ifUnused, $0) }, answer(.exchangeDeleteOk, noWait))
         case .exchangeBind(let destination, let source, let key, let noWait, let arguments):
             let request = try binding(.exchange, destination, source, key, arguments)
             ask({ desk.bind(request, by: client, $0) }, answer(.exchangeBindOk, noWait))
         case .exchangeUnbind(let destination, let source, let key, let noWait, let arguments):
             let request = try binding(.exchange, destination, source, key, arguments)
+            try requireNoDenialOfDelete(.exchange, request.destination)
             ask({ desk.unbind(request, by: client, $0) }, answer(.exchangeUnbindOk, noWait))
         case .queueDeclare(let name, let options, let arguments): try declareQueue(name, options, arguments)
         case .queueBind(let queue, let exchange, let key, let noWait, let arguments):
@@ -26,14 +27,15 @@ extension Channel {
             ask({ desk.bind(request, by: client, $0) }, answer(.queueBindOk, noWait))
         case .queueUnbind(let queue, let exchange, let key, let arguments):
             let request = try binding(.queue, queue, exchange, key, arguments)
+            try requireNoDenialOfDelete(.queue, request.destination)
             ask({ desk.unbind(request, by: client, $0) }, answer(.queueUnbindOk, false))
         case .queuePurge(let name, let noWait):
-            let queue = try queue(name, for: .read)
+            let queue = try queueToEmpty(name)
             ask({ desk.purge(queue: queue, by: client, $0) }) { [self] count in
                 if !noWait { send(.queuePurgeOk(messages: UInt32(clamping: count))) }
             }
         case .queueDelete(let name, let ifUnused, let ifEmpty, let noWait):
-            let queue = try queue(name, for: .create)
+            let queue = try queueToEmpty(name)
             lateCancels = []
             ask({ desk.delete(queue: queue, ifUnused: ifUnused, ifEmpty: ifEmpty, by: client, $0) }) { [self] count in
                 if !noWait { send(.queueDeleteOk(messages: UInt32(clamping: count))) }
@@ -111,19 +113,12 @@ extension Channel {
 
     // MARK: Names and rights
 
-    private func named(_ name: ByteString) -> QueueName { QueueName(host: host, name: name) }
+    func named(_ name: ByteString) -> QueueName { QueueName(host: host, name: name) }
 
     func queueName(_ given: ByteString) throws(AMQPError) -> ByteString {
         guard given.isEmpty else { return given }
         guard let lastQueue else { throw AMQPError(.notFound, "no previously declared queue") }
         return lastQueue
-    }
-
-    /// The queue that a method names, if the client has the right for `operation`.
-    func queue(_ given: ByteString, for operation: AclOperation) throws(AMQPError) -> QueueName {
-        let name = try queueName(given)
-        try require(operation, .queue, name)
-        return named(name)
     }
 
     /// Access rules know queues and exchanges as topics, and the default exchange as "amq.default".

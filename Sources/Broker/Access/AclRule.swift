@@ -46,6 +46,8 @@ package struct AclRule: Hashable, Sendable {
         self.isDenial = isDenial
     }
 
+    func denies(_ other: AclOperation) -> Bool { isDenial && (operation == .all || operation == other) }
+
     func concerns(_ principal: String, at host: String) -> Bool {
         (self.principal == principal || self.principal == Self.anybody)
             && (self.host == host || self.host == Self.anywhere)

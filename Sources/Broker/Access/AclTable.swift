@@ -69,12 +69,21 @@ extension AclTable {
             for rule in entry.rules where rule.concerns(principal, at: host) {
                 if !rule.isDenial {
                     isAllowed = isAllowed || rule.operation.implies(operation)
-                } else if rule.operation == .all || rule.operation == operation {
+                } else if rule.denies(operation) {
                     return .denied
                 }
             }
         }
         return isAllowed ? .allowed : isMentioned ? .denied : .withoutACL
+    }
+
+    /// True if a rule denies the operation. Unlike in `verdict`, it is not enough that no rule allows it.
+    package func denies(
+        _ operation: AclOperation, on type: AclResourceType, _ name: String, by principal: String, at host: String
+    ) -> Bool {
+        entries(about: type, name).contains { entry in
+            entry.rules.contains { $0.denies(operation) && $0.concerns(principal, at: host) }
+        }
     }
 
     /// True if the rules allow `principal` the operation for at least one resource of this type.

@@ -6,6 +6,7 @@ package final class Rights {
         let operation: AclOperation
         let type: AclResourceType
         let name: String
+        let isAboutDenial: Bool
     }
 
     /// Maximum number of cached answers in `known`.
@@ -28,19 +29,31 @@ package final class Rights {
 
     package func allow(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
         if areUnlimited { return true }
+        return answer(Question(operation: operation, type: type, name: name, isAboutDenial: false)) { table in
+            switch table.verdict(operation, on: type, name, by: client.principal, at: client.host) {
+            case .allowed: true
+            case .denied: false
+            case .withoutACL: hub.settings.access.allowsWithoutACL
+            }
+        }
+    }
+
+    /// Whether a rule denies the operation. That is more than the lack of a rule that allows it.
+    private func deny(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
+        if areUnlimited { return false }
+        return answer(Question(operation: operation, type: type, name: name, isAboutDenial: true)) {
+            $0.denies(operation, on: type, name, by: client.principal, at: client.host)
+        }
+    }
+
+    private func answer(_ question: Question, _ judge: (AclTable) -> Bool) -> Bool {
         let table = hub.broker.acls
         if table.changedAt != changedAt || known.count >= Self.maximumKnown {
             known = [:]
             changedAt = table.changedAt
         }
-        let question = Question(operation: operation, type: type, name: name)
         if let answer = known[question] { return answer }
-        let answer: Bool
-        switch table.verdict(operation, on: type, name, by: client.principal, at: client.host) {
-        case .allowed: answer = true
-        case .denied: answer = false
-        case .withoutACL: answer = hub.settings.access.allowsWithoutACL
-        }
+        let answer = judge(table)
         known[question] = answer
         return answer
     }
@@ -48,6 +61,13 @@ package final class Rights {
     /// Whether the access rules forbid the operation. If they do, this counts a refusal in the metrics.
     package func mustRefuse(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
         if allow(operation, type, name) { return false }
+        hub.metrics.refusedForRights += 1
+        return true
+    }
+
+    /// Like `mustRefuse`, for an operation that needs no permission of its own, and that only a denial stops.
+    package func mustRefuse(ifDenied operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
+        guard deny(operation, type, name) else { return false }
         hub.metrics.refusedForRights += 1
         return true
     }

@@ -74,6 +74,9 @@ extension QueueDesk {
         exclusiveQueues.values.flatMap(\.values).sorted { $0.id < $1.id }.map { ($0.name, Int64($0.reader.own.count)) }
     }
 
+    /// Whether the queue is an exclusive one of `client`.
+    package func belongs(_ name: QueueName, to client: QueueClient) -> Bool { queue(named: name)?.owner == client }
+
     package func consumers(of name: QueueName) -> [any QueueConsumer] { queue(named: name)?.consumers.all ?? [] }
 
     /// Bindings that lead to a queue, sorted by their exchanges.

@@ -1,0 +1,57 @@
+import AMQPGateway
+import AMQPWire
+import Broker
+import Bytes
+import GatewayCore
+import Records
+import Testing
+
+struct RightsTests {
+    private let cluster: AMQPCluster
+    private let admin: AMQPClient
+
+    /// The queue "q" has one message, and is bound to the exchange "e". The user "ann" may do everything.
+    init() throws {
+        cluster = try AMQPCluster(clients: { ($0.access.isEnforced, $0.access.superUsers) = (true, ["User:a"]) })
+        admin = try cluster.connect(declaring: "q", user: "a")
+        try admin.call(
+            .methods(
+                .exchangeDeclare(name: "e", type: "direct"), .queueBind(queue: "q", exchange: "e", key: "q"),
+                .exchangeBind(destination: "e", source: "amq.topic", key: "q")), .publish("old"))
+        cluster.apply(.access(.add([Self.rule(.all, "*")])))
+    }
+
+    private static func rule(_ operation: AclOperation, _ name: String, isDenial: Bool = false) -> AclBinding {
+        AclBinding(
+            resource: AclResource(type: .topic, name: name),
+            rule: AclRule(principal: "User:ann", host: "*", operation: operation, isDenial: isDenial))
+    }
+
+    @Test func aUserWhoIsDeniedDeleteRemovesNoMessage() throws {
+        cluster.apply(.access(.add([Self.rule(.delete, "*", isDenial: true)])))
+        let attempts: [AMQPMethod] = [
+            .queuePurge(name: "q"), .queueDelete(name: "q", ifUnused: false, ifEmpty: false),
+            .exchangeDelete(name: "e", ifUnused: false), .queueUnbind(queue: "q", exchange: "e", key: "q"),
+            .exchangeUnbind(destination: "e", source: "amq.topic", key: "q"), .get(queue: "q", noAck: true),
+            .get(queue: "q", noAck: false), .consume(queue: "q", consumer: "c", options: .noAck),
+        ]
+        for method in attempts {
+            #expect(try cluster.connect(user: "ann").ending(after: .methods(method)) == "channel 403", "\(method)")
+        }
+        try cluster.connect(user: "ann").call(.publish("new", by: "amq.topic"))
+        #expect(try admin.drain() == ["old", "new"])
+    }
+
+    @Test func aMereReaderHasItsOwnExclusiveQueue() throws {
+        cluster.apply(.access(.add([Self.rule(.delete, "*", isDenial: true)])))
+        let reader = try cluster.connect(user: "ann")
+        try reader.declare("copy", .exclusive)
+        try reader.call(.methods(.queueBind(queue: "copy", exchange: "e", key: "q")), .consume("copy", .noAck))
+        try admin.call(.publish("new", by: "e"))
+        #expect(try reader.replies().delivered == ["new"])
+        let end = ByteSlice.methods(
+            .queueUnbind(queue: "copy", exchange: "e", key: "q"), .queuePurge(name: "copy"),
+            .queueDelete(name: "copy", ifUnused: false, ifEmpty: false))
+        #expect(try reader.ending(after: end) == "open")
+    }
+}
