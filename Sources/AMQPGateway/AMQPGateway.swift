@@ -10,6 +10,8 @@ package final class AMQPGateway: Gateway {
     private static let sweepNanoseconds: UInt64 = 200_000_000
     /// Time for which all clients together may hold more than `AMQPSettings.maximumHeldBytes`.
     private static let excessMilliseconds = 5000
+    /// Number of sessions, channels and consumers after which a turn of the event loop checks no more rights.
+    private static let checksPerTurn = 200
 
     package unowned let hub: GatewayHub
     package let settings: AMQPSettings
@@ -22,6 +24,11 @@ package final class AMQPGateway: Gateway {
     private var sessions: [AMQPSession] = []
     /// Sessions whose next frame must wait, for example until the log has room.
     private var stalled: [AMQPSession] = []
+    /// Sessions and channels whose consumers are not checked against changed rules yet.
+    private var uncheckedSessions = Deque<AMQPSession>()
+    private var uncheckedChannels = Deque<Channel>()
+    /// Whether the rules have changed since the last such check began.
+    private var areRulesNew = false
     /// Desk that the open sessions use.
     private var desk: QueueDesk?
     /// Consumers of direct replies, by the routing key that reaches them.
@@ -50,11 +57,15 @@ package final class AMQPGateway: Gateway {
         return session
     }
 
-    package func onApplied(_ changes: BrokerChanges) {}
+    package func onApplied(_ changes: BrokerChanges) {
+        if changes.parts.contains(.access), hub.settings.access.isEnforced { areRulesNew = true }
+    }
+
     package func onRoleChange() {}
 
     package func endTurn() {
         dismissIfDeposed()
+        checkConsumers()
         guard !stalled.isEmpty else { return }
         let waiting = stalled
         stalled = []
@@ -76,6 +87,7 @@ package final class AMQPGateway: Gateway {
     package func abandon() {
         sessions = []
         stalled = []
+        (uncheckedSessions, uncheckedChannels) = ([], [])
         replyConsumers = [:]
         desk = nil
     }
@@ -104,6 +116,23 @@ package final class AMQPGateway: Gateway {
     func newName(_ prefix: String) -> ByteString {
         let entropy = hub.node.entropy
         return ByteString(prefix + String(entropy.next(), radix: 36) + "-" + String(entropy.next(), radix: 36))
+    }
+
+    private func checkConsumers() {
+        var checks = 0
+        while checks < Self.checksPerTurn {
+            checks += 1
+            if let channel = uncheckedChannels.popFirst() {
+                checks += channel.consumers.count
+                channel.checkConsumers()
+            } else if let session = uncheckedSessions.popFirst() {
+                uncheckedChannels = Deque(session.channels.values.sorted { $0.number < $1.number })
+            } else {
+                guard areRulesNew else { return }
+                (uncheckedSessions, areRulesNew) = (Deque(sessions), false)
+            }
+        }
+        hub.requestTurn?()
     }
 
     private func dismissIfDeposed() {

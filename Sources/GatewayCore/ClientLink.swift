@@ -1,3 +1,4 @@
+import Broker
 import Bytes
 import Node
 
@@ -29,8 +30,10 @@ package final class ClientLink {
     package var mayBeSilent = false
     /// Whether the session has more to send when the connection has sent everything. `onSent` is then called.
     package var awaitsDrain = false
-    /// Whether the client has logged in with its certificate. It then needs no stored credential.
-    var isCertified = false
+    /// Stored credential with which the client has logged in; nil if it has used no password.
+    var credential: (ScramMechanism, ScramCredential)?
+    /// Whether the client has asked to change users. If that ends its own login, it gets a moment for the answer.
+    package var hasChangedUsers = false
 
     private var connection: (any ClientConnection)?
     private var session: (any ClientSession)?
@@ -67,7 +70,8 @@ package final class ClientLink {
     func begin(_ session: any ClientSession) { self.session = session }
 
     /// Called when the client has proven that it is `user`.
-    func become(_ user: String) {
+    func become(_ user: String, by credential: (ScramMechanism, ScramCredential)?) {
+        self.credential = credential
         login = nil
         hub.awaitingLogin.remove(number)
         client.principal = ClientIdentity.principal(of: user)

@@ -176,7 +176,7 @@ package final class GatewayHub {
         if !changes.isEmpty {
             let changes = changes
             self.changes = BrokerChanges()
-            if changes.parts.contains(.access) { dismissDeletedUsers() }
+            if changes.parts.contains(.access) { dismissOutdatedLogins() }
             for gateway in gateways { gateway.onApplied(changes) }
         }
         for gateway in gateways { gateway.endTurn() }

@@ -50,6 +50,18 @@ struct HandshakeTests {
         #expect(first.socket.closeReason == "user ann was deleted" && second.socket.closeReason == nil)
     }
 
+    @Test func aNewPasswordEndsTheLoginsWithTheOldOne() throws {
+        let cluster = try clusterWithUser()
+        let client = cluster.dial(needsLogin: true)
+        try client.call(amqplain("secret"), .opening())
+        let other = ScramCredential(.sha256, salt: ByteSlice([1]), iterations: 4096, saltedPassword: ByteSlice([2]))
+        cluster.apply(.access(.setCredential(user: "bob", .sha256, other)))
+        #expect(client.socket.closeReason == nil)
+        cluster.apply(.access(.setCredential(user: "ann", .sha256, other)))
+        #expect(try client.ending(after: .empty) == "connection 320")
+        #expect(client.socket.closeReason == "the password of user ann has changed")
+    }
+
     @Test(arguments: [false, true]) func guestsComeFromThisHostUnlessASettingSaysOtherwise(allows: Bool) throws {
         let cluster = try AMQPCluster(amqp: { $0.allowsRemoteGuests = allows })
         for host in ["127.0.0.2", "::1", "10.0.0.9"] {

@@ -54,4 +54,26 @@ struct RightsTests {
             .queueDelete(name: "copy", ifUnused: false, ifEmpty: false))
         #expect(try reader.ending(after: end) == "open")
     }
+
+    @Test(arguments: [AclOperation.read, .delete]) func aNewDenialEndsARunningConsumer(operation: AclOperation) throws {
+        try admin.declare("r")
+        // These sessions take the check through several turns.
+        let others = (0..<300).map { _ in cluster.dial() }
+        let client = try cluster.connect(user: "ann")
+        let second = ByteSlice.methods(.channelOpen, .consume(queue: "r", consumer: "r", options: .noAck), on: 2)
+        #expect(try client.call(.consume(), second).delivered == ["old"])
+        cluster.apply(.access(.add([Self.rule(operation, "q", isDenial: true)])))
+        #expect(try client.ending(after: .empty) == "channel 403")
+        try admin.call(.publish("new"), .publish("other", to: "r"))
+        #expect(try client.replies().delivered == ["other"])
+        #expect(try admin.drain() == ["old", "new"])
+        #expect(others.allSatisfy { $0.socket.closeReason == nil })
+    }
+
+    @Test func aRemovedRuleEndsARunningConsumer() throws {
+        let client = try cluster.connect(user: "ann")
+        try client.call(.consume())
+        cluster.apply(.access(.remove([Self.rule(.all, "*")])))
+        #expect(try client.ending(after: .empty) == "channel 403")
+    }
 }

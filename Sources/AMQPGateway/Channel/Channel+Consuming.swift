@@ -22,6 +22,7 @@ extension Channel {
             return confirm()
         }
         let queue = try queueToConsume(name)
+        consumer.queueName = queue.name
         var wishes = ConsumerOptions()
         wishes.isExclusive = options.contains(.exclusive)
         wishes.acknowledges = !options.contains(.noAck)

@@ -30,4 +30,13 @@ extension Channel {
         let resource = "\(kind == .queue ? "queue" : "exchange") '\(name)' in vhost '\(host)'"
         throw AMQPError(.accessRefused, "a rule denies delete on \(resource) to user '\(link.client.user)'")
     }
+
+    /// Closes the channel if the rules no longer allow one of its consumers. Unacked messages return to their queues.
+    func checkConsumers() {
+        do throws(AMQPError) {
+            for name in consumers.values.compactMap(\.queueName).sorted() { _ = try queueToConsume(name) }
+        } catch {
+            interrupt(error)
+        }
+    }
 }

@@ -166,6 +166,13 @@ final class Channel {
         close(with: .channelClose(CloseReply(error, method: method)))
     }
 
+    /// Closes the channel between two methods. It waits for no commit: the connection may wait for another answer.
+    func interrupt(_ error: AMQPError) {
+        gateway.metrics.channelErrors += 1
+        end()
+        send(.channelClose(CloseReply(error, method: 0)))
+    }
+
     /// Sends `last` after a commit. So earlier publishes are confirmed, acks are final, and a deposed leader does not
     /// deny an exchange that its successor has.
     private func close(with last: AMQPMethod) {

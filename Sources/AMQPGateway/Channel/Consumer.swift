@@ -17,6 +17,8 @@ final class Consumer: QueueConsumer {
     let acknowledges: Bool
     /// Nil until the desk has answered, after the end, and for direct replies.
     var queue: QueueID?
+    /// Name of the queue, for later checks of the rights; nil for direct replies.
+    var queueName: ByteString?
     var takesReplies = false
     var prefetched = 0
     /// Whether the consumer is in `AMQPSession.starved`.

@@ -40,13 +40,23 @@ extension GatewayHub {
         Digest.sha512.authenticate(ByteSlice(utf8: "\(purpose),\(name)"), key: settings.access.decoySecret)
     }
 
-    /// Ends the sessions of users who have logged in and have no credential any more.
-    func dismissDeletedUsers() {
+    /// Ends the sessions of users whose password was changed or deleted after they had logged in with it.
+    func dismissOutdatedLogins() {
         let users = broker.users
-        let orphans = clients {
-            $0.client.listener.needsLogin && !$0.mustLogIn && !$0.isCertified
-                && users.firstMechanism(of: $0.client.user) == nil
+        let outdated = clients { link in
+            guard let (mechanism, credential) = link.credential else { return false }
+            return users.credential(of: link.client.user, mechanism) != credential
         }
-        for link in orphans { link.close(reason: "user \(link.client.user) was deleted") }
+        for link in outdated {
+            let user = link.client.user
+            let isDeleted = users.firstMechanism(of: user) == nil
+            let reason = isDeleted ? "user \(user) was deleted" : "the password of user \(user) has changed"
+            link.credential = nil
+            if link.hasChangedUsers {
+                awaitLogin(of: link, Login(step: .isRevoked(reason), deadline: now + Login.revocationNanoseconds))
+            } else {
+                link.dismiss(reason: reason)
+            }
+        }
     }
 }

@@ -11,18 +11,26 @@ struct Login {
         /// Another thread is comparing the client's password with the stored credential.
         case isComparing
         case isRefused
+        /// The password of the login no longer holds, for this reason. Earlier requests are still answered.
+        case isRevoked(String)
     }
 
     /// Delay before the connection ends after a refused login. It slows down the guessing of passwords. Without the
     /// delay, some clients would miss the response. Kafka: `connection.failed.authentication.delay.ms`.
     static let refusalNanoseconds: UInt64 = 100_000_000
+    /// Time for which a client that may have changed its own password stays connected, to get the answer.
+    static let revocationNanoseconds: UInt64 = 1_000_000_000
 
     var step = Step.awaitsChoice
     /// Time, in monotonic nanoseconds, when the connection is closed unless the client has logged in.
     var deadline: UInt64
 
     var reason: String {
-        if case .isRefused = step { "the login was refused" } else { "the client did not log in in time" }
+        switch step {
+        case .isRefused: "the login was refused"
+        case .isRevoked(let reason): reason
+        default: "the client did not log in in time"
+        }
     }
 }
 
@@ -66,7 +74,7 @@ extension ClientLink {
     /// Handles a login message. `answer` is called at once, or later if another thread has to compare a password.
     package func authenticate(_ message: ByteSlice, _ answer: @escaping (LoginAnswer) -> Void) {
         switch login?.step {
-        case nil, .awaitsChoice, .isComparing, .isRefused: answer(.outOfTurn)
+        case nil, .awaitsChoice, .isComparing, .isRefused, .isRevoked: answer(.outOfTurn)
         case .awaitsMessage(.plain): logIn(Self.plainCredentials(message), answer)
         case .awaitsMessage(.scram(let mechanism)):
             let exchange = ScramExchange(mechanism, firstMessage: message, ownNonce: hub.newNonce()) {
@@ -79,7 +87,7 @@ extension ClientLink {
             guard let proof = exchange.finish(message),
                 isCurrent(exchange.credential, of: exchange.user, exchange.mechanism)
             else { return refuseLogin(answer) }
-            become(exchange.user)
+            become(exchange.user, by: (exchange.mechanism, exchange.credential))
             answer(.accepted(proof))
         }
     }
@@ -98,8 +106,7 @@ extension ClientLink {
             refuseLogin { _ in }
             return false
         }
-        isCertified = true
-        become(client.user)
+        become(client.user, by: nil)
         return true
     }
 
@@ -112,7 +119,7 @@ extension ClientLink {
             replica.compute({ credential.recognizes(password, mechanism) }) { [self] isRecognized in
                 if !isClosed {
                     if isRecognized, isCurrent(credential, of: name, mechanism) {
-                        become(name)
+                        become(name, by: (mechanism, credential))
                         answer(.accepted(.empty))
                     } else {
                         refuseLogin(answer)

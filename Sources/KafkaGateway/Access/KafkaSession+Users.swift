@@ -39,6 +39,7 @@ extension KafkaSession {
             }))
         }
         let changes = UserChange.grouped(request)
+        if rights.allow(.alter, .cluster, AclResource.clusterName) { link.hasChangedUsers = true }
         lead(
             header, frame: frame, timeoutMs: nil,
             execute: { [self] call in

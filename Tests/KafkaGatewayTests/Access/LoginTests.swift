@@ -110,7 +110,7 @@ struct LoginTests {
         #expect(try salts(secret: "two")[1] != seen[1])
     }
 
-    @Test func sessionsEndWhenTheirUserIsDeleted() throws {
+    @Test func sessionsEndWhenTheirUserIsDeletedOrGetsAnotherPassword() throws {
         let cluster = try TestCluster.ready(nodes: 3)
         let admin = try cluster.connect()
         for user in ["alice", "bob"] { #expect(try setPassword(admin, user, "secret") == .none) }
@@ -126,7 +126,19 @@ struct LoginTests {
             AlterUserScramCredentialsRequest(deletions: [.init(name: "alice", mechanism: 2)], upsertions: []))
         cluster.run(milliseconds: 200)
         let deleted = "user alice was deleted"
-        #expect((clients + [certified, admin]).map(\.connection.closeReason) == [deleted, deleted, nil, nil, nil])
+        let changed = "the password of user bob has changed"
+        #expect((clients + [certified, admin]).map(\.connection.closeReason) == [deleted, deleted, changed, nil, nil])
+    }
+
+    @Test(arguments: 0..<3) func aUserWhoChangesItsOwnPasswordGetsTheAnswer(node: Int) throws {
+        let cluster = try TestCluster.ready(nodes: 3)
+        #expect(try setPassword(try cluster.connect(), "alice", "secret") == .none)
+        cluster.run(milliseconds: 200)
+        let client = try cluster.connect(to: node, by: Self.door)
+        #expect(try logIn(client, "\0alice\0secret") == .none)
+        #expect(try setPassword(client, "alice", "another") == .none)
+        cluster.run(milliseconds: 1500)
+        #expect(client.connection.closeReason == "the password of user alice has changed")
     }
 
     @Test func aConnectionHasOnlyOneLoginAttempt() throws {
