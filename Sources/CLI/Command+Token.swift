@@ -6,7 +6,8 @@ extension Command {
         "token", "print a token for the admin port",
         flags: [
             Flag("key-file", "FILE", "the file cluster.key in the data directory of a node", need: .required),
-            Flag(switch: "read-only", "a token that changes nothing, for monitoring"),
+            Flag(switch: "read-only", "a token that reads only names and figures, for monitoring"),
+            Flag(switch: "read-messages", "a token that also reads all messages, and changes nothing"),
         ],
         details: """
             Save the token in a file that only you can read, and give it to commands with --token-file. Other programs
@@ -14,7 +15,9 @@ extension Command {
             """
     ) { arguments throws(CommandFailure) in
         let key = try KeyFile.read(try arguments.text("key-file"))
-        try Output.printAll(AdminToken(arguments.has("read-only") ? .read : .admin, key: key).text + "\n")
+        let scope: AdminToken.Scope =
+            arguments.has("read-messages") ? .messages : arguments.has("read-only") ? .read : .admin
+        try Output.printAll(AdminToken(scope, key: key).text + "\n")
         return 0
     }
 }

@@ -6,7 +6,7 @@ struct AdminGuard {
     private static let probes = ["/health/live", "/health/ready"]
 
     /// Accepted tokens; nil if the node has no key.
-    private let tokens: (admin: AdminToken, read: AdminToken)?
+    private let tokens: [(scope: AdminToken.Scope, token: AdminToken)]?
     /// Accepted host names, in lower case.
     private let names: [String]
     private let hasOpenReads: Bool
@@ -14,7 +14,7 @@ struct AdminGuard {
     private var hasOpenClients = false
 
     init(key: ClusterKey?, names: [String], hasOpenReads: Bool) {
-        tokens = key.map { (AdminToken(.admin, key: $0), AdminToken(.read, key: $0)) }
+        tokens = key.map { key in AdminToken.Scope.allCases.map { ($0, AdminToken($0, key: key)) } }
         self.names = ["localhost"] + names.map { $0.lowercased() }
         self.hasOpenReads = hasOpenReads
     }
@@ -34,9 +34,15 @@ struct AdminGuard {
 
     /// Rights of the token in `request`, for `/api/v1/access`.
     func access(of request: HTTPRequest, isLocal: Bool) -> Document {
-        let token = Self.bearer(of: request).flatMap { AdminToken($0) }
-        let kind = token == nil ? "none" : token == tokens?.admin ? "admin" : token == tokens?.read ? "read" : "none"
-        return ["token": kind, "messages": kind != "none" || showsMessages(to: request, isLocal: isLocal)]
+        let scope = scope(of: request)
+        let isShown = scope == .admin || scope == .messages || showsMessages(to: request, isLocal: isLocal)
+        return ["token": scope?.rawValue ?? "none", "messages": isShown]
+    }
+
+    /// Nil if the request has no token of this cluster.
+    func scope(of request: HTTPRequest) -> AdminToken.Scope? {
+        guard let token = Self.bearer(of: request).flatMap({ AdminToken($0) }) else { return nil }
+        return tokens?.first { $0.token == token }?.scope
     }
 
     /// Whether the content of messages needs no token. A proxy on this machine does not make its callers local.
@@ -74,23 +80,25 @@ struct AdminGuard {
         let isContent = request.path == AdminAPI.prefix + "/messages"
         let isOpen = isContent ? showsMessages(to: request, isLocal: isLocal) : hasOpenReads
         if isRead, isOpen || Self.probes.contains(request.path) || PageFiles.has(request.path) { return nil }
-        guard let tokens else {
+        guard tokens != nil else {
             return AdminProblem(
                 403, "no-key", "this node has no cluster key, so it accepts no token; "
                     + "copy \(ClusterKey.fileName) into its data directory and restart it")
         }
-        guard let text = Self.bearer(of: request) else {
+        guard Self.bearer(of: request) != nil else {
             return AdminProblem(
                 401, "no-token", "this request needs a token ('holdfast help token'): give a command --key-file or "
                     + "--token-file, or send the header 'Authorization: Bearer TOKEN'")
         }
-        let token = AdminToken(text)
-        if token == tokens.admin { return nil }
-        guard token == tokens.read else {
+        guard let scope = scope(of: request) else {
             return AdminProblem(
                 401, "wrong-token", "the token was not made with this cluster's key; check --key-file or --token-file")
         }
-        return isRead ? nil : AdminProblem(403, "read-only", "this token may only read; make one without --read-only")
+        if !isRead, scope != .admin {
+            return AdminProblem(403, "read-only", "this token may only read; 'holdfast token' makes one for changes")
+        }
+        guard isContent, scope == .read else { return nil }
+        return AdminProblem(403, "figures-only", "this token reads no messages; make one with --read-messages")
     }
 }
 

@@ -25,7 +25,11 @@ import Testing
         #expect(try verdict("GET /api/v1/topics", hasOpenReads: false) == "no-token")
         #expect(try verdict("GET /api/v1/messages") == "no-token")
         #expect(try verdict("GET /api/v1/%6dessages") == "no-token")
-        #expect(try verdict("GET /api/v1/messages", bearer(.read)) == "served")
+        #expect(try verdict("GET /api/v1/messages", bearer(.read)) == "figures-only")
+        #expect(try verdict("HEAD /api/v1/%6dessages", bearer(.read)) == "figures-only")
+        #expect(try verdict("GET /api/v1/messages", bearer(.messages)) == "served")
+        let renamed = "Authorization: Bearer messages-\(bearer(.read).suffix(64))"
+        #expect(try verdict("GET /api/v1/messages", renamed) == "wrong-token")
     }
 
     @Test(arguments: ["POST /cluster/remove", "POST /any/later/route", "POST /health/live"])
@@ -35,6 +39,7 @@ import Testing
         #expect(try verdict(line, "Authorization: Bearer x") == "wrong-token")
         #expect(try verdict(line, bearer(.admin, key: .random())) == "wrong-token")
         #expect(try verdict(line, bearer(.read)) == "read-only")
+        #expect(try verdict(line, bearer(.messages)) == "read-only")
         #expect(try verdict(line, "Authorization: Bearer admin-\(bearer(.read).suffix(64))") == "wrong-token")
         #expect(try verdict(line, bearer(.admin), key: nil) == "no-key")
     }

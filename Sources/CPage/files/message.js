@@ -31,7 +31,7 @@ export function payloadOf(given) {
 
 /** An offer to enter a token, if the node has refused messages for lack of one. */
 export const needsToken = ({ problem }) => (problem?.status === 401 || problem?.status === 403)
-  && empty("Messages need a token", "This cluster does not show them to everybody. A read-only token is enough.",
+  && empty("Messages need a token", "Use the admin token, or one made with “holdfast token --read-messages”.",
     button("Enter a token", askForToken, { look: "primary" }));
 
 /** Watches one message. `listed` is what a list has of it; a consumer may have taken it from its queue since. */

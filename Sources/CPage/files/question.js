@@ -44,7 +44,7 @@ export const hasAdminToken = () => token()?.startsWith("admin-") ?? false;
 export function askForToken() {
   ask({
     title: "Enter a token", confirm: "Use token", needsAdmin: false, fields: () => tokenField("Token"),
-    text: "The admin token allows changes. A read-only token allows reading messages.",
+    text: "The admin token allows changes. A token made with --read-messages shows messages.",
     run: (values) => acceptToken(values.token, false),
   });
 }

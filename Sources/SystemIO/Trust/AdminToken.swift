@@ -4,10 +4,12 @@ import Digests
 /// Password for the admin port, derived from the cluster key. It does not reveal the key, so its owner cannot act as a
 /// node. Format: the scope, a hyphen and 64 hexadecimal digits.
 package struct AdminToken: Sendable, Equatable {
-    package enum Scope: String, Sendable {
+    package enum Scope: String, CaseIterable, Sendable {
         /// Every request.
         case admin
-        /// Only GET and HEAD requests.
+        /// GET and HEAD requests, also those for the content of messages.
+        case messages
+        /// GET and HEAD requests for names and figures.
         case read
     }
 

@@ -382,9 +382,10 @@ def test_a_guarded_cluster_with_old_segments_loses_one_node_and_then_its_leader(
         "--metrics-max-topics", "1"))
     target = follower(cluster)
     api, stranger = Api(target, admin_token(cluster)), Api(target)
-    reader = Api(target, run("token", "--key-file", key_file(cluster), "--read-only")[1].strip())
-    assert [one("/access")["token"] for one in (api, reader, stranger, Api(target, "admin-0"))] \
-        == ["admin", "read", "none", "none"]
+    reader, monitor = (Api(target, run("token", "--key-file", key_file(cluster), scope)[1].strip())
+                       for scope in ("--read-messages", "--read-only"))
+    assert [one("/access")["token"] for one in (api, reader, monitor, stranger, Api(target, "admin-0"))] \
+        == ["admin", "messages", "read", "none", "none"]
     api("/topic/create", name="old")
     api("/topic/create", name="strict", settings={"min.insync.replicas": "3"})
     api("/queue/declare", name="jobs")
@@ -392,6 +393,7 @@ def test_a_guarded_cluster_with_old_segments_loses_one_node_and_then_its_leader(
     for number in range(40):
         api("/message/send", topic="old", key=str(number), value="x" * 60_000)
     assert not stranger("/access")["messages"] and stranger("/messages", 401, topic="old")["code"] == "no-token"
+    assert not monitor("/access")["messages"] and monitor("/messages", 403, topic="old")["code"] == "figures-only"
     assert reader("/topic/delete", 403, name="old")["code"] == "read-only"
     assert [one["key"]["data"] for one in walk(reader, topic="old", limit=7)] == [str(n) for n in range(39, -1, -1)]
     assert stranger("/trace", topic="old", offset=0)["index"] > 0
