@@ -14,7 +14,7 @@ extension JSONValue {
 }
 
 private struct JSONParser {
-    static let maximumDepth = 32
+    static let maximumDepth = 96
     let bytes: [UInt8]
     var position = 0
 

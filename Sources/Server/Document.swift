@@ -39,7 +39,7 @@ extension UInt32: JSONConvertible {}
 extension UInt64: JSONConvertible {}
 extension Bool: JSONConvertible { var jsonValue: JSONValue { .bool(self) } }
 extension String: JSONConvertible { var jsonValue: JSONValue { .string(self) } }
-extension ByteString: JSONConvertible { var jsonValue: JSONValue { .string(description) } }
+extension ByteString: JSONConvertible { var jsonValue: JSONValue { .string(escaped) } }
 extension NodeID: JSONConvertible { var jsonValue: JSONValue { rawValue.jsonValue } }
 extension JSONValue: JSONConvertible { var jsonValue: JSONValue { self } }
 

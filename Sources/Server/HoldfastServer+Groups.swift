@@ -10,7 +10,7 @@ struct GroupMetrics: Sendable {
     fileprivate var groups: [(name: String, members: Int, lags: [PartitionLag])] = []
 
     func add(to page: inout MetricsPage) {
-        let labels = groups.map { "group=\"\(MetricsPage.escaped($0.name))\"" }
+        let labels = groups.map { "group=\"\(MetricsPage.escaped(ByteString($0.name)))\"" }
         for (group, labels) in zip(groups, labels) {
             page.gauge("holdfast_group_members", "members of a consumer group", group.members, labels: labels)
         }
@@ -73,9 +73,11 @@ extension HoldfastServer {
 }
 
 extension MetricsPage {
-    /// Escapes the value of a metric's label. It may contain text from clients, such as the name of a group.
-    static func escaped(_ text: String) -> String {
-        text.unicodeScalars.reduce(into: "") { escaped, scalar in
+    /// Escapes the value of a metric's label. Clients choose names, and different names must give different labels.
+    static func escaped(_ name: ByteString) -> String {
+        let lines = name.escaped.unicodeScalars.split(separator: "\n", omittingEmptySubsequences: false)
+        let text = lines.map { String($0).printable }.joined(separator: "\n")
+        return text.unicodeScalars.reduce(into: "") { escaped, scalar in
             switch scalar {
             case "\\": escaped += "\\\\"
             case "\"": escaped += "\\\""

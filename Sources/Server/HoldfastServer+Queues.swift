@@ -114,7 +114,7 @@ extension HoldfastServer {
         // Exclusive queues have random names and short lives. Each would leave its series in Prometheus.
         let series = reports.filter { !$0.isExclusive }.map { report -> (String, any QueueFigures) in
             let name = report.declaration.name
-            let (host, queue) = (MetricsPage.escaped("\(name.host)"), MetricsPage.escaped("\(name.name)"))
+            let (host, queue) = (MetricsPage.escaped(name.host), MetricsPage.escaped(name.name))
             return ("vhost=\"\(host)\",queue=\"\(queue)\"", report)
         }
         page.add(queues: series, prefix: "holdfast_queue")
@@ -154,7 +154,7 @@ extension QueueDesk {
 
 extension AdminProblem {
     static func missing(_ kind: String, _ name: QueueName) -> AdminProblem {
-        AdminProblem(404, "not-found", "no \(kind) '\(name.name)' in vhost '\(name.host)'")
+        AdminProblem(404, "not-found", "no \(kind) '\(name.name.escaped)' in vhost '\(name.host.escaped)'")
     }
 
     fileprivate init(_ refusal: QueueRefusal) {

@@ -16,7 +16,15 @@ struct Parameters {
         rest.firstIndex { $0.0 == name }.map { rest.remove(at: $0).1 }
     }
 
-    /// AMQP's names and keys have at most 255 bytes.
+    /// Name or key of AMQP, which has at most 255 bytes. `\xNN` stands for one byte.
+    mutating func shortString(_ name: String) throws(AdminProblem) -> ByteString? {
+        guard let value = take(name) else { return nil }
+        guard let bytes = value.text.map(ByteString.init(escaped:)), bytes.count <= 255 else {
+            throw .badRequest("'\(name)' is not a text of at most 255 bytes")
+        }
+        return bytes
+    }
+
     mutating func text(_ name: String, most: Int = 255) throws(AdminProblem) -> ByteString? {
         guard let value = take(name) else { return nil }
         guard let text = value.text, text.utf8.count <= most else {
@@ -25,9 +33,13 @@ struct Parameters {
         return ByteString(text)
     }
 
+    mutating func put(_ name: String, _ value: JSONValue) { rest.insert((name, value), at: 0) }
+
     /// Name of a topic or a group.
     mutating func required(_ name: String) throws(AdminProblem) -> String {
-        guard let text = try text(name, most: 8000), !text.isEmpty else { throw .badRequest("'\(name)' is missing") }
+        guard let text = try text(name, most: Int(Int16.max)), !text.isEmpty else {
+            throw .badRequest("'\(name)' is missing")
+        }
         return text.description
     }
 

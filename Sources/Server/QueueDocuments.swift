@@ -6,7 +6,7 @@ import Records
 // Queues and exchanges as the admin port shows them.
 
 extension QueueName {
-    fileprivate var members: [(String, JSONValue)] { [("name", .string("\(name)")), ("vhost", .string("\(host)"))] }
+    fileprivate var members: [(String, JSONValue)] { [("name", name.jsonValue), ("vhost", host.jsonValue)] }
 }
 
 /// Figures that one queue and all queues together have alike.
@@ -60,14 +60,14 @@ extension ExchangeDeclaration {
 extension BindingRequest {
     var json: JSONValue {
         .object([
-            ("source", .string("\(source.name)")), (target == .queue ? "queue" : "exchange", .string("\(destination)")),
-            ("key", .string("\(key)")), ("arguments", arguments.json),
+            ("source", source.name.jsonValue), (target == .queue ? "queue" : "exchange", destination.jsonValue),
+            ("key", key.jsonValue), ("arguments", arguments.json),
         ])
     }
 }
 
 extension FieldTable {
-    var json: JSONValue { .object(fields.map { ("\($0.name)", $0.value.json) }) }
+    var json: JSONValue { .object(fields.map { ($0.name.escaped, $0.value.json) }) }
 }
 
 extension FieldValue {
@@ -78,7 +78,7 @@ extension FieldValue {
         case .float(let bits): Self.json(Double(Float(bitPattern: bits)))
         case .double(let bits): Self.json(Double(bitPattern: bits))
         case .decimal(let scale, let value): Self.json((0..<scale).reduce(Double(value)) { sum, _ in sum / 10 })
-        case .text(let text), .bytes(let text): .string("\(text)")
+        case .text(let text), .bytes(let text): text.jsonValue
         case .timestamp(let seconds): .integer(Int64(clamping: seconds))
         case .array(let values): .array(values.map(\.json))
         case .table(let table): table.json

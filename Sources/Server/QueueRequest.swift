@@ -33,7 +33,7 @@ enum QueueRequest {
         switch path {
         case "/queue/list":
             self = .listQueues(
-                host: try given.text("vhost"), from: try given.text("from", most: 2000)?.description ?? "",
+                host: try given.shortString("vhost"), from: try given.text("from", most: 2000)?.description ?? "",
                 limit: try given.limit())
         case "/queue/describe": self = .describeQueue(try given.name())
         case "/queue/declare":
@@ -46,7 +46,7 @@ enum QueueRequest {
             self = .deleteQueue(
                 try given.name(), ifUnused: try given.flag("ifUnused"), ifEmpty: try given.flag("ifEmpty"))
         case "/queue/redrive": self = .redrive(try given.name(), limit: try given.limit())
-        case "/exchange/list": self = .listExchanges(host: try given.text("vhost") ?? "/")
+        case "/exchange/list": self = .listExchanges(host: try given.shortString("vhost") ?? "/")
         case "/exchange/describe": self = .describeExchange(try given.name())
         case "/exchange/declare":
             self = .declareExchange(ExchangeDeclaration(
@@ -63,8 +63,8 @@ enum QueueRequest {
 
 extension Parameters {
     mutating func name() throws(AdminProblem) -> QueueName {
-        guard let name = try text("name"), !name.isEmpty else { throw .badRequest("'name' is missing") }
-        return QueueName(host: try text("vhost") ?? "/", name: name)
+        guard let name = try shortString("name"), !name.isEmpty else { throw .badRequest("'name' is missing") }
+        return QueueName(host: try shortString("vhost") ?? "/", name: name)
     }
 
     fileprivate mutating func limit() throws(AdminProblem) -> Int {
@@ -85,11 +85,12 @@ extension Parameters {
         }
         var table = FieldTable()
         for (name, value) in members {
-            guard name.utf8.count <= 255 else { throw .badRequest("the name of an argument has more than 255 bytes") }
+            let field = ByteString(escaped: name)
+            guard field.count <= 255 else { throw .badRequest("the name of an argument has more than 255 bytes") }
             switch value {
-            case .bool(let flag): table[ByteString(name)] = .bool(flag)
-            case .integer(let number): table[ByteString(name)] = .int64(number)
-            case .string(let text): table[ByteString(name)] = .text(ByteString(text))
+            case .bool(let flag): table[field] = .bool(flag)
+            case .integer(let number): table[field] = .int64(number)
+            case .string(let text): table[field] = .text(ByteString(escaped: text))
             default: throw .badRequest("argument '\(name)' is not a text, a whole number, true or false")
             }
         }
@@ -97,12 +98,12 @@ extension Parameters {
     }
 
     fileprivate mutating func binding() throws(AdminProblem) -> BindingRequest {
-        let (source, queue, exchange) = (try name(), try text("queue"), try text("exchange"))
+        let (source, queue, exchange) = (try name(), try shortString("queue"), try shortString("exchange"))
         guard let destination = queue ?? exchange, queue == nil || exchange == nil else {
             throw .badRequest("a binding leads to either 'queue' or 'exchange'")
         }
         return BindingRequest(
             source: source, target: queue == nil ? .exchange : .queue, destination: destination,
-            key: try text("key") ?? "", arguments: try arguments())
+            key: try shortString("key") ?? "", arguments: try arguments())
     }
 }

@@ -5,7 +5,8 @@ package struct HTTPRequest: Sendable {
     package let method: String
     /// Percent-decoded, starts with "/".
     package let path: String
-    /// Percent-decoded, in order of appearance; a name without "=" has an empty value.
+    /// Percent-decoded, in order of appearance; a name without "=" has an empty value. Bytes that are not UTF-8
+    /// become `\xNN`.
     package let query: [(name: String, value: String)]
     /// Names in lower case.
     package let headers: [(name: String, value: String)]
@@ -43,7 +44,7 @@ extension HTTPRequest {
         let target = parts[1].split(
             separator: UInt8(ascii: "?"), maxSplits: 1, omittingEmptySubsequences: false)
         guard target[0].first == UInt8(ascii: "/") else { throw HTTPProblem(status: 400, reason: "malformed target") }
-        path = try Self.decode(target[0], plusIsSpace: false)
+        path = try Self.decode(target[0], isQuery: false)
         query = target.count == 2 ? try Self.parameters(target[1]) : []
         headers = try Self.headers(lines.dropFirst())
         body = .empty
@@ -109,31 +110,35 @@ extension HTTPRequest {
         var result: [(name: String, value: String)] = []
         for pair in text.split(separator: UInt8(ascii: "&")) {
             let sides = pair.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
-            let value = sides.count == 2 ? try decode(sides[1], plusIsSpace: true) : ""
-            result.append((try decode(sides[0], plusIsSpace: true), value))
+            let value = sides.count == 2 ? try decode(sides[1], isQuery: true) : ""
+            result.append((try decode(sides[0], isQuery: true), value))
         }
         return result
     }
 
-    private static func decode(_ text: ArraySlice<UInt8>, plusIsSpace: Bool) throws(HTTPProblem) -> String {
+    private static func decode(_ text: ArraySlice<UInt8>, isQuery: Bool) throws(HTTPProblem) -> String {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(text.count)
         var position = text.startIndex
         while position < text.endIndex {
             var byte = text[position]
-            if byte == UInt8(ascii: "%") {
+            let isEncoded = byte == UInt8(ascii: "%")
+            if isEncoded {
                 guard text.endIndex - position > 2, let high = hexDigit(text[position + 1]),
                     let low = hexDigit(text[position + 2])
                 else { throw HTTPProblem(status: 400, reason: "malformed percent-encoding") }
                 byte = high << 4 | low
                 position += 2
-            } else if plusIsSpace && byte == UInt8(ascii: "+") {
+            } else if isQuery && byte == UInt8(ascii: "+") {
                 byte = 0x20
             }
-            guard byte >= 0x20 && byte != 0x7f else { throw HTTPProblem(status: 400, reason: "control character") }
+            guard isEncoded && isQuery || byte >= 0x20 && byte != 0x7f else {
+                throw HTTPProblem(status: 400, reason: "control character")
+            }
             bytes.append(byte)
             position += 1
         }
+        if isQuery { return String(escapingInvalid: bytes) }
         guard let decoded = String(validating: bytes, as: UTF8.self) else {
             throw HTTPProblem(status: 400, reason: "target is not UTF-8")
         }

@@ -1,3 +1,4 @@
+import Bytes
 import CSystem
 import Synchronization
 
@@ -152,7 +153,7 @@ extension LineLogger {
         case "\r": line.append(contentsOf: "\\r".utf8)
         case "\t": line.append(contentsOf: "\\t".utf8)
         default:
-            if isUnprintable(scalar) {
+            if scalar.isUnprintable {
                 line.append(contentsOf: "\\u{\(String(scalar.value, radix: 16))}".utf8)
             } else {
                 line.append(contentsOf: String(scalar).utf8)
@@ -166,14 +167,6 @@ extension LineLogger {
             UInt8(ascii: "0")...UInt8(ascii: "9"):
             true
         default: "-._:/+@,[]%".utf8.contains(byte)
-        }
-    }
-
-    /// Whether a character controls a terminal, or changes how a viewer shows the rest of the line.
-    private static func isUnprintable(_ scalar: Unicode.Scalar) -> Bool {
-        switch scalar.properties.generalCategory {
-        case .control, .format, .lineSeparator, .paragraphSeparator, .surrogate, .unassigned, .privateUse: true
-        default: false
         }
     }
 }

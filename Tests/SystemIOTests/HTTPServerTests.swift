@@ -45,6 +45,11 @@ import Testing
                 """)
     }
 
+    @Test func aQueryMayEncodeAnyByte() throws {
+        let answer = try exchange("GET /?name=%00%0a%ff HTTP/1.1\r\nConnection: close\r\n\r\n")
+        #expect(answer.hasSuffix("[name=\0\n\\xFF]"))
+    }
+
     @Test func keepsTheConnectionAndServesPipelinedRequestsInOrder() throws {
         let answer = try exchange(
             "GET /1 HTTP/1.1\r\n\r\nGET /2 HTTP/1.1\r\n\r\nHEAD /3 HTTP/1.1\r\n\r\nGET /4 HTTP/1.0\r\n\r\n")

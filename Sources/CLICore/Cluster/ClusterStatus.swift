@@ -90,8 +90,8 @@ package struct ClusterStatus {
         if !groups.isEmpty {
             text += "\n" + TextTable(rows: [["GROUP", "MEMBERS", "PARTITIONS", "LAG"]] + groups.map { group in
                 [
-                    group["name"]?.text ?? "?", Self.number(group["members"]), Self.number(group["partitions"]),
-                    Self.number(group["lag"]),
+                    Command.shown(group: group["name"]?.text ?? "?"), Self.number(group["members"]),
+                    Self.number(group["partitions"]), Self.number(group["lag"]),
                 ]
             }).text
         }

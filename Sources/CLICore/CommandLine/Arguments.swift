@@ -51,7 +51,9 @@ package struct Arguments: Sendable {
         let known = command.flags.first { word == "--" + $0.name || word == $0.alias.map { "--" + $0 } }
         if let known { return known }
         let near = Spelling.nearest(to: word, among: command.flags.map { "--" + $0.name })
-        throw .usage("unknown flag \(word)" + (near.map { "; did you mean \($0)?" } ?? ""))
+        let mayBeName = !word.hasPrefix("--") && command.flags.contains(where: \.isOperand)
+        let advice = mayBeName ? "; write a name that begins with a dash last, after '--'" : ""
+        throw .usage("unknown flag \(word)" + (near.map { "; did you mean \($0)?" } ?? advice))
     }
 
     // MARK: Values

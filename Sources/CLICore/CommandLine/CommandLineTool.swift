@@ -1,3 +1,4 @@
+import Bytes
 import Glibc
 import SystemIO
 
@@ -19,7 +20,11 @@ package struct CommandLineTool: Sendable {
     package func main() -> Never {
         // Ignore SIGPIPE: otherwise, writing to a closed pipe or connection would end the process without a message.
         signal(SIGPIPE, SIG_IGN)
-        endProcess(code: run(Array(CommandLine.arguments.dropFirst())))
+        // `CommandLine.arguments` would lose the bytes of a name that are not UTF-8.
+        let words = (0..<Int(CommandLine.argc)).dropFirst().compactMap { CommandLine.unsafeArgv[$0] }.map {
+            String(escapingInvalid: Array(UnsafeRawBufferPointer(start: $0, count: strlen($0))))
+        }
+        endProcess(code: run(words))
     }
 
     func run(_ words: [String]) -> Int32 {
@@ -32,7 +37,9 @@ package struct CommandLineTool: Sendable {
                 Console.error("\(program): \(reason)")
                 return 2
             case .failed, .cluster:
-                Console.error("\(program): \(error.reason)")
+                // The reason may quote a name that a client has chosen.
+                let lines = error.reason.split(separator: "\n", omittingEmptySubsequences: false)
+                Console.error("\(program): " + lines.map { String($0).printable }.joined(separator: "\n"))
                 return 1
             case .outputClosed: return 0
             }

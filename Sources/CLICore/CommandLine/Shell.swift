@@ -15,7 +15,8 @@ package enum Shell: String, CaseIterable {
             local line
             COMPREPLY=()
             while IFS= read -r line; do
-                COMPREPLY+=("${line%%$'\t'*}")
+                printf -v line %q "${line%%$'\t'*}"
+                COMPREPLY+=("$line")
             done < <("${COMP_WORDS[0]/#\~/$HOME}" completion bash -- "${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null)
         }
         complete -o default -F _holdfast holdfast

@@ -11,7 +11,7 @@ extension Command {
         let groups = try asking { () throws(HoldfastError) in try admin.listGroups() }
         try list(
             groups, arguments, titles: ["GROUP", "STATE", "PROTOCOL"],
-            row: { [$0.name, $0.state, $0.protocolType.isEmpty ? "-" : $0.protocolType] },
+            row: { [shown(group: $0.name), $0.state, $0.protocolType.isEmpty ? "-" : $0.protocolType] },
             json: { [("name", .text($0.name)), ("state", .text($0.state)), ("protocol", .text($0.protocolType))] })
         return 0
     }
@@ -20,7 +20,7 @@ extension Command {
         "group describe", "show a group's members, committed offsets and lag",
         flags: [groupFlag, .json] + Flag.kafkaCluster
     ) { arguments throws(CommandFailure) in
-        let name = try arguments.text("group")
+        let name = try groupName(arguments)
         let admin = try KafkaCluster(arguments).admin()
         let group = try asking { () throws(HoldfastError) in try admin.describeGroup(name) }
         try Output.printAll(arguments.has("json") ? group.json.encoded + "\n" : page(group))
@@ -31,10 +31,10 @@ extension Command {
         "group delete", "delete a stopped group and its committed offsets", flags: [groupFlag] + Flag.kafkaCluster,
         details: "Stop all consumers of the group first."
     ) { arguments throws(CommandFailure) in
-        let name = try arguments.text("group")
+        let name = try groupName(arguments)
         let admin = try KafkaCluster(arguments).admin()
         try asking { () throws(HoldfastError) in try admin.deleteGroup(name) }
-        try Output.printAll("deleted group '\(name)'\n")
+        try Output.printAll("deleted group '\(shown(group: name))'\n")
         return 0
     }
 
@@ -48,7 +48,7 @@ extension Command {
         ] + Flag.kafkaCluster,
         details: "Stop all consumers of the group first. When they start again, they read from the new offsets."
     ) { arguments throws(CommandFailure) in
-        let name = try arguments.text("group")
+        let name = try groupName(arguments)
         let topic = try arguments.text("topic")
         let target = try OffsetTarget(arguments.text("to"))
         let only = arguments.has("partition") ? try arguments.integer("partition", in: 0...1_000_000) : nil
@@ -69,9 +69,16 @@ extension Command {
         return 0
     }
 
+    /// Name of a group in the form that the commands print, and take.
+    static func shown(group name: String) -> String { ByteString(name).escaped.printable }
+
+    private static func groupName(_ arguments: Arguments) throws(CommandFailure) -> String {
+        ByteString(escaped: try arguments.text("group")).description
+    }
+
     private static func page(_ group: GroupDescription) -> String {
-        var text = "group '\(group.name)': \(group.state)"
-        if !group.assignor.isEmpty { text += ", assigned by '\(group.assignor)'" }
+        var text = "group '\(shown(group: group.name))': \(group.state)"
+        if !group.assignor.isEmpty { text += ", assigned by '\(group.assignor.printable)'" }
         text += ", \(group.members.count) members\n"
         if !group.progress.isEmpty {
             let titles = ["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "HOST"]

@@ -15,7 +15,8 @@ extension Command {
             let command = Command("", "", flags: Flag.kafkaCluster) { _ throws(CommandFailure) in 0 }
             let admin = try KafkaCluster(try Arguments(cluster + ["--timeout", "1"], for: command)).admin()
             return try asking { () throws(HoldfastError) in
-                flag == "topic" ? try admin.listTopics().map(\.name) : try admin.listGroups().map(\.name)
+                if flag == "topic" { return try admin.listTopics().map(\.name) }
+                return try admin.listGroups().map { shown(group: $0.name) }
             }
         } catch {
             // Offer nothing: a message would disturb the user while typing.

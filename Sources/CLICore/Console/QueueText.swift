@@ -61,12 +61,9 @@ enum QueueText {
         queue["oldestMilliseconds"]?.int.map { Figures.fixed(Double($0) / 1000, 1) + " s" } ?? "-"
     }
 
-    /// Clients choose the names, so control characters are replaced: they could steer the terminal.
     static func cell(_ value: JSONValue?) -> String {
         guard let value, value != .null else { return "-" }
-        let scalars = (value.text ?? value.encoded).unicodeScalars.map { scalar in
-            scalar.value < 0x20 || (0x7F...0x9F).contains(scalar.value) ? "?" : scalar
-        }
-        return scalars.isEmpty ? "\"\"" : String(String.UnicodeScalarView(scalars))
+        let text = value.text ?? value.encoded
+        return text.isEmpty ? "\"\"" : text.printable
     }
 }

@@ -1,4 +1,7 @@
+import Bytes
+
 /// Table with left-aligned columns, two spaces apart. Rows may have fewer cells than others.
+/// Clients choose names, so unprintable characters are escaped: they could steer the terminal.
 package struct TextTable {
     var rows: [[String]]
 
@@ -6,6 +9,7 @@ package struct TextTable {
 
     /// One line per row, with a newline and without trailing spaces.
     package var text: String {
+        let rows = rows.map { $0.map(\.printable) }
         let columns = rows.map(\.count).max() ?? 0
         let widths = (0..<columns).map { column in
             rows.map { $0.count > column ? $0[column].count : 0 }.max() ?? 0

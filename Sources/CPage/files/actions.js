@@ -2,7 +2,7 @@
 
 import { post } from "./api.js";
 import { h } from "./dom.js";
-import { count, plural } from "./format.js";
+import { count, plural, printable } from "./format.js";
 import { field, table } from "./parts.js";
 import { ask } from "./question.js";
 import { go, link, queueLink } from "./route.js";
@@ -26,7 +26,7 @@ function askToDestroy(name, question) {
   ask({
     ...question, isDangerous: true, fields: () => field("Type its name to confirm", "name", { required: true }),
     run(values) {
-      if (values.name !== name) throw new Error(`The name is “${name}”.`);
+      if (![name, printable(name)].includes(values.name)) throw new Error(`The name is “${printable(name)}”.`);
       return question.run();
     },
   });

@@ -74,3 +74,9 @@ export const capital = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
 /** The node's error texts begin in lower case and have no full stop. */
 export const sentence = (text) => capital(text) + (/[.?]$/.test(text) ? "" : ".");
+
+const escapes = (text) =>
+  [...new TextEncoder().encode(text)].map((byte) => `\\x${byte.toString(16).toUpperCase().padStart(2, "0")}`).join("");
+
+/** A name that can be seen, clicked and typed, whatever characters a client has chosen. */
+export const printable = (name = "") => name.replace(/^\s+$|[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, escapes) || '""';

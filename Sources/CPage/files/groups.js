@@ -4,7 +4,7 @@ import { deleteGroup, resetOffsets } from "./actions.js";
 import { poll } from "./api.js";
 import { bar, chart, history } from "./chart.js";
 import { h } from "./dom.js";
-import { age, brief, count, plural, rate, roughly } from "./format.js";
+import { age, brief, count, plural, printable, rate, roughly } from "./format.js";
 import {
   amount, badge, button, card, counter, empty, flow, heading, listing, loaded, menu, muted, notice, PAGE_ROWS,
   pageOfRows, pager, parent, state, table, tabs,
@@ -66,7 +66,7 @@ const topicLink = (name) => h("a", { href: link("topic", { name }) }, name);
 export function groupColumns(answer, groups, topic) {
   const rates = (group) => ratesOf(answer, group, topic);
   return {
-    name: { title: "Group", look: "name", cell: (group) => h("a", { href: groupLink(group) }, group.name) },
+    name: { title: "Group", look: "name", cell: (group) => h("a", { href: groupLink(group) }, printable(group.name)) },
     topics: { title: "Topics", look: "name", wide: true, cell: (group) => muted(group.topics.join(", ")) },
     members: { title: "Consumers", look: "number", wide: true, cell: (group) => amount(group.members) },
     lag: lagColumn(groups, (group) => outlookOf(answer, group, topic)[1]),
@@ -98,7 +98,7 @@ export function groupView() {
   const { data } = answer;
   const badges = data && badge(data.state, { Stable: "ok", Empty: "neutral" }[data.state] ?? "warning");
   return [
-    heading({ title: name, above: parent("groups", "Consumer groups"), badges }, data && [
+    heading({ title: printable(name), above: parent("groups", "Consumer groups"), badges }, data && [
       data.total > 0 && button("Reset offsets", () => resetOffsets(data), { symbol: "back" }),
       menu(["Delete group", () => deleteGroup(data), "critical"]),
     ]),

@@ -4,7 +4,7 @@ import { createQueue, deleteQueue, purgeQueue, redrive, sendMessage } from "./ac
 import { get, poll, watch } from "./api.js";
 import { bar, chart, history } from "./chart.js";
 import { h } from "./dom.js";
-import { age, brief, bytes, count, plural, rate } from "./format.js";
+import { age, brief, bytes, count, plural, printable, rate } from "./format.js";
 import { messagesPanel } from "./messages.js";
 import {
   amount, badge, button, card, counter, empty, facts, figures, flow, heading, listing, loaded, menu, muted,
@@ -30,7 +30,7 @@ const feederOf = (answer, queue) =>
   answer.queues.find((other) => other.vhost === queue.vhost && deadLetterQueue(other)?.name === queue.name);
 
 const badges = (queue) => [
-  queue.vhost !== "/" && badge(`in ${queue.vhost}`, "blue"), queue.exclusive && badge("exclusive"),
+  queue.vhost !== "/" && badge(`in ${printable(queue.vhost)}`, "blue"), queue.exclusive && badge("exclusive"),
   queue.autoDelete && badge("auto-delete"),
 ];
 
@@ -51,7 +51,7 @@ export function queueColumns(answer) {
   const consumers = (queue) =>
     (fillsUp(answer, queue) ? state(0, "warning") : amount(answer.fromLeader ? queue.consumers : null));
   const flowOf = (name, tone) => (queue) => flow(rateOf(answer, queue, name), tone);
-  const name = (queue) => [h("a", { href: queueLink(queue) }, queue.name), badges(queue),
+  const name = (queue) => [h("a", { href: queueLink(queue) }, printable(queue.name)), badges(queue),
     feederOf(answer, queue) && h("span.wide-only", badge("dead letters", "critical"))];
   return {
     name: { title: "Queue", look: "name", cell: name },
@@ -89,7 +89,7 @@ export function queueView() {
   const { data } = answer;
   const source = data && { name, topic: data.topic, partitions: 1, queue: data };
   return [
-    heading({ title: name, above: parent("queues", "Queues"), badges: data && badges(data) },
+    heading({ title: printable(name), above: parent("queues", "Queues"), badges: data && badges(data) },
       data?.topic && actions(data, source)),
     loaded(answer, (queue) => {
       const lines = [["In", "published", "blue"], ["Out", "delivered", "teal"], ["Acked", "acked", "violet"],

@@ -6,9 +6,10 @@ export function route() {
   return { ...Object.fromEntries(new URLSearchParams(query)), view: view || "overview" };
 }
 
-/** A query without the parameters that are null, undefined or empty. */
+/** A query without the parameters that are null, undefined or empty. Only a virtual host may be empty. */
 export function query(parameters = {}) {
-  const text = new URLSearchParams(Object.entries(parameters).filter(([, value]) => (value ?? "") !== "")).toString();
+  const isGiven = ([key, value]) => value != null && (value !== "" || key === "vhost");
+  const text = new URLSearchParams(Object.entries(parameters).filter(isGiven)).toString();
   return text && `?${text}`;
 }
 

@@ -33,8 +33,14 @@ private struct GroupLayout: Sendable {
     init(_ keys: [PartitionKey], _ members: [Member], names: [UInt32: String]) {
         self.names = names
         self.keys = Set(keys).map { (names[$0.topic] ?? "", $0) }.sorted { $0 < $1 }.map { $0.1 }
-        for member in members { for key in member.partitions { owners[key] = member.id } }
-        self.members = members.map { $0.document + ["id": $0.id, "partitions": $0.partitions.map(place)] }.jsonValue
+        var rows: [Document] = []
+        for member in members {
+            let id = member.id.abbreviated
+            for key in member.partitions { owners[key] = id }
+            let texts = member.document.members.map { ($0.0, $0.1.text.map { .string($0.abbreviated) } ?? $0.1) }
+            rows.append(Document(texts) + ["id": id, "partitions": member.partitions.map(place)])
+        }
+        self.members = rows.jsonValue
     }
 
     func place(_ key: PartitionKey) -> Document { ["topic": names[key.topic] ?? "", "partition": key.partition] }
@@ -118,7 +124,7 @@ extension AdminAPI {
 
     private func listing(of group: ConsumerGroup) -> Document {
         let kind = group.membership == nil ? group.generation.protocolType : "consumer"
-        return ["name": group.name, "state": server.kafka.state(of: group), "protocol": kind]
+        return ["name": group.name.abbreviated, "state": server.kafka.state(of: group), "protocol": kind.abbreviated]
     }
 
     private func members(of group: ConsumerGroup) -> [GroupLayout.Member] {

@@ -95,7 +95,7 @@ extension AdminAPI {
         list(numbers.count + exclusive.count, paging) { [self] position in
             let isStored = position < numbers.count
             guard !isStored || broker.isQueue(topic: numbers[position]) == true,
-                search.matches(name(position).map { $0.host.description + " " + $0.name.description } ?? "")
+                search.matches(name(position).map { $0.host.escaped + " " + $0.name.escaped } ?? "")
             else { return nil }
             let count = isStored
                 ? broker.size(ofTopic: numbers[position]).records : exclusive[position - numbers.count].messages

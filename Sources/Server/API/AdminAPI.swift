@@ -54,7 +54,7 @@ final class AdminAPI {
     let started: (monotonic: UInt64, wall: Int64)
     /// Time of the last change of the leader or of this node's role, in milliseconds since 1970.
     private(set) var roleSince: Int64
-    private var shared: [String: SharedAnswer] = [:]
+    private var shared: [ByteString: SharedAnswer] = [:]
     let scans: Scans
     /// Searches of messages. Only the first one runs.
     var searches: [MessageSearch] = []
@@ -116,7 +116,7 @@ final class AdminAPI {
     private func share(
         _ path: String, _ body: ByteSlice, _ answer: @escaping Answer, _ work: (@escaping Answer) -> Void
     ) {
-        let question = path + body.text
+        let question = ByteString(path + body.text)
         let scanned = path == "/topics" || path == "/queues" ? UInt64(broker.topicCount) : 0
         let lifetime = max(Self.sharedNanoseconds, scanned * Self.sharedNanosecondsPerTopic)
         if let known = shared[question] { return known.response.map(answer) ?? known.waiters.append(answer) }
@@ -172,14 +172,24 @@ final class AdminAPI {
 
     /// Answers a caller or another node. Only nodes ask for `/node`, `/clients` and `/entry`.
     func carryOut(_ path: String, _ body: ByteSlice, _ answer: @escaping Answer) {
+        if path == "/outcome" { return server.answerOutcome(body, answer) }
         do throws(AdminProblem) {
-            var given = try Parameters(body)
+            let given = try Parameters(body)
+            guard path == "/group" || path.hasPrefix("/group/") else { return carryOut(path, given, answer) }
+            expandGroupName(in: given) { [self] in carryOut(path, $0, answer) }
+        } catch {
+            answer(error.response)
+        }
+    }
+
+    private func carryOut(_ path: String, _ given: Parameters, _ answer: @escaping Answer) {
+        var given = given
+        do throws(AdminProblem) {
             if Self.routes[path] == .change { return try carryOutChange(path, &given, answer) }
             switch path {
             case "/node": return answer(report.response)
             case "/entry": return answer(try entry(&given).response)
             case "/overview": return try overview(given, answer)
-            case "/outcome": return server.answerOutcome(body, answer)
             default: break
             }
             guard scans.count + searches.count < Self.maximumWaiting else {

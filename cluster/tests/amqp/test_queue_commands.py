@@ -108,7 +108,7 @@ def test_odd_names_are_listed_in_pages(amqp_port, cluster, tool):
             listed += [queue["name"] for queue in page["queues"]]
             start = page["next"]
         assert sorted(listed) == sorted(names)
-        assert "escape?[2J" in tool("queue", "list", "--vhost", "odd host")
+        assert r"escape\x1B[2J" in tool("queue", "list", "--vhost", "odd host")
         topic = tool("queue", "describe", names[2], "--vhost", "odd host", "--json")["topic"]
         assert topic in holdfast(cluster, "topic", "describe", topic, "--bootstrap", cluster.bootstrap)
         assert 'vhost="odd host",queue="a b&c=d"' in cluster.leader().get("/metrics")[1].decode()

@@ -17,6 +17,7 @@ from playwright.sync_api import expect
 from amqp_client import Client, bodies
 from bench.open_pages import POLLS, POLL_SECONDS
 from browser import SECONDS, address, chromium, new_tab
+from api_client import Api
 from clients import CODECS, Confluent
 from clusters import follower, kafka_ports
 from keys import admin_token, key_file
@@ -454,6 +455,18 @@ def test_text_that_looks_like_html_is_shown_as_text(cluster, tab):
             tab.open(leader, view)
             tab.sees(selector, text)
             assert tab.page.locator("img, b").count() == 0, view
+
+
+def test_a_queue_with_an_unprintable_name_in_the_empty_virtual_host_is_shown_and_deleted(cluster, tab):
+    api = Api(cluster.leader(), admin_token(cluster))
+    api("/queue/declare", name="\n\\xFF", vhost="")
+    tab.open(cluster.leader(), "queues")
+    tab.page.get_by_role("link", name=r"\x0A\xFF").click()
+    tab.sees("h1", r"\x0A\xFF")
+    tab.choose("Delete queue")
+    tab.answer("Delete queue", name=r"\x0A\xFF")
+    tab.sees(".toast", "is deleted")
+    api("/queue", 404, name="\n\\xFF", vhost="")
 
 
 def test_the_keyboard_reaches_a_message_and_polling_disturbs_nothing(cluster, tab):
