@@ -3,7 +3,7 @@ import SystemIO
 /// Decides who may use the admin port. Every request passes it before it is routed, so new routes are protected, too.
 struct AdminGuard {
     /// Paths for load balancers and container engines, which often cannot send a token.
-    private static let probes = ["/health/live", "/health/ready"]
+    fileprivate static let probes = ["/health/live", "/health/ready"]
 
     /// Accepted tokens; nil if the node has no key.
     private let tokens: [(scope: AdminToken.Scope, token: AdminToken)]?
@@ -106,7 +106,7 @@ extension HoldfastServer {
     /// Answers a request of the admin port, unless `adminGuard` refuses it.
     func admitAdmin(_ request: HTTPRequest, _ reply: HTTPReply) {
         guard let problem = adminGuard.problem(with: request, isLocal: reply.isLocal) else {
-            return answerAdmin(request, reply)
+            return answerWithinShare(request, reply)
         }
         if adminRefusals.shouldLog("\(reply.clientHost) \(problem.code)", now: loop.monotonicNanoseconds) {
             logger.warning("refused an admin request", ["address": reply.clientHost, "reason": problem.words])
@@ -114,6 +114,26 @@ extension HoldfastServer {
         var response = problem.response
         if problem.status == 401 { response.headers.append(("WWW-Authenticate", "Bearer")) }
         reply.send(response)
+    }
+
+    /// Most requests of one host that wait for their answers. They count on when their connections have ended.
+    private static let requestsPerHost = 64
+
+    private func answerWithinShare(_ request: HTTPRequest, _ reply: HTTPReply) {
+        if AdminGuard.probes.contains(request.path) || adminGuard.scope(of: request) == .admin {
+            return answerAdmin(request, reply)
+        }
+        let host = reply.clientHost
+        guard openAdminRequests[host, default: 0] < Self.requestsPerHost else {
+            let words = "\(Self.requestsPerHost) requests of \(host) wait for their answers; ask again"
+            return reply.send(AdminProblem(503, "busy", words).response)
+        }
+        openAdminRequests[host, default: 0] += 1
+        reply.onEnd = { [weak self] in
+            self?.openAdminRequests[host]? -= 1
+            if self?.openAdminRequests[host] == 0 { self?.openAdminRequests[host] = nil }
+        }
+        answerAdmin(request, reply)
     }
 }
 

@@ -24,21 +24,25 @@ extension HoldfastServer {
         guard request.method != "POST" else { return reply.send(.text("\(request.path) takes GET\n", status: 405)) }
         if isAboutQueues { return answerQueues(request.path, request.queryAsJSON) { reply.send($0) } }
         if request.path == "/outcome" { return answerOutcome(request.queryAsJSON) { reply.send($0) } }
-        if request.path == "/digest" { return answerDigest { reply.send($0) } }
-        if request.path == "/status" {
-            // Clients choose the names in it, and so its size.
-            return countQueues { [unowned self] in
-                let document = statusDocument($0)
-                node.replica.compute({ document.encoded + "\n" }) { reply.send(.json($0)) }
+        if let work = sharedWork[request.path] { return work.request(reply.send) }
+        reply.send(answerAdmin(request))
+    }
+
+    /// Most topics, and most groups, that `/status` shows.
+    static let rowsInStatus = 1000
+
+    func answerStatus(_ answer: @escaping (HTTPResponse) -> Void) {
+        listGroups(limit: Self.rowsInStatus) { [unowned self] groups in
+            countQueues { [unowned self] in
+                let document = statusDocument($0, groups: groups)
+                node.replica.compute({ .json(document.encoded + "\n") }, answer)
             }
         }
-        if request.path == "/metrics" { return answerMetrics(reply) }
-        reply.send(answerAdmin(request))
     }
 
     /// Answers with the index of the last applied entry and two hashes: one of the log up to that entry, and one of the
     /// state after it. Nodes that have applied the same entries give the same answer.
-    private func answerDigest(_ answer: @escaping (HTTPResponse) -> Void) {
+    func answerDigest(_ answer: @escaping (HTTPResponse) -> Void) {
         let replica = node.replica
         let applied = replica.appliedIndex
         let chain = replica.log.chain(at: applied).map { JSONValue.string(String($0, radix: 16)) } ?? .null
@@ -110,10 +114,11 @@ extension HoldfastServer {
         max(topic.settings.minimumInsyncReplicas, node.replica.raft.membership.voters.count / 2 + 1)
     }
 
-    private func statusDocument(_ queues: QueueTotals?) -> JSONValue {
+    private func statusDocument(_ queues: QueueTotals?, groups: [Document]) -> JSONValue {
         let status = node.status
-        let topics = node.replica.broker.topicsWithoutQueues.map { topic -> Document in
-            let size = node.replica.broker.size(ofTopic: topic.number)
+        let broker = node.replica.broker
+        let topics = firstTopics(limit: Self.rowsInStatus).compactMap(broker.topic(number:)).map { topic -> Document in
+            let size = broker.size(ofTopic: topic.number)
             return [
                 "name": topic.name, "partitions": topic.partitions.count, "records": size.records, "bytes": size.bytes,
                 "copies": copies(of: topic), "leaderAcks": topic.settings.allowsLeaderAcks,
@@ -125,7 +130,8 @@ extension HoldfastServer {
             "snapshot": status.snapshotIndex, "lastTerm": node.replica.log.lastTerm, "voters": status.voters,
             "learners": status.learners, "configuration": status.configurationIndex, "member": status.isMember,
             "inTouch": node.replica.votersInTouch, "followers": followersDocument, "topics": topics,
-            "groups": groupsDocument, "queues": queuesDocument(queues), "spool": spool?.document,
+            "topicCount": broker.topicCount - broker.queueCount, "groups": groups, "groupCount": broker.groupCount,
+            "queues": queuesDocument(queues), "spool": spool?.document,
         ]
         return (identity + nodeDocument + rest).jsonValue
     }

@@ -57,18 +57,26 @@ extension HoldfastServer {
         }
     }
 
-    var groupsDocument: JSONValue {
-        let broker = node.replica.broker
-        return .array(broker.allGroups.sorted { $0.name < $1.name }.map { group in
-            let offsets = broker.offsets(ofGroup: group.name)
-            return .object([
-                ("name", .string(group.name)),
-                ("generation", .integer(Int64(group.membership?.epoch ?? group.generation.number))),
-                ("members", .integer(Int64(group.memberCount))),
-                ("partitions", .integer(Int64(offsets.count))),
-                ("lag", .integer(offsets.reduce(0) { $0 + (api.lag(behind: $1) ?? 0) })),
-            ])
-        })
+    /// Calls `done` with the first groups by name, as `/status` shows them.
+    func listGroups(limit: Int, _ done: @escaping ([Document]) -> Void) {
+        guard api.broker.groupCount > 0 else { return done([]) }
+        api.sortGroupNames { [unowned self] names in
+            let groups = names.prefix(limit).compactMap(api.broker.group(named:))
+            let offsets = groups.map { api.broker.offsets(ofGroup: $0.name) }
+            let places = offsets.indices.lazy.flatMap { group in offsets[group].lazy.map { (group, $0) } }
+            var lags = [Int64](repeating: 0, count: groups.count)
+            api.scans.run(places) { [unowned self] group, offset in
+                lags[group] += api.lag(behind: offset) ?? 0
+            } then: {
+                done(groups.enumerated().map { place, group in
+                    [
+                        "name": group.name.abbreviated,
+                        "generation": group.membership?.epoch ?? group.generation.number,
+                        "members": group.memberCount, "partitions": offsets[place].count, "lag": lags[place],
+                    ]
+                })
+            }
+        }
     }
 }
 

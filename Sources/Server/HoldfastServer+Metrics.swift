@@ -7,21 +7,15 @@ import Raft
 import SystemIO
 
 extension HoldfastServer {
-    /// Answers with all metrics in Prometheus text format 0.0.4. Requests that wait at the same time share one answer.
-    func answerMetrics(_ reply: HTTPReply) {
-        metricsWaiters.append(reply)
-        guard metricsWaiters.count == 1 else { return }
+    /// Answers with all metrics in Prometheus text format 0.0.4.
+    func answerMetrics(_ answer: @escaping (HTTPResponse) -> Void) {
         measureGroups { [unowned self] groups in
             countQueues { [unowned self] queues in
                 node.replica.compute({ [page = metricsPage(queues)] in
                     var page = page
                     groups.add(to: &page)
                     return page.response
-                }) { [unowned self] response in
-                    let waiters = metricsWaiters
-                    metricsWaiters = []
-                    for waiter in waiters { waiter.send(response) }
-                }
+                }, answer)
             }
         }
     }

@@ -32,48 +32,63 @@ extension HoldfastServer {
         // A deposed leader must not answer from an old state.
         desk.whenStored { [unowned self] isLeading in
             guard isLeading else { return answer(AdminProblem.noLeader("\(configuration.node)").response) }
-            Self.carryOut(request, at: desk) { result in
-                switch result {
-                case .success(let members): answer(.json(JSONValue.object(members).encoded + "\n"))
-                case .failure(let problem): answer(problem.response)
-                }
+            guard QueueRequest.isRead(path) else { return carryOut(request, at: desk, answer) }
+            api.scans.inTurn { [unowned self] in
+                desk.isOpen ? carryOut(request, at: desk, answer) : answer(AdminProblem.notReady.response)
             }
         }
     }
 
-    private typealias Members = [(String, JSONValue)]
-
-    private static func carryOut(
-        _ request: QueueRequest, at desk: QueueDesk, _ done: @escaping (Result<Members, AdminProblem>) -> Void
-    ) {
-        func answer<Value>(_ counts: @escaping (Value) -> [(String, Int)] = { _ in [] }) -> QueueAnswer<Value> {
-            { done($0.map { counts($0).map { ($0.0, .integer(Int64($0.1))) } }.mapError { AdminProblem($0) }) }
+    private func carryOut(_ request: QueueRequest, at desk: QueueDesk, _ done: @escaping (HTTPResponse) -> Void) {
+        func answer<Value>(_ counts: @escaping (Value) -> Document = { _ in [:] }) -> QueueAnswer<Value> {
+            { result in
+                switch result {
+                case .success(let value): done(counts(value).response)
+                case .failure(let refusal): done(AdminProblem(refusal).response)
+                }
+            }
         }
+        // Arguments can make a document large, so another thread builds it.
+        func show(_ document: @escaping @Sendable () -> Document) {
+            node.replica.compute({ document().response }, done)
+        }
+        func refuse(missing kind: String, _ name: QueueName) { done(AdminProblem.missing(kind, name).response) }
+        let client = Self.client
         switch request {
         case .listQueues(let host, let from, let limit):
             let reports = desk.reports(host: host, from: from, limit: limit + 1)
-            let next = reports.count > limit ? JSONValue.string(reports[limit].declaration.name.topicName) : .null
-            done(.success([("queues", .array(reports.prefix(limit).map { .object($0.members) })), ("next", next)]))
-        case .describeQueue(let name):
-            guard let report = desk.report(of: name) else { return done(.failure(.missing("queue", name))) }
-            done(.success(report.members + [("bindings", .array(desk.bindings(to: name).map(\.json)))]))
+            show {
+                let rows = reports.prefix(limit).page { .object($0.members) }
+                return ["queues": rows, "next": reports.dropFirst(rows.count).first?.declaration.name.topicName]
+            }
+        case .describeQueue(let name, let rows):
+            guard let report = desk.report(of: name) else { return refuse(missing: "queue", name) }
+            let bindings = desk.bindings(to: name, rows: rows)
+            show { Document(report.members) + bindings.document }
         case .declareQueue(let queue): desk.declare(queue, isExclusive: false, by: client, answer())
-        case .purge(let name): desk.purge(queue: name, by: client, answer { [("messages", $0)] })
+        case .purge(let name): desk.purge(queue: name, by: client, answer { ["messages": $0] })
         case .deleteQueue(let name, let ifUnused, let ifEmpty):
-            guard desk.report(of: name) != nil else { return done(.failure(.missing("queue", name))) }
-            desk.delete(queue: name, ifUnused: ifUnused, ifEmpty: ifEmpty, by: client, answer { [("messages", $0)] })
+            guard desk.report(of: name) != nil else { return refuse(missing: "queue", name) }
+            desk.delete(queue: name, ifUnused: ifUnused, ifEmpty: ifEmpty, by: client, answer { ["messages": $0] })
         case .redrive(let name, let limit):
-            desk.redrive(name, limit: limit, answer { [("moved", $0.moved), ("left", $0.left)] })
-        case .listExchanges(let host):
-            done(.success([("exchanges", .array(desk.exchanges(host: host).map { exchange in
-                .object(exchange.declaration.members + [("bindingCount", .integer(Int64(exchange.bindings.count)))])
-            }))]))
-        case .describeExchange(let name):
-            guard let exchange = desk.exchange(name) else { return done(.failure(.missing("exchange", name))) }
-            done(.success(exchange.declaration.members + [("bindings", .array(exchange.bindings.map(\.json)))]))
+            desk.redrive(name, limit: limit, answer { ["moved": $0.moved, "left": $0.left] })
+        case .listExchanges(let host, let rows):
+            let names = desk.exchangeNames(host: host)
+            let reports = names[rows.clamped(to: names.indices)].compactMap { desk.report(ofExchange: $0, rows: 0..<0) }
+            show {
+                let rows = reports.page {
+                    (Document($0.declaration.members) + ["bindingCount": $0.bindings.total]).jsonValue
+                }
+                return ["exchanges": rows, "exchangeCount": names.count]
+            }
+        case .describeExchange(let name, let rows):
+            guard let report = desk.report(ofExchange: name, rows: rows) else {
+                return refuse(missing: "exchange", name)
+            }
+            show { Document(report.declaration.members) + report.bindings.document }
         case .declareExchange(let exchange): desk.declare(exchange, answer())
         case .deleteExchange(let name, let ifUnused):
-            guard desk.exchange(name) != nil else { return done(.failure(.missing("exchange", name))) }
+            guard desk.report(ofExchange: name, rows: 0..<0) != nil else { return refuse(missing: "exchange", name) }
             desk.delete(exchange: name, ifUnused: ifUnused, answer())
         case .bind(let binding): desk.bind(binding, by: client, answer())
         case .unbind(let binding): desk.unbind(binding, by: client, answer())
@@ -110,9 +125,9 @@ extension HoldfastServer {
         guard let totals, let desk = node.replica.desk else { return }
         page.gauge("holdfast_queues", "queues in all virtual hosts", totals.queues)
         page.add(queues: [("", totals)], prefix: "holdfast_queues")
-        let reports = desk.reports(host: nil, from: "", limit: configuration.queuesInMetrics)
         // Exclusive queues have random names and short lives. Each would leave its series in Prometheus.
-        let series = reports.filter { !$0.isExclusive }.map { report -> (String, any QueueFigures) in
+        let reports = desk.reports(host: nil, from: "", limit: configuration.queuesInMetrics, withExclusive: false)
+        let series = reports.map { report -> (String, any QueueFigures) in
             let name = report.declaration.name
             let (host, queue) = (MetricsPage.escaped(name.host), MetricsPage.escaped(name.name))
             return ("vhost=\"\(host)\",queue=\"\(queue)\"", report)
@@ -143,12 +158,6 @@ extension MetricsPage {
         counters("redelivered", "deliveries with the flag redelivered") { $0.redelivered }
         counters("dead_lettered", "messages moved as dead letters") { $0.deadLettered }
         counters("dropped", "messages dropped by a rule of their queue") { $0.dropped }
-    }
-}
-
-extension QueueDesk {
-    fileprivate func exchange(_ name: QueueName) -> ExchangeReport? {
-        exchanges(host: name.host).first { $0.declaration.name == name }
     }
 }
 

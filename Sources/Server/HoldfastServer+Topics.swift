@@ -11,15 +11,25 @@ extension HoldfastServer {
         return sum
     }
 
+    /// Numbers of the first topics by name, without queues.
+    func firstTopics(limit: Int) -> [UInt32] {
+        let broker = node.replica.broker
+        let wanted = min(limit, broker.topicCount - broker.queueCount)
+        var numbers: [UInt32] = []
+        for number in broker.topicNumbers {
+            if numbers.count == wanted { break }
+            if broker.isQueue(topic: number) == false { numbers.append(number) }
+        }
+        return numbers
+    }
+
     /// Adds the sums of the traffic. The leader also adds series for the first topics by name.
     func topicMetrics(into page: inout MetricsPage) {
         page.add(traffic: [("", traffic)], prefix: "holdfast")
         guard node.replica.isLeader else { return }
         let broker = node.replica.broker
-        var topics: [(labels: String, number: UInt32, size: (records: Int64, bytes: Int64))] = []
-        for number in broker.topicNumbers where broker.isQueue(topic: number) == false {
-            if topics.count == configuration.topicsInMetrics { break }
-            topics.append(("topic=\"\(broker.name(ofTopic: number) ?? "")\"", number, broker.size(ofTopic: number)))
+        let topics = firstTopics(limit: configuration.topicsInMetrics).map {
+            (labels: "topic=\"\(broker.name(ofTopic: $0) ?? "")\"", number: $0, size: broker.size(ofTopic: $0))
         }
         for (labels, number, _) in topics {
             let count = broker.partitionCount(ofTopic: number) ?? 0

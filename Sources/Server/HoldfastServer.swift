@@ -30,8 +30,14 @@ package final class HoldfastServer {
     var adminRefusals = RefusalFilter()
     /// Requests that wait for the running count of all queues.
     var censusWaiters: [(QueueTotals?) -> Void] = []
-    /// Requests that wait for the next answer of `/metrics`.
-    var metricsWaiters: [HTTPReply] = []
+    /// Makers of the answers that look at the whole state, by path.
+    private(set) lazy var sharedWork = [
+        "/metrics": SharedWork { [unowned self] in answerMetrics($0) },
+        "/status": SharedWork { [unowned self] in answerStatus($0) },
+        "/digest": SharedWork { [unowned self] in answerDigest($0) },
+    ]
+    /// Number of each host's requests to the admin port that are not answered yet.
+    var openAdminRequests: [String: Int] = [:]
     /// Time of the request to stop, in monotonic nanoseconds; nil while the node serves.
     private var stoppingSince: UInt64?
     private var hadLeadership = false

@@ -39,12 +39,23 @@ extension QueueFigures {
 extension QueueTotals: QueueFigures {}
 
 extension QueueReport: QueueFigures {
-    var members: [(String, JSONValue)] {
+    var members: [(String, JSONValue)] { members(with: declaration.arguments) }
+
+    private func members(with arguments: FieldTable) -> [(String, JSONValue)] {
         declaration.name.members + [
             ("topic", isExclusive ? .null : .string(declaration.name.topicName)),
             ("durable", .bool(declaration.isDurable)), ("autoDelete", .bool(declaration.isAutoDelete)),
-            ("exclusive", .bool(isExclusive)), ("arguments", declaration.arguments.json),
+            ("exclusive", .bool(isExclusive)), ("arguments", arguments.json),
         ] + figures
+    }
+
+    /// Like `members`, with only the first 32 arguments, and without their tables and arrays.
+    var listing: Document {
+        var arguments = FieldTable()
+        arguments.fields = declaration.arguments.fields.prefix(32).filter {
+            $0.value.table == nil && $0.value.array == nil
+        }
+        return Document(members(with: arguments))
     }
 }
 
@@ -63,6 +74,22 @@ extension BindingRequest {
             ("source", source.name.jsonValue), (target == .queue ? "queue" : "exchange", destination.jsonValue),
             ("key", key.jsonValue), ("arguments", arguments.json),
         ])
+    }
+}
+
+extension BindingPage {
+    var document: Document { ["bindings": rows.page(\.json), "bindingCount": total] }
+}
+
+extension Collection {
+    /// Rows for the first elements, until they take a mebibyte. A single row with large arguments takes 24 KiB.
+    func page(_ row: (Element) -> JSONValue) -> [JSONValue] {
+        var (rows, bytes) = ([JSONValue](), 0)
+        for element in self where bytes < 1 << 20 {
+            rows.append(row(element))
+            bytes += rows[rows.count - 1].encoded.utf8.count
+        }
+        return rows
     }
 }
 

@@ -8,19 +8,20 @@ import Records
 enum QueueRequest {
     /// `host` is nil for all virtual hosts. `from` is the topic name of the first queue to list.
     case listQueues(host: ByteString?, from: String, limit: Int)
-    case describeQueue(QueueName)
+    /// `rows` are the positions of the bindings or the exchanges that are wanted.
+    case describeQueue(QueueName, rows: Range<Int>)
     case declareQueue(QueueDeclaration)
     case purge(QueueName)
     case deleteQueue(QueueName, ifUnused: Bool, ifEmpty: Bool)
     case redrive(QueueName, limit: Int)
-    case listExchanges(host: ByteString)
-    case describeExchange(QueueName)
+    case listExchanges(host: ByteString, rows: Range<Int>)
+    case describeExchange(QueueName, rows: Range<Int>)
     case declareExchange(ExchangeDeclaration)
     case deleteExchange(QueueName, ifUnused: Bool)
     case bind(BindingRequest)
     case unbind(BindingRequest)
 
-    /// Most queues that one request lists, and most messages that it moves.
+    /// Most rows that one request lists, and most messages that it moves.
     static let maximumLimit = 1000
 
     static func handles(_ path: String) -> Bool { path.hasPrefix("/queue/") || path.hasPrefix("/exchange/") }
@@ -35,7 +36,7 @@ enum QueueRequest {
             self = .listQueues(
                 host: try given.shortString("vhost"), from: try given.text("from", most: 2000)?.description ?? "",
                 limit: try given.limit())
-        case "/queue/describe": self = .describeQueue(try given.name())
+        case "/queue/describe": self = .describeQueue(try given.name(), rows: try given.rows())
         case "/queue/declare":
             let name = try given.name()
             guard !name.name.hasPrefix("amq.") else { throw .badRequest("names that begin with 'amq.' are reserved") }
@@ -46,8 +47,9 @@ enum QueueRequest {
             self = .deleteQueue(
                 try given.name(), ifUnused: try given.flag("ifUnused"), ifEmpty: try given.flag("ifEmpty"))
         case "/queue/redrive": self = .redrive(try given.name(), limit: try given.limit())
-        case "/exchange/list": self = .listExchanges(host: try given.shortString("vhost") ?? "/")
-        case "/exchange/describe": self = .describeExchange(try given.name())
+        case "/exchange/list":
+            self = .listExchanges(host: try given.shortString("vhost") ?? "/", rows: try given.rows())
+        case "/exchange/describe": self = .describeExchange(try given.name(), rows: try given.rows())
         case "/exchange/declare":
             self = .declareExchange(ExchangeDeclaration(
                 name: try given.name(), type: try given.type(), isDurable: true, isAutoDelete: false,
@@ -69,6 +71,11 @@ extension Parameters {
 
     fileprivate mutating func limit() throws(AdminProblem) -> Int {
         try integer("limit", in: 1...QueueRequest.maximumLimit) ?? QueueRequest.maximumLimit
+    }
+
+    fileprivate mutating func rows() throws(AdminProblem) -> Range<Int> {
+        let start = try integer("start", in: 0...Int(Int32.max)) ?? 0
+        return start..<start + (try limit())
     }
 
     fileprivate mutating func type() throws(AdminProblem) -> ExchangeType {

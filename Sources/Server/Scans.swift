@@ -35,6 +35,9 @@ final class Scans {
         if waiting.count == 1 { scheduleStep() }
     }
 
+    /// Calls `work` as one step. So many requests that arrive together do not all begin in one turn.
+    func inTurn(_ work: @escaping () -> Void) { run(0..<0, { _ in }, then: work) }
+
     private func scheduleStep() { loop.soon { [self, since = now()] in takeStep(waitingSince: since) } }
 
     /// A step lasts a quarter of the time that it has waited. So scans also end soon on a busy loop with long turns.

@@ -3,6 +3,8 @@
 package final class HTTPReply {
     private weak var session: HTTPSession?
     private var isUsed = false
+    /// Called once when the request is answered, even if its connection is gone.
+    package var onEnd: (() -> Void)?
 
     init(_ session: HTTPSession) { self.session = session }
 
@@ -10,7 +12,9 @@ package final class HTTPReply {
     package var clientHost: String { session.map { withoutPort($0.connection.peer) } ?? "unknown" }
 
     deinit {
-        if !isUsed { session?.answer(.text("no answer\n", status: 500)) }
+        guard !isUsed else { return }
+        onEnd?()
+        session?.answer(.text("no answer\n", status: 500))
     }
 
     package func send(_ response: HTTPResponse) {
@@ -18,6 +22,7 @@ package final class HTTPReply {
             fatalError("a request was answered twice, the second time with status \(response.status)")
         }
         isUsed = true
+        onEnd?()
         session?.answer(response)
     }
 }

@@ -45,11 +45,6 @@ extension Broker {
 
     /// All topics, sorted by name.
     package var topics: [Topic] { topicNumbers.compactMap(topic(number:)) }
-    /// Like `topics`. The cost of a queue is small, because it is not copied.
-    package var topicsWithoutQueues: [Topic] {
-        let all = directory.topics
-        return all.indices.filter { all[$0].queue == nil }.map { all[$0] }.sorted { $0.name < $1.name }
-    }
     /// Number of topics whose `min.insync.replicas` passes the test.
     package func topicCount(whereMinimumCopies isCounted: (Int) -> Bool) -> Int {
         let all = directory.topics

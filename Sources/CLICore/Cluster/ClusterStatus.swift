@@ -85,7 +85,7 @@ package struct ClusterStatus {
                     topic["name"]?.text ?? "?", Self.number(topic["partitions"]), Self.number(topic["records"]),
                     Self.number(topic["bytes"]), copies(of: topic),
                 ]
-            }).text
+            }).text + hint("topic", shown: topics.count)
         }
         if !groups.isEmpty {
             text += "\n" + TextTable(rows: [["GROUP", "MEMBERS", "PARTITIONS", "LAG"]] + groups.map { group in
@@ -93,9 +93,15 @@ package struct ClusterStatus {
                     Command.shown(group: group["name"]?.text ?? "?"), Self.number(group["members"]),
                     Self.number(group["partitions"]), Self.number(group["lag"]),
                 ]
-            }).text
+            }).text + hint("group", shown: groups.count)
         }
         return text + queueTable + "\n" + summary + "\n"
+    }
+
+    /// Line that says where to find the topics or groups that the report leaves out; empty if there are none.
+    private func hint(_ kind: String, shown: Int) -> String {
+        guard let count = best?[kind + "Count"]?.int, count > shown else { return "" }
+        return "'holdfast \(kind) list' shows all \(count) \(kind)s\n"
     }
 
     /// The first queues, and the sums of all if there are more.

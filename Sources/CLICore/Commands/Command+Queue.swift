@@ -26,7 +26,7 @@ extension Command {
         details: "The counts of published, delivered and acked messages begin anew when the leader changes."
     ) { arguments throws(CommandFailure) in
         var admin = try QueueAdmin(arguments, about: "queue")
-        let queue = try admin.get("/queue/describe")
+        let queue = try admin.getAll("/queue/describe")
         return try admin.print(queue, or: QueueText.page(ofQueue: queue))
     }
 

@@ -38,7 +38,22 @@ struct QueueAdmin {
     }
 
     mutating func exchanges() throws(CommandFailure) -> [JSONValue] {
-        try get("/exchange/list")["exchanges"]?.elements ?? []
+        try getAll("/exchange/list", rows: "exchanges", total: "exchangeCount")["exchanges"]?.elements ?? []
+    }
+
+    /// Asks for one page after the other. Returns the first page, with the rows of all in its member `rows`.
+    mutating func getAll(
+        _ path: String, rows name: String = "bindings", total: String = "bindingCount"
+    ) throws(CommandFailure) -> JSONValue {
+        let first = try get(path)
+        guard case .object(let members) = first else { return first }
+        var rows = first[name]?.elements ?? []
+        while rows.count < first[total]?.int ?? 0 {
+            let more = try get(path, [("start", "\(rows.count)")])[name]?.elements ?? []
+            if more.isEmpty { break }
+            rows += more
+        }
+        return .object(members.map { $0.0 == name ? (name, .array(rows)) : $0 })
     }
 
     /// Prints `document` if the command has `--json`, otherwise `text`. Returns the exit code.

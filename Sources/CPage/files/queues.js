@@ -156,12 +156,13 @@ function consumers({ subscribers, consumers, fromLeader }) {
 function settings(queue) {
   const yes = (flag) => (flag ? "yes" : "no");
   const rules = Object.entries(queue.arguments).map(([name, value]) => [name, h("code", JSON.stringify(value))]);
+  const note = queue.bindingCount > queue.bindings.length && muted(`the first ${queue.bindings.length}`);
   return h("div.columns",
     card("Declaration", null, facts([
       ["Virtual host", queue.vhost], ["Durable", yes(queue.durable)], ["Auto-delete", yes(queue.autoDelete)],
       ["Exclusive", yes(queue.exclusive)], queue.topic && ["Kafka topic", h("code", queue.topic)], ...rules,
     ])),
-    card("Bindings", null, queue.bindings.length ? table([
+    card("Bindings", note, queue.bindings.length ? table([
       { title: "Exchange", look: "name", cell: (row) => row.source || muted("default") },
       { title: "Routing key", look: "name", cell: (row) => h("code", row.key) },
       {

@@ -41,25 +41,35 @@ package struct QueueTotals: Sendable {
     package internal(set) var oldestMilliseconds: Int64?
 }
 
+/// Some bindings of a queue or an exchange.
+package struct BindingPage: Sendable {
+    package fileprivate(set) var rows: [BindingRequest] = []
+    /// Number of all its bindings.
+    package fileprivate(set) var total = 0
+
+    package init() {}
+}
+
 package struct ExchangeReport: Sendable {
     package let declaration: ExchangeDeclaration
-    package let bindings: [BindingRequest]
+    package let bindings: BindingPage
 }
 
 extension QueueDesk {
     package func report(of name: QueueName) -> QueueReport? { queue(named: name).map { report(of: $0, reads: true) } }
 
     /// At most `limit` queues, sorted by `QueueName.topicName`, from `first` on. If `host` is nil, all hosts count.
-    package func reports(host: ByteString?, from first: String, limit: Int) -> [QueueReport] {
+    package func reports(
+        host: ByteString?, from first: String, limit: Int, withExclusive: Bool = true
+    ) -> [QueueReport] {
         guard isOpen else { return [] }
-        var found = exclusiveQueues.values.flatMap(\.values).map { (name: $0.name.topicName, queue: $0) }
-            .filter { $0.name >= first && $0.queue.name.host == host ?? $0.queue.name.host }
+        var found = withExclusive ? firstExclusiveQueues(host: host, from: first, limit: limit) : []
         var stored = 0
         // The topic names of a virtual host begin alike, unless it is the default one.
         let prefix = host.map { QueueName(host: $0, name: "").topicName } ?? ""
         for number in replica.broker.topicNumbers(from: max(first, prefix)) {
             if stored == limit { break }
-            if !prefix.isEmpty, replica.broker.topic(number: number)?.name.hasPrefix(prefix) != true { break }
+            if !prefix.isEmpty, replica.broker.name(ofTopic: number)?.hasPrefix(prefix) != true { break }
             guard let name = replica.broker.queue(ofTopic: number)?.declaration.name, name.host == host ?? name.host,
                 let queue = queue(QueueID(number))
             else { continue }
@@ -69,9 +79,27 @@ extension QueueDesk {
         return found.sorted { $0.name < $1.name }.prefix(limit).map { report(of: $0.queue, reads: true) }
     }
 
-    /// Names of the exclusive queues, oldest first, with the number of their messages.
-    package var exclusiveDepths: [(name: QueueName, messages: Int64)] {
-        exclusiveQueues.values.flatMap(\.values).sorted { $0.id < $1.id }.map { ($0.name, Int64($0.reader.own.count)) }
+    /// The first `limit` exclusive queues by name, and some more. To sort all of them would take too long.
+    private func firstExclusiveQueues(
+        host: ByteString?, from first: String, limit: Int
+    ) -> [(name: String, queue: LiveQueue)] {
+        var found: [(name: String, queue: LiveQueue)] = []
+        var bound: String?
+        for queue in exclusiveQueues.values.lazy.flatMap(\.values) where queue.name.host == host ?? queue.name.host {
+            let name = queue.name.topicName
+            guard name >= first, bound.map({ name < $0 }) ?? true else { continue }
+            found.append((name, queue))
+            guard found.count > 2 * limit else { continue }
+            found.sort { $0.name < $1.name }
+            bound = found[limit].name
+            found.removeLast(found.count - limit)
+        }
+        return found
+    }
+
+    /// Names of the exclusive queues with the number of their messages, in no order. Older queues have lower ids.
+    package var exclusiveDepths: [(id: QueueID, name: QueueName, messages: Int64)] {
+        exclusiveQueues.values.flatMap { $0.values.map { ($0.id, $0.name, Int64($0.reader.own.count)) } }
     }
 
     /// Whether the queue is an exclusive one of `client`.
@@ -79,16 +107,21 @@ extension QueueDesk {
 
     package func consumers(of name: QueueName) -> [any QueueConsumer] { queue(named: name)?.consumers.all ?? [] }
 
-    /// Bindings that lead to a queue, sorted by their exchanges.
-    package func bindings(to name: QueueName) -> [BindingRequest] {
-        guard let queue = queue(named: name) else { return [] }
+    /// Bindings that lead to a queue, sorted by their exchanges. `rows` are the positions of those that are wanted.
+    package func bindings(to name: QueueName, rows: Range<Int>) -> BindingPage {
+        var page = BindingPage()
+        guard let queue = queue(named: name) else { return page }
         let table = replica.broker.routing
         let lists = queue.owner == nil
             ? table.exchanges[table.places(in: name.host)].map { ($0.declaration.name, $0.bindings.all) }
             : queue.sources.sorted().map { ($0, router.transientBindings(of: $0)) }
-        return lists.flatMap { source, bindings in
-            bindings.filter { $0.destination == .queue(queue.id) }.compactMap { request(for: $0, from: source) }
+        for (source, bindings) in lists {
+            for binding in bindings where binding.destination == .queue(queue.id) {
+                if rows.contains(page.total), let row = request(for: binding, from: source) { page.rows.append(row) }
+                page.total += 1
+            }
         }
+        return page
     }
 
     /// Sums of all queues, in one step. That takes too long for an event loop if there are many: see `QueueCensus`.
@@ -125,17 +158,26 @@ extension QueueDesk {
         return queue.oldest.flatMap { $0.offset == offset ? $0.time : nil } ?? estimate
     }
 
-    /// Exchanges of a virtual host with their bindings, sorted by name, without the default exchange.
-    package func exchanges(host: ByteString) -> [ExchangeReport] {
+    /// Names of the exchanges of a virtual host, sorted, without the default exchange.
+    package func exchangeNames(host: ByteString) -> [QueueName] {
         let table = replica.broker.routing
-        let stored = table.exchanges[table.places(in: host)].map(\.declaration.name)
-        let names = Set(stored + ExchangeDeclaration.standard.map { QueueName(host: host, name: $0.name) })
-        return names.sorted().compactMap { table[$0] }.map { exchange in
-            let source = exchange.declaration.name
-            let bindings = exchange.bindings.all + router.transientBindings(of: source)
-            return ExchangeReport(
-                declaration: exchange.declaration, bindings: bindings.compactMap { request(for: $0, from: source) })
+        var names = table.exchanges[table.places(in: host)].map(\.declaration.name)
+        for name in ExchangeDeclaration.standard.map({ QueueName(host: host, name: $0.name) }) {
+            let place = names.lowerBound { $0 < name }
+            if place == names.count || names[place] != name { names.insert(name, at: place) }
         }
+        return names
+    }
+
+    /// An exchange with the bindings at the positions `rows`; nil if it does not exist.
+    package func report(ofExchange name: QueueName, rows: Range<Int>) -> ExchangeReport? {
+        guard !name.name.isEmpty, let exchange = replica.broker.routing[name] else { return nil }
+        let (stored, transient) = (exchange.bindings.all, router.transientBindings(of: name))
+        let total = stored.count + transient.count
+        let wanted = rows.clamped(to: 0..<total).map { $0 < stored.count ? stored[$0] : transient[$0 - stored.count] }
+        var page = BindingPage()
+        (page.rows, page.total) = (wanted.compactMap { request(for: $0, from: name) }, total)
+        return ExchangeReport(declaration: exchange.declaration, bindings: page)
     }
 
     private func request(for binding: Binding, from source: QueueName) -> BindingRequest? {

@@ -85,8 +85,16 @@ extension AdminAPI {
         let (paging, search) = (try Paging(&given), try NameSearch(&given))
         let isByName = try given.choice("sort", "name", "messages") == "name"
         try given.finish()
+        replica.compute({ [all = replica.desk?.exclusiveDepths ?? []] in all.sorted { $0.id < $1.id } }) { [self] in
+            listQueues(exclusive: $0, paging, search, isByName: isByName, answer)
+        }
+    }
+
+    private func listQueues(
+        exclusive: [(id: QueueID, name: QueueName, messages: Int64)], _ paging: Paging, _ search: NameSearch,
+        isByName: Bool, _ answer: @escaping Answer
+    ) {
         let numbers = broker.queueCount > 0 ? broker.topicNumbers : []
-        let exclusive = replica.desk?.exclusiveDepths ?? []
         let name = { [self] (position: Int) -> QueueName? in
             guard position < numbers.count else { return exclusive[position - numbers.count].name }
             return broker.queue(ofTopic: numbers[position])?.declaration.name
@@ -102,7 +110,7 @@ extension AdminAPI {
             messages += count
             return isByName ? 0 : count
         } row: { [self] position in
-            name(position).flatMap(replica.report(ofQueue:)).map { Document($0.members) }
+            name(position).flatMap(replica.report(ofQueue:)).map(\.listing)
         } then: { [self] total, rows in
             send(["total": total, "messages": messages, "queues": rows], answer)
         }
@@ -119,8 +127,9 @@ extension AdminAPI {
             ]
         }
         let bytes = broker.topicNumber(named: name.topicName).map { broker.size(ofTopic: $0).bytes }
-        let bindings = (replica.desk?.bindings(to: name) ?? []).prefix(1000).map { $0.json }
-        send(Document(report.members) + ["bindings": bindings, "bytes": bytes ?? 0, "subscribers": subscribers], answer)
+        let bindings = replica.desk?.bindings(to: name, rows: 0..<1000) ?? BindingPage()
+        let head = source + Document(report.members) + ["bytes": bytes ?? 0, "subscribers": subscribers]
+        replica.compute({ (head + bindings.document).response }, answer)
     }
 }
 

@@ -41,8 +41,9 @@ final class AdminAPI {
     private static let sharedNanoseconds: UInt64 = 500_000_000
     /// A scan takes less than a microsecond for each topic or queue. So a caller that polls costs under 1 % of a core.
     private static let sharedNanosecondsPerTopic: UInt64 = 100_000
-    /// Most answers that are kept for later callers.
+    /// Most answers that are kept for later callers, and their size in bytes.
     private static let maximumShared = 256
+    private static let maximumSharedBytes = 32 << 20
     /// Longest wait for another node's own figures. Reads that ask all nodes may take twice as long.
     private static let peerNanoseconds: UInt64 = 1_000_000_000
     private static let changeNanoseconds: UInt64 = 12_000_000_000
@@ -127,6 +128,8 @@ final class AdminAPI {
             entry.response = response
             for waiter in [answer] + entry.waiters { waiter(response) }
             entry.waiters = []
+            let bytes = shared.values.reduce(0) { $0 + ($1.response?.body.count ?? 0) }
+            if bytes > Self.maximumSharedBytes { shared[question] = nil }
             server.loop.schedule(afterNanoseconds: response.status == 200 ? lifetime : 0) { [self, weak entry] in
                 if shared[question] === entry { shared[question] = nil }
             }
@@ -195,6 +198,15 @@ final class AdminAPI {
             guard scans.count + searches.count < Self.maximumWaiting else {
                 throw AdminProblem(503, "busy", "node \(own) has too many requests of this kind; ask again")
             }
+            scans.inTurn { [self, given] in beginRead(path, given, answer) }
+        } catch {
+            answer(error.response)
+        }
+    }
+
+    private func beginRead(_ path: String, _ given: Parameters, _ answer: @escaping Answer) {
+        var given = given
+        do throws(AdminProblem) {
             switch path {
             case "/topics": try topics(&given, answer)
             case "/topic": try topic(&given, answer)
