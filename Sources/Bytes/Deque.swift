@@ -3,11 +3,8 @@
 /// A removed element is released at once, and the buffer shrinks when it is mostly empty. An `ArraySlice` does neither.
 /// Indexes count from 0 at the first element, so they shift when the front changes.
 package struct Deque<Element>: RandomAccessCollection, MutableCollection, ExpressibleByArrayLiteral {
-    /// Ring of slots. Its size is 0 or a power of two, and unused slots are nil.
-    @usableFromInline var slots: ContiguousArray<Element?> = []
-    /// Slot of the first element.
-    @usableFromInline var head = 0
-    @usableFromInline var used = 0
+    /// Nil until the first element is added.
+    @usableFromInline var storage: DequeStorage<Element>?
 
     /// Size up to which a buffer does not shrink, in bytes. A queue that is filled and emptied often keeps its buffer.
     @inlinable static var keptBytes: Int { 8 << 10 }
@@ -17,42 +14,62 @@ package struct Deque<Element>: RandomAccessCollection, MutableCollection, Expres
     @inlinable package init(arrayLiteral elements: Element...) { self.init(elements) }
 
     @inlinable package var startIndex: Int { 0 }
-    @inlinable package var endIndex: Int { used }
-    @inlinable package var count: Int { used }
-    @inlinable package var isEmpty: Bool { used == 0 }
+    @inlinable package var endIndex: Int { count }
+    @inlinable package var count: Int { storage?.ring.count ?? 0 }
+    @inlinable package var isEmpty: Bool { count == 0 }
     /// Number of elements that fit into the buffer.
-    @inlinable package var capacity: Int { slots.count }
+    @inlinable package var capacity: Int { storage?.ring.capacity ?? 0 }
 
     @inlinable package subscript(position: Int) -> Element {
-        get { slots[checkedSlot(position)].unsafelyUnwrapped }
-        _modify { yield &slots[checkedSlot(position)]! }
+        get {
+            check(position)
+            return storage.unsafelyUnwrapped.withUnsafeMutablePointers { $1[$0.pointee.slot(position)] }
+        }
+        _modify {
+            check(position)
+            let element = change { $1 + $0.slot(position) }
+            defer { withExtendedLifetime(storage) {} }
+            yield &element.pointee
+        }
     }
 
-    @inlinable package mutating func append(_ element: Element) {
-        if used == slots.count { resize(to: Swift.max(2 * used, 4)) }
-        slots[slot(used)] = element
-        used += 1
+    @inlinable package mutating func append(_ element: consuming Element) {
+        makeRoom()
+        change { ring, slots in
+            ring.count &+= 1
+            return slots + ring.slot(ring.count &- 1)
+        }.initialize(to: element)
     }
 
     @inlinable package mutating func append(contentsOf elements: some Sequence<Element>) {
         for element in elements { append(element) }
     }
 
-    @inlinable package mutating func prepend(_ element: Element) {
-        if used == slots.count { resize(to: Swift.max(2 * used, 4)) }
-        head = slot(-1)
-        slots[head] = element
-        used += 1
+    @inlinable package mutating func prepend(_ element: consuming Element) {
+        makeRoom()
+        change { ring, slots in
+            (ring.head, ring.count) = (ring.slot(-1), ring.count &+ 1)
+            return slots + ring.head
+        }.initialize(to: element)
     }
 
     @inlinable package mutating func popFirst() -> Element? {
-        guard used > 0 else { return nil }
-        let first = head
-        head = slot(1)
-        return take(first)
+        if isEmpty { return nil }
+        defer { shrinkIfSparse() }
+        return change { ring, slots in
+            defer { (ring.head, ring.count) = (ring.slot(1), ring.count &- 1) }
+            return (slots + ring.head).move()
+        }
     }
 
-    @inlinable package mutating func popLast() -> Element? { used > 0 ? take(slot(used - 1)) : nil }
+    @inlinable package mutating func popLast() -> Element? {
+        if isEmpty { return nil }
+        defer { shrinkIfSparse() }
+        return change { ring, slots in
+            ring.count &-= 1
+            return (slots + ring.slot(ring.count)).move()
+        }
+    }
 
     /// Stops the process if the deque is empty.
     @inlinable @discardableResult package mutating func removeFirst() -> Element {
@@ -80,28 +97,33 @@ package struct Deque<Element>: RandomAccessCollection, MutableCollection, Expres
         return self
     }
 
-    @inlinable func slot(_ position: Int) -> Int { (head &+ position) & (slots.count &- 1) }
-
-    @inlinable func checkedSlot(_ position: Int) -> Int {
-        guard position >= 0 && position < used else { fatalError("Deque: element \(position) of \(used)") }
-        return slot(position)
+    @inlinable func check(_ position: Int) {
+        guard position >= 0 && position < count else { fatalError("Deque: element \(position) of \(count)") }
     }
 
-    /// Empties a slot that is no longer among the used ones, and returns its element.
-    @inlinable mutating func take(_ slot: Int) -> Element? {
-        let element = slots[slot].take()
-        used -= 1
-        if used <= slots.count / 8, slots.count > 4, slots.count * MemoryLayout<Element?>.stride > Self.keptBytes {
-            resize(to: slots.count / 2)
+    /// Runs `body` on a storage that no copy of the deque shares. The deque must have a storage.
+    @inlinable @inline(__always) mutating func change<Result>(
+        _ body: (inout DequeRing, UnsafeMutablePointer<Element>) -> Result
+    ) -> Result {
+        if !isKnownUniquelyReferenced(&storage) { resize(to: capacity) }
+        return storage.unsafelyUnwrapped.withUnsafeMutablePointers { body(&$0.pointee, $1) }
+    }
+
+    @inlinable mutating func makeRoom() { if count == capacity { resize(to: Swift.max(2 * count, 4)) } }
+
+    @inlinable mutating func shrinkIfSparse() {
+        guard count <= capacity / 8, capacity > 4, capacity &* MemoryLayout<Element>.stride > Self.keptBytes else {
+            return
         }
-        return element
+        resize(to: capacity / 2)
     }
 
-    @inlinable @inline(never) mutating func resize(to size: Int) {
-        var resized = ContiguousArray<Element?>(repeating: nil, count: size)
-        for position in 0..<used { resized[position] = slots[slot(position)].take() }
-        (slots, head) = (resized, 0)
+    @inlinable @inline(never) mutating func resize(to capacity: Int) {
+        let (resized, moves) = (DequeStorage<Element>.make(capacity: capacity), isKnownUniquelyReferenced(&storage))
+        storage?.transfer(to: resized, moves: moves)
+        storage = resized
     }
 }
 
-extension Deque: Sendable where Element: Sendable {}
+// A storage is changed only while one deque has it.
+extension Deque: @unchecked Sendable where Element: Sendable {}

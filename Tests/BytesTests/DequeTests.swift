@@ -39,11 +39,23 @@ import Testing
         #expect(deque.count == 1)
     }
 
+    @Test func releasesItsElementsWhenTheyWrapAroundTheBuffer() {
+        var deque: Deque = [Element(), Element()]
+        deque.prepend(Element())
+        let probes = deque.map { element in { [weak element] in element != nil } }
+        var copy = deque
+        copy.append(Element())
+        deque.removeAll()
+        #expect(probes.map { $0() } == [true, true, true] && copy.count == 4)
+        copy.removeAll()
+        #expect(probes.map { $0() } == [false, false, false])
+    }
+
     @Test func shrinksAfterABurst() {
         var deque = Deque(0..<100_000)
         deque.removeFirst(99_990)
         #expect(Array(deque) == Array(99_990..<100_000))
-        #expect(deque.capacity <= 512)
+        #expect(deque.capacity <= 1024)
     }
 
     @Test func aCopyIsIndependent() {
