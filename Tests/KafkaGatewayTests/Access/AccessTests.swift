@@ -155,6 +155,19 @@ struct AccessTests {
         #expect(gone.responses.map(\.errorCode) == [.topicAuthorizationFailed])
     }
 
+    @Test func aNewDenialReachesAWaitingFetch() throws {
+        let cluster = try Self.cluster()
+        let (root, alice) = (try cluster.connect(user: "root"), try cluster.connect(user: "alice"))
+        try root.create("orders")
+        try add(Self.acl("alice", .read, .topic, "orders"), by: root)
+        try alice.send(.one("orders", from: 0, maxWaitMs: 10_000))
+        try add(Self.acl("alice", .read, .topic, "orders", permission: 2), by: root)
+        #expect(alice.connection.isSilent)
+        #expect(try root.produce(.batch(["secret"]), to: "orders").errorCode == .none)
+        let answer: FetchResponse = try alice.receive()
+        #expect(answer.partitions.map(\.errorCode) == [.topicAuthorizationFailed])
+    }
+
     @Test func aRightToOneResourceDoesNotOpenOthers() throws {
         let cluster = try Self.cluster()
         let root = try cluster.connect(user: "root")

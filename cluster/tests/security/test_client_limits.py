@@ -1,5 +1,6 @@
 """No client holds up a node or fills it: compressed batches, silent connections, unread answers, guessed users."""
 
+import socket
 import struct
 import time
 from contextlib import ExitStack
@@ -65,6 +66,23 @@ def test_secure_ports_work_alone_and_share_the_limit_of_a_host(new_cluster, cert
     assert cluster.nodes[0].log_tail(100).count("max-connections-per-host") == 1
     settings = {"bootstrap.servers": f"127.0.0.1:{port + SSL}", "security.protocol": "SSL"}
     assert write(settings | client_certificate(certificates), "secure", [b"value"]) is None
+
+
+@pytest.mark.slow
+def test_silent_strangers_do_not_fill_a_secure_port(new_cluster, certificates):  # noqa: F811
+    cluster = new_cluster(nodes=1, serve_options=("--max-connections", "8", *secure_options(certificates)))
+    port = cluster.nodes[0].kafka_port
+    with ExitStack() as stack:
+        for door in (SASL, SSL):
+            # The oldest stranger must go at once, not after the ten seconds that it has for its handshake.
+            address = ("127.0.0.1", port + door)
+            links = [stack.enter_context(socket.create_connection(address, 5, (f"127.0.0.{host}", 0)))
+                     for host in range(10, 15)]
+            assert links[0].recv(1) == b""
+        assert dropped(cluster, "login") == 1
+        assert stack.enter_context(Connection(port + SASL)).api_versions()
+        settings = {"bootstrap.servers": f"127.0.0.1:{port + SSL}", "security.protocol": "SSL"}
+        assert write(settings | client_certificate(certificates), "secure", [b"value"]) is None
 
 
 @pytest.mark.slow
