@@ -22,6 +22,7 @@ package struct NodeSettings: Sendable {
     /// Number of bytes that wait for a leader's disk above which the gateways stop reading from producers.
     package var maximumUnflushedBytes = 96 << 20
     /// Payload bytes and entries applied between two snapshots; whichever limit is reached first counts.
+    /// After a large snapshot, the interval is longer: see `SnapshotSchedule`.
     package var snapshotIntervalBytes = 256 << 20
     package var snapshotIntervalEntries = 200_000
     /// Segments are kept for followers that lag by at most this many entries. Other followers get a snapshot instead.

@@ -81,6 +81,7 @@ extension Replica {
             onEvent?(.fileDamaged(snapshot.path))
             metrics.rewrittenFiles += 1
             // Does not wait for peers that are fetching the damaged snapshot: they must begin again anyway.
+            snapshots.newestBytes = 0
             snapshots.hasten()
             if canTakeSnapshot { takeSnapshot() }
         }

@@ -135,6 +135,7 @@ extension Replica {
     private func restartLog(after offer: SnapshotOffer, chain: UInt64, with snapshot: SnapshotMetadata) {
         let base = LogPoint(index: offer.position.index, term: offer.position.term, chain: chain)
         snapshots.restart(at: snapshot.index)
+        snapshots.newestBytes = snapshot.fileSize
         download.restart = LogRestart(offer: offer, base: base, snapshot: snapshot)
         restartLogIfPossible()
     }

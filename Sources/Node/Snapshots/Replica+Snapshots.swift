@@ -51,6 +51,7 @@ extension Replica {
 
     private func snapshotWritten(_ metadata: SnapshotMetadata) {
         metrics.snapshotsWritten += 1
+        snapshots.newestBytes = metadata.fileSize
         let cleanup = log.onSnapshotWritten(metadata)
         if !cleanup.isEmpty { submit(cleanup) }
         // The log may have been replaced meanwhile, together with its snapshot.

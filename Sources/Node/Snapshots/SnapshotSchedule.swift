@@ -10,6 +10,13 @@ struct SnapshotSchedule {
     private static let beginningMilliseconds = 200
     /// A peer's download delays the next snapshot, but only up to this many times the usual number of bytes or entries.
     private static let servingIntervals = 10
+    /// The log grows by this many times the size of a snapshot before the next one is due. A larger factor would save
+    /// few writes, and a start would have to apply more entries.
+    private static let sizeFactor = 8
+    /// Size up to which a snapshot delays no other, in bytes.
+    private static let smallBytes: UInt64 = 1 << 20
+    /// Space that an entry takes in the log besides its payload, in bytes.
+    private static let entryBytes = 96
 
     private let intervalBytes: Int
     private let intervalEntries: UInt64
@@ -21,6 +28,8 @@ struct SnapshotSchedule {
     /// Payload bytes applied since the newest snapshot was taken.
     private var bytesSince = 0
     private var lastIndex: UInt64
+    /// File size of the newest snapshot, in bytes; 0 if there is no intact one.
+    var newestBytes: UInt64
     /// Peers that have begun to fetch the snapshot at `index`, and whether its file was checked for damage since.
     private var begun: (index: UInt64, peers: Set<NodeID>, isChecked: Bool) = (0, [], false)
     /// Tick until which the newest snapshot is kept for a peer that fetches it.
@@ -33,16 +42,23 @@ struct SnapshotSchedule {
         intervalEntries = UInt64(settings.snapshotIntervalEntries)
         tickMilliseconds = settings.tickMilliseconds
         lastIndex = newest?.index ?? 0
+        newestBytes = newest?.fileSize ?? 0
     }
 
     mutating func onApplied(payloadBytes: Int) { bytesSince += payloadBytes }
 
-    /// Makes the next snapshot due now, unless a peer fetches the newest one.
+    /// Counts a whole interval as passed. A large snapshot, or a peer that fetches it, still delays the next one.
     mutating func hasten() { bytesSince = max(bytesSince, intervalBytes) }
 
     func isDue(applied: UInt64, tick: Int) -> Bool {
         guard bytesSince >= intervalBytes || applied - lastIndex >= intervalEntries else { return false }
-        return !isServing(applied: applied, tick: tick)
+        return hasGrown(times: 1, applied: applied) && !isServing(applied: applied, tick: tick)
+    }
+
+    /// Whether the log has grown by `times` the bytes that the size of the newest snapshot demands.
+    private func hasGrown(times: Int, applied: UInt64) -> Bool {
+        guard newestBytes > Self.smallBytes else { return true }
+        return bytesSince + Int(applied - lastIndex) * Self.entryBytes >= Int(newestBytes) * Self.sizeFactor * times
     }
 
     mutating func begin(at index: UInt64) {
@@ -65,6 +81,7 @@ struct SnapshotSchedule {
     /// peer must begin again, and might never finish.
     func isServing(applied: UInt64, tick: Int) -> Bool {
         guard tick < servedUntil else { return false }
+        guard hasGrown(times: Self.servingIntervals, applied: applied) else { return true }
         return bytesSince / Self.servingIntervals < intervalBytes
             && (applied - lastIndex) / UInt64(Self.servingIntervals) < intervalEntries
     }
