@@ -31,6 +31,8 @@ package struct NodeSettings: Sendable {
     package var coldReadBytes = 4 << 20
     /// Memory for cached parts of index files, which tell where a partition's batches are in the log.
     package var rowCacheBytes = 16 << 20
+    /// Number of fences above which a partition merges some; at least 4. A fence stands for index rows on disk.
+    package var maximumFences = 512
     /// Bytes of entries that the background check reads every `scrubMilliseconds`.
     package var scrubBytes = 4 << 20
     package var scrubMilliseconds = 1_000

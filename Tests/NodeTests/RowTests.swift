@@ -34,6 +34,30 @@ import Testing
         #expect(try size.fences <= rowFiles(member).count + received, "\(context): \(size)")
     }
 
+    /// With `isSparse`, another topic fills several segments in a row.
+    @Test(arguments: [false, true]) func mergedFencesStayFewAndFindEveryRecord(isSparse: Bool) throws {
+        var settings = settings()
+        (settings.maximumFences, settings.rewriteLivePercent) = (8, 0)
+        let cluster = try SimulatedCluster(count: 1, seed: 5, settings: settings)
+        let (writer, member) = (try Writer(cluster), cluster.member(1))
+        let other = try Writer(cluster, topic: "other")
+        let replica = try #require(member.node?.replica)
+        for number in 0..<600 {
+            try writer.produce([value(number)])
+            if isSparse, number % 40 == 0 { try other.produce((0..<number / 8).map(value)) }
+        }
+        try #require(try rowFiles(member).count > 40)
+        #expect(replica.broker.indexSize.fences <= (isSparse ? 16 : 8))
+        #expect(try writer.readAll(at: member, cluster) == (0..<600).map(value))
+        if !isSparse { #expect(try replica.metrics.indexLookUps <= 4 * rowFiles(member).count) }
+        let segments = replica.log.sealedSegments(through: replica.appliedIndex).map(\.last)
+        var live = [Int64](repeating: 0, count: segments.count)
+        for topic in replica.broker.topicNumbers {
+            _ = replica.broker.addLiveBytes(ofTopic: topic, 0..<1, by: segments, to: &live)
+        }
+        if !isSparse { #expect(live.allSatisfy { $0 > 6_000 }, "a full segment must not look empty: \(live)") }
+    }
+
     @Test func manySegmentsRestartsAndDamage() throws {
         let cluster = try SimulatedCluster(count: 1, seed: 5, settings: settings())
         let writer = try Writer(cluster)

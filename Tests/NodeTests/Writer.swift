@@ -13,9 +13,11 @@ final class Writer: ProposalWaiter {
     private(set) var unknown = 0
     private var topic: UInt32 = 0
     private var created: UInt32?
+    private var name = "t"
 
-    init(_ cluster: SimulatedCluster) throws {
+    init(_ cluster: SimulatedCluster, topic name: String = "t") throws {
         self.cluster = cluster
+        self.name = name
         try #require(cluster.run(until: { cluster.leader != nil }))
         try createTopic()
     }
@@ -29,7 +31,8 @@ final class Writer: ProposalWaiter {
     private func createTopic() throws {
         created = nil
         let command = Command.topics(.create(
-            name: "t", id: TopicID(high: 7, low: UInt64(topic) + 1), partitionCount: 1, configs: []))
+            name: name, id: TopicID(high: name.utf8.reduce(0) { $0 + UInt64($1) }, low: UInt64(topic) + 1),
+            partitionCount: 1, configs: []))
         try propose(command)
         topic = try #require(created)
     }

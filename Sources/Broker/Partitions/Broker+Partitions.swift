@@ -31,7 +31,10 @@ extension Broker {
     }
 
     /// Removes index rows (`PartitionIndex`) for log entries up to `index` from memory. They must be on disk.
-    package mutating func seal(through index: UInt64) { state.directory.seal(through: index) }
+    /// A partition with more than `maximumFences` merges some of them; the least value is 4.
+    package mutating func seal(through index: UInt64, maximumFences: Int = .max) {
+        state.directory.seal(through: index, maximumFences: maximumFences)
+    }
 
     package var lowestUnsealedIndex: UInt64? {
         directory.unsealed.lazy.compactMap { partition($0)?.lowestRowIndex }.min()

@@ -1,6 +1,6 @@
 /// Fence: takes the place of a partition's index rows (`PartitionIndex`) for one old log segment, to save memory. The
-/// rows are on disk, in the index files of the segments with the log entries `index ... lastIndex`. After a snapshot
-/// from another node, these can be several segments, because nodes may divide their logs differently.
+/// rows are on disk, in the index files of the segments with the log entries `index ... lastIndex`. These can be
+/// several segments: fences are merged when there are many, and a snapshot may come from a node with other segments.
 struct Fence: Hashable, Sendable {
     var baseOffset: Int64
     /// Log indexes of the entries with the first and the last batch.
@@ -19,6 +19,13 @@ struct Fence: Hashable, Sendable {
     }
 
     func place(of offset: Int64) -> SealedPlace { SealedPlace(index: index, lastIndex: lastIndex, offset: offset) }
+
+    /// Merges the next fence into this one.
+    mutating func add(_ next: Fence) {
+        lastIndex = next.lastIndex
+        maxTimestamp = max(maxTimestamp, next.maxTimestamp)
+        byteCount += next.byteCount
+    }
 
     mutating func add(_ items: some Collection<PartitionIndex.Item>) {
         for item in items {

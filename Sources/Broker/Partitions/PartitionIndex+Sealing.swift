@@ -19,6 +19,25 @@ extension PartitionIndex {
         fences.append(fence)
     }
 
+    /// Merges neighbouring fences if there are more than `maximum`, which is at least 4. A merged fence has at most
+    /// 4 / `maximum` of all bytes and of all log entries. Retention deletes whole fences, so it is late by that share.
+    mutating func mergeFences(maximum: Int) {
+        guard fences.count > maximum else { return }
+        let bytes = byteCount / Int64(maximum / 4)
+        let entries = (fences[fences.count - 1].lastIndex - fences[0].index) / UInt64(maximum / 4)
+        var merged: [Fence] = []
+        for fence in fences {
+            if let last = merged.last, last.byteCount + fence.byteCount <= bytes,
+                fence.lastIndex - last.index <= entries
+            {
+                merged[merged.count - 1].add(fence)
+            } else {
+                merged.append(fence)
+            }
+        }
+        fences = merged
+    }
+
     mutating func restore(_ fence: Fence) {
         byteCount += fence.byteCount
         fences.append(fence)

@@ -10,6 +10,9 @@ package struct PartitionSlices: Sendable {
         return slices.last { $0.holds(offset) }
     }
 
+    /// Offset after the records of the first slice; nil if the segment has no batches of the partition.
+    package var firstEnd: Int64? { slices.first?.endOffset }
+
     package var memoryBytes: Int { slices.reduce(64) { $0 + $1.memoryBytes } }
 }
 

@@ -39,9 +39,11 @@ package struct PartitionState: Sendable {
         }
     }
 
-    mutating func seal(through entry: UInt64) {
+    /// Fences are merged only while no batch was ever replaced. Only then can a binary search find a row's segment.
+    mutating func seal(through entry: UInt64, maximumFences: Int) {
         for run in moved.indices { moved[run].index.seal(through: entry) }
         index.seal(through: entry)
+        if generation == 0 { index.mergeFences(maximum: maximumFences) }
     }
 
     /// Finds the first batches that may have a record at or after `offset` with this timestamp or a later one.

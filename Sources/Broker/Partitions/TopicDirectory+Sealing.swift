@@ -1,13 +1,13 @@
 /// Nodes may remove index rows from memory at different times. This changes no answer of `apply`, and no digest.
 extension TopicDirectory {
     /// Removes the index rows for log entries up to `index` from memory. In each partition, a `Fence` stands for them.
-    mutating func seal(through index: UInt64) {
+    mutating func seal(through index: UInt64, maximumFences: Int) {
         let listed = unsealed
         unsealed = []
         for key in listed {
             guard let slot = slot(key.topic) else { continue }
             let partition = Int(key.partition)
-            topics[slot].partitions[partition].seal(through: index)
+            topics[slot].partitions[partition].seal(through: index, maximumFences: maximumFences)
             topics[slot].partitions[partition].isListed = false
             list(key, slot: slot)
         }

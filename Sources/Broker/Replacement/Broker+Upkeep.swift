@@ -20,8 +20,7 @@ extension Broker {
         for position in directory.topics[slot].partitions.indices.clamped(to: partitions) {
             directory.topics[slot].partitions[position].forEachPiece { piece in
                 pieces += 1
-                let segment = lastIndexes.lowerBound { $0 < piece.firstIndex }
-                if segment < bytes.count { bytes[segment] = bytes[segment].saturatingAdding(piece.bytes(but: settled)) }
+                piece.spread(piece.bytes(but: settled), by: lastIndexes, over: &bytes)
                 return true
             }
         }
@@ -69,6 +68,18 @@ extension Broker {
 }
 
 extension PartitionState.Piece {
+    /// Adds `count` bytes to the segments of this piece, in proportion to its log entries in each. Rounds up.
+    fileprivate func spread(_ count: Int64, by lastIndexes: [UInt64], over bytes: inout [Int64]) {
+        let entries = Int128(lastIndex - firstIndex + 1)
+        var (segment, added) = (lastIndexes.lowerBound { $0 < firstIndex }, Int64(0))
+        while segment < bytes.count, added < count {
+            let covered = Int128(min(lastIndexes[segment], lastIndex) - firstIndex + 1)
+            let due = Int64((Int128(count) * covered + entries - 1) / entries)
+            bytes[segment] = bytes[segment].saturatingAdding(due - added)
+            (segment, added) = (segment + 1, due)
+        }
+    }
+
     /// Estimates the bytes of the records that are not `settled`. The result is at least 1: even a piece without such
     /// records must be moved before its segment can be deleted.
     fileprivate func bytes(but settled: OffsetRanges?) -> Int64 {

@@ -25,7 +25,9 @@ extension Replica {
 
     /// Removes the index rows of a segment from memory when they are in an index file and the segment is applied.
     func sealRows() {
-        while let end = rows.takeSeal(applied: appliedIndex, log) { broker.seal(through: end) }
+        while let end = rows.takeSeal(applied: appliedIndex, log) {
+            broker.seal(through: end, maximumFences: settings.maximumFences)
+        }
     }
 
     /// Begins to write the index file of the next sealed segment, unless another one is being written.
@@ -77,15 +79,23 @@ extension Replica {
         log.storedSegment(of: index, applied: appliedIndex)
     }
 
-    /// Finds cached index rows for `place.offset`. Newer segments come first, because batches may have moved to them.
+    private func segments(of key: PartitionKey, at place: SealedPlace) -> SegmentSearch {
+        SegmentSearch(place, isAscending: broker.partition(key)?.generation == 0, in: log)
+    }
+
+    /// Finds cached index rows for `place.offset`.
     func recentRows(of key: PartitionKey, at place: SealedPlace) -> PartitionRows? {
-        var index = min(place.lastIndex, log.flushedIndex)
-        while let segment = storedSegment(of: index), segment.isSealed,
+        var search = segments(of: key, at: place)
+        return cachedRows(of: key, &search)
+    }
+
+    /// Advances `search` as far as the cache has its segments.
+    private func cachedRows(of key: PartitionKey, _ search: inout SegmentSearch) -> PartitionRows? {
+        while let segment = search.next.flatMap(storedSegment), segment.isSealed,
             let found = rows.cache.rows(.init(segment, key))
         {
-            if let rows = found.rows(holding: place.offset) { return rows }
-            if segment.first <= place.index { return nil }
-            index = segment.first - 1
+            if let rows = found.rows(holding: search.offset) { return rows }
+            search.missed(found, in: segment)
         }
         return nil
     }
@@ -94,21 +104,20 @@ extension Replica {
     package func loadRows(
         _ key: PartitionKey, at place: SealedPlace, _ answer: @escaping (PartitionRows?) -> Void
     ) {
-        var index = min(place.lastIndex, log.flushedIndex)
-        while index >= place.index, let segment = storedSegment(of: index) {
-            guard let found = segment.isSealed ? rows.cache.rows(.init(segment, key)) : nil else {
-                let before = SealedPlace(index: place.index, lastIndex: segment.first - 1, offset: place.offset)
-                let waiter = RowWaiter(partition: key) { [unowned self] found in
-                    guard let found else { return answer(nil) }
-                    if let rows = found.rows(holding: place.offset) { return answer(rows) }
-                    loadRows(key, at: before, answer)
-                }
-                return segment.isSealed && segment.hasRows ? lookUp(segment, for: waiter) : build(segment, for: waiter)
-            }
-            if let rows = found.rows(holding: place.offset) { return answer(rows) }
-            index = segment.first - 1
+        loadRows(key, by: segments(of: key, at: place), answer)
+    }
+
+    private func loadRows(_ key: PartitionKey, by begun: SegmentSearch, _ answer: @escaping (PartitionRows?) -> Void) {
+        var search = begun
+        if let rows = cachedRows(of: key, &search) { return answer(rows) }
+        guard let segment = search.next.flatMap(storedSegment) else { return answer(nil) }
+        let waiter = RowWaiter(partition: key) { [unowned self] found in
+            guard let found else { return answer(nil) }
+            if let rows = found.rows(holding: search.offset) { return answer(rows) }
+            search.missed(found, in: segment)
+            loadRows(key, by: search, answer)
         }
-        answer(nil)
+        if segment.isSealed, segment.hasRows { lookUp(segment, for: waiter) } else { build(segment, for: waiter) }
     }
 
     private func lookUp(_ segment: StoredSegment, for waiter: RowWaiter) {

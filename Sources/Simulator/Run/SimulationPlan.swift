@@ -43,6 +43,7 @@ package struct SimulationPlan: Sendable {
     /// `withQueues`: whether the run has queues even if its seed does not ask for them.
     package init(seed: UInt64, withQueues: Bool = false) {
         self.init(drawing: seed)
+        if seed >= Self.firstSeedWithQueues, seed % 3 == 0 { settings.maximumFences = 4 }
         if withQueues || seed >= Self.firstSeedWithQueues && seed % 2 == 1 {
             addQueues()
         } else if seed < Self.firstSeedWithQueues {
