@@ -77,7 +77,10 @@ package final class Node {
             for answer in forwards.takeAll(of: peer) { answer(nil) }
             relay?.onDisconnected(peer)
             replica.onDisconnected(peer)
-        case .frame(let peer, let bytes): onFrame(bytes, from: peer)
+        case .frame(let peer, let bytes):
+            if replica.isForeign(peer) { return }
+            onFrame(bytes, from: peer)
+            if !replica.members.foreigners.isEmpty { connectedPeers.subtract(replica.members.foreigners) }
         }
     }
 

@@ -342,8 +342,7 @@ extension HoldfastServer {
             logger.error("entries are damaged; copies are fetched from other nodes", ["first": first, "last": last])
         case .repaired(let first, let last, let peer):
             logger.info("damaged entries repaired", ["first": first, "last": last, "from": peer])
-        case .readableAgain(let index):
-            logger.info("damaged entry can be read again", ["index": index])
+        case .readableAgain(let index): logger.info("damaged entry can be read again", ["index": index])
         case .repairRefused(let first, let last, let peer):
             logger.error("copies of damaged entries do not fit the log", ["first": first, "last": last, "from": peer])
         case .fileDamaged(let name): logger.error("file was damaged; it is written again", ["file": name])
@@ -387,8 +386,9 @@ extension HoldfastServer {
                 ["peer": peer, "acknowledged": acknowledged, "last": last])
         case .strangerRefused(let peer):
             logger.error("peer uses another data directory than before; its messages are ignored", ["peer": peer])
-        case .awaitingMembership:
-            logger.warning("not a member yet: add this node with 'holdfast cluster add'")
+        case .foreignerRefused(let peer):
+            logger.error("peer belongs to another cluster with this id, such as an earlier restore", ["peer": peer])
+        case .awaitingMembership: logger.warning("not a member yet: add this node with 'holdfast cluster add'")
         case .knownWithOtherData:
             logger.error(
                 "the cluster knows this node's id with another data directory; remove that member first: "

@@ -378,7 +378,7 @@ import Testing
         replica.perform(replica.members.replace(later, applied: replica.appliedIndex, before: 0))
         #expect(replica.members.acquaintances.introductions[peer.id.rawValue]?.incarnation == 0)
         cluster.run(milliseconds: 100)
-        #expect(replica.members.acquaintances.introductions[peer.id.rawValue] == known)
+        #expect(replica.members.acquaintances.introductions[peer.id.rawValue]?.incarnation == known.incarnation)
     }
 
     /// Simulator seed 29609: a leader that is cut off removes itself, in vain. The others remove it by an earlier

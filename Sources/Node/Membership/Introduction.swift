@@ -1,5 +1,6 @@
 import Broker
 import Bytes
+import Raft
 
 /// Facts that a node tells each of its peers about itself.
 struct Introduction: Equatable, Sendable {
@@ -10,9 +11,30 @@ struct Introduction: Equatable, Sendable {
     var advertisement = Advertisement()
     /// Levels that the node's build supports.
     var levels = ClusterLevel.supported
+    /// Data directories of the members, as far as the node knows them; ascending by id. Older builds tell none.
+    var directories: [Directory] = []
+
+    struct Directory: Equatable, Sendable {
+        let member: MemberID
+        let incarnation: UInt64
+    }
+
+    var knowsOnlyItself: Bool { directories.map(\.incarnation) == [incarnation] }
+
+    /// Whether this node, which has the id `node`, and `peer` belong to two clusters with the same id and key. That is
+    /// so after two restores of one backup. They then disagree about a member's directory, and agree about none.
+    ///
+    /// A node that has missed the replacement of a member also disagrees. But the others know its own directory.
+    func isForeign(_ node: MemberID, to other: Introduction, of peer: MemberID) -> Bool {
+        if directories.contains(Directory(member: peer, incarnation: other.incarnation)) { return false }
+        if other.directories.contains(Directory(member: node, incarnation: incarnation)) { return false }
+        let common = directories.filter { own in other.directories.contains { $0.member == own.member } }
+        return !common.isEmpty && !common.contains(where: other.directories.contains)
+    }
 }
 
-/// Byte layout: the fields in declaration order. Later builds may add fields at the end, which this build ignores.
+/// Byte layout: the fields in declaration order. `directories` begins with its count (u16), and is left out if empty.
+/// Later builds may add fields at the end, which this build ignores.
 extension Introduction {
     init(reading reader: inout ByteReader) throws(DecodeError) {
         self.init(
@@ -21,6 +43,9 @@ extension Introduction {
         let (lowest, highest) = (try reader.uint16(), try reader.uint16())
         guard lowest <= highest else { throw .badValue("highest cluster level", Int64(highest)) }
         levels = ClusterLevel(rawValue: lowest)...ClusterLevel(rawValue: highest)
+        for _ in 0..<(reader.isAtEnd ? 0 : try reader.uint16()) {
+            directories.append(Directory(member: try reader.uint32(), incarnation: try reader.uint64()))
+        }
         _ = try reader.bytes(reader.remaining)
     }
 
@@ -30,5 +55,11 @@ extension Introduction {
         advertisement.encode(into: &writer)
         writer.uint16(levels.lowerBound.rawValue)
         writer.uint16(levels.upperBound.rawValue)
+        if directories.isEmpty { return }
+        writer.uint16(UInt16(directories.count))
+        for directory in directories {
+            writer.uint32(directory.member)
+            writer.uint64(directory.incarnation)
+        }
     }
 }

@@ -12,11 +12,16 @@ struct Members {
     private(set) var removedAt: UInt64?
     /// Log index of the newest configuration without this node, as reported by peers; nil if none was reported.
     private var outsideSince: UInt64?
+    /// Whether the node has started from a snapshot. A directory without member records has one only after a restore.
+    private let hasSnapshot: Bool
+    /// Connected peers that belong to another cluster with the same id (`Introduction.isForeign`).
+    private(set) var foreigners: Set<NodeID> = []
 
-    init(_ identity: NodeIdentity, _ settings: NodeSettings, _ configurations: ConfigurationLog, lastIndex: UInt64) {
+    init(_ identity: NodeIdentity, _ settings: NodeSettings, _ restored: RestoredReplica) {
         node = identity.node.rawValue
-        recoveredIndex = lastIndex
-        self.configurations = configurations
+        recoveredIndex = restored.raft.lastIndex
+        hasSnapshot = restored.snapshot != nil
+        configurations = restored.configurations
         acquaintances = Acquaintances(identity, settings.advertisement, levels: settings.levels)
     }
 
@@ -79,7 +84,40 @@ struct Members {
     /// Whether the peer has another data directory than the one that the log records for its id.
     func isStranger(_ peer: NodeID) -> Bool { acquaintances.strangers.contains(peer.rawValue) }
 
-    func introduction(to peer: NodeID) -> ReplicaAction { .send(.introduction(acquaintances.own), to: peer) }
+    /// A restored founder vouches for its own directory until its log has records. A formatted one does not: it may
+    /// have replaced a lost disk by mistake, and must then stop.
+    private var introduction: Introduction {
+        var own = acquaintances.own
+        own.directories = newest.records.filter { $0.incarnation != 0 }.map {
+            .init(member: $0.id, incarnation: $0.incarnation)
+        }
+        if own.directories.isEmpty, own.isFounder, hasSnapshot {
+            own.directories = [.init(member: node, incarnation: own.incarnation)]
+        }
+        return own
+    }
+
+    func introduction(to peer: NodeID) -> ReplicaAction { .send(.introduction(introduction), to: peer) }
+
+    /// Refuses the peers of another cluster for as long as they are connected. `peer` has just introduced itself as
+    /// `other`. This node stops only if the refused ones are a majority of its voters: then it is the one left over.
+    mutating func refuseForeigners(after other: Introduction, of peer: NodeID) -> [ReplicaAction] {
+        var (own, judged) = (introduction, [(id: peer.rawValue, told: other)])
+        // A restored node that has no records yet also believes the peers that are in the same position.
+        if newest.records.isEmpty, own.knowsOnlyItself {
+            judged += acquaintances.peers.compactMap { id in
+                acquaintances.introductions[id].flatMap { id == peer.rawValue ? nil : (id, $0) }
+            }
+            own.directories += judged.filter(\.told.knowsOnlyItself).flatMap(\.told.directories)
+        }
+        let found = judged.filter { own.isForeign(node, to: $0.told, of: $0.id) }.map { NodeID($0.id) }
+        if found.isEmpty { return [] }
+        for foreigner in found { acquaintances.remove(foreigner.rawValue) }
+        foreigners.formUnion(found)
+        let voters = newest.membership.voters
+        let isOutvoted = voters.count { foreigners.contains(NodeID($0)) } >= Quorum.size(voters: voters.count)
+        return found.map { .report(.foreignerRefused($0)) } + (isOutvoted ? [.stop(.foreignData(NodeID(node)))] : [])
+    }
 
     mutating func onIntroduction(
         _ introduction: Introduction, of peer: NodeID, applied: UInt64
@@ -91,7 +129,10 @@ struct Members {
         return refusal + notices(to: [peer.rawValue], applied: applied)
     }
 
-    mutating func remove(_ peer: NodeID) { acquaintances.remove(peer.rawValue) }
+    mutating func remove(_ peer: NodeID) {
+        acquaintances.remove(peer.rawValue)
+        foreigners.remove(peer)
+    }
 
     /// Member records that the leader should write into the log; nil if the log has all data directories and addresses.
     mutating func takeDueRecords() -> [MemberRecord]? {

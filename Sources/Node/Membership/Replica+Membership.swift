@@ -136,6 +136,8 @@ extension Replica {
     }
 
     func introduced(_ peer: NodeID, as introduction: Introduction) {
+        perform(members.refuseForeigners(after: introduction, of: peer))
+        if isForeign(peer) { return }
         tellLevel(to: peer, supporting: introduction.levels)
         perform(members.onIntroduction(introduction, of: peer, applied: appliedIndex))
     }

@@ -54,6 +54,9 @@ extension Replica {
         }
     }
 
+    /// Whether the peer belongs to another cluster with the same id. No frame passes between the two.
+    package func isForeign(_ peer: NodeID) -> Bool { !members.foreigners.isEmpty && members.foreigners.contains(peer) }
+
     // MARK: Sending
 
     func send(_ message: RaftMessage, to peer: MemberID) {
@@ -72,6 +75,7 @@ extension Replica {
 
     /// Sends a frame, or drops it if the link is down. Raft repeats the messages that matter.
     func send(_ frame: PeerFrame, to peer: NodeID) {
+        if isForeign(peer) { return }
         transport.send(frame.encode(group: group), to: peer)
     }
 

@@ -103,7 +103,7 @@ package final class Replica {
         broker = restored.broker
         lastTimestamp = restored.lastTimestamp
         appliedIndex = restored.appliedIndex
-        members = Members(identity, settings, restored.configurations, lastIndex: restored.raft.lastIndex)
+        members = Members(identity, settings, restored)
         startReports = StartReports(durable: restored.log.starts)
         rows = RowIndexes(cacheBytes: settings.rowCacheBytes)
         snapshots = SnapshotSchedule(settings, newest: restored.snapshot)

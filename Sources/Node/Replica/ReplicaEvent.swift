@@ -26,6 +26,8 @@ package enum ReplicaEvent {
     case unreadable(first: UInt64)
     /// The peer's data directory is not the one recorded for its id. Its votes and acknowledgements are ignored.
     case strangerRefused(NodeID)
+    /// The peer belongs to another cluster with the same id. All its messages are ignored.
+    case foreignerRefused(NodeID)
     /// Free space on this node's disk has fallen below `minimumFreeBytes`, or is well above it again.
     case diskLow(DiskSpace)
     case diskHasRoom(DiskSpace)

@@ -22,7 +22,8 @@ extension AdminAPI {
             let members = zip(nodes, documents).map { node, document in
                 let follower = leader?["followers"]?.elements.first { $0["node"] == node.jsonValue }
                 return ClusterHealth.Member(
-                    id: node, isConnected: server.node.connectedPeers.contains(node), report: document,
+                    id: node, isConnected: server.node.connectedPeers.contains(node),
+                    isForeign: replica.isForeign(node), report: document,
                     lag: leaderID == node.jsonValue ? 0 : follower?["lag"]?.int)
             }
             let best = leader ?? report.jsonValue

@@ -7,6 +7,8 @@ struct ClusterHealth {
     struct Member {
         let id: NodeID
         let isConnected: Bool
+        /// Whether the node at this member's address belongs to another cluster with the same id.
+        var isForeign = false
         /// The node's `AdminAPI.report`; nil if it does not answer.
         let report: JSONValue?
         /// Log entries that the node's disk lacks, according to the leader.
@@ -73,6 +75,11 @@ struct ClusterHealth {
 
     private mutating func judge(_ member: Member, time: Int64, hasLeader: Bool) {
         let id = member.id
+        if member.isForeign {
+            return raise(
+                "yellow", "other-cluster", id, "Node \(id) has the data of another cluster with the same id.",
+                "It may be left from an earlier restore. Stop it, empty its directory, and restore it again.")
+        }
         guard let report = member.report, let status = report["status"] else {
             // Only a leader can remove a node.
             let removal = hasLeader
