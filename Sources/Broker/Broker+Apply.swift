@@ -38,7 +38,7 @@ extension BrokerState {
         return perform(command, &changes)
     }
 
-    fileprivate mutating func perform(_ command: Command, _ changes: inout BrokerChanges) -> ApplyResult {
+    mutating func perform(_ command: Command, _ changes: inout BrokerChanges) -> ApplyResult {
         if let refusal = command.refusal(at: level) { return .refused(refusal) }
         changes.parts.formUnion(command.changedParts)
         return switch command {

@@ -5,6 +5,12 @@ extension Broker {
     /// one that still runs, the records of one would be dropped as duplicates of the other's.
     package mutating func skipProducerIDs() { state.producers.skip(1 << 32) }
 
+    /// Carries out a command that no log entry has. It must not add batches.
+    package mutating func amend(_ command: Command) -> ApplyResult {
+        var changes = BrokerChanges()
+        return state.perform(command, &changes)
+    }
+
     /// Sets `retention.ms` of all topics to -1, so that no record is deleted because of its age.
     package mutating func keepOldRecords() {
         let (index, defaults) = (appliedIndex, configs.topicDefaults)

@@ -1,5 +1,6 @@
 import Broker
 import Bytes
+import GatewayCore
 import Node
 import SystemIO
 
@@ -72,6 +73,12 @@ extension HoldfastServer {
             desk.delete(queue: name, ifUnused: ifUnused, ifEmpty: ifEmpty, by: client, answer { ["messages": $0] })
         case .redrive(let name, let limit):
             desk.redrive(name, limit: limit, answer { ["moved": $0.moved, "left": $0.left] })
+        case .resumeExpiry:
+            let document: Document = ["wasHeld": node.replica.broker.hold != nil]
+            gateways.propose([Broker.releaseOfHold]) { [unowned self] _ in
+                let isHeld = node.replica.broker.hold != nil
+                done(isHeld ? AdminProblem.noLeader("\(configuration.node)").response : document.response)
+            }
         case .listExchanges(let host, let rows):
             let names = desk.exchangeNames(host: host)
             let reports = names[rows.clamped(to: names.indices)].compactMap { desk.report(ofExchange: $0, rows: 0..<0) }
@@ -124,6 +131,8 @@ extension HoldfastServer {
     func queueMetrics(_ totals: QueueTotals?, into page: inout MetricsPage) {
         guard let totals, let desk = node.replica.desk else { return }
         page.gauge("holdfast_queues", "queues in all virtual hosts", totals.queues)
+        let isHeld = node.replica.broker.hold != nil
+        page.gauge("holdfast_expiry_held", "1 while the queues of a restored backup do not expire", isHeld ? 1 : 0)
         page.add(queues: [("", totals)], prefix: "holdfast_queues")
         // Exclusive queues have random names and short lives. Each would leave its series in Prometheus.
         let reports = desk.reports(host: nil, from: "", limit: configuration.queuesInMetrics, withExclusive: false)

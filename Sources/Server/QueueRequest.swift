@@ -14,6 +14,7 @@ enum QueueRequest {
     case purge(QueueName)
     case deleteQueue(QueueName, ifUnused: Bool, ifEmpty: Bool)
     case redrive(QueueName, limit: Int)
+    case resumeExpiry
     case listExchanges(host: ByteString, rows: Range<Int>)
     case describeExchange(QueueName, rows: Range<Int>)
     case declareExchange(ExchangeDeclaration)
@@ -47,6 +48,7 @@ enum QueueRequest {
             self = .deleteQueue(
                 try given.name(), ifUnused: try given.flag("ifUnused"), ifEmpty: try given.flag("ifEmpty"))
         case "/queue/redrive": self = .redrive(try given.name(), limit: try given.limit())
+        case "/queue/resume-expiry": self = .resumeExpiry
         case "/exchange/list":
             self = .listExchanges(host: try given.shortString("vhost") ?? "/", rows: try given.rows())
         case "/exchange/describe": self = .describeExchange(try given.name(), rows: try given.rows())

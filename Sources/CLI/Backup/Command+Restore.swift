@@ -26,6 +26,7 @@ extension Command {
             The first node creates DIR/cluster.key; give a copy to the others. Then start them with 'holdfast serve'.
 
             The new cluster has a new id, and never contacts the old nodes. Its number of nodes may differ.
+            Its queues and messages do not expire until you run 'holdfast queue resume-expiry'.
             To replace a single node of a working cluster, use 'holdfast format --join' instead.
             """
     ) { arguments throws(CommandFailure) in
@@ -35,9 +36,11 @@ extension Command {
         let backup = try working(on: source) {
             try BackupFiles(try SystemDisk(root: source, creating: false, exclusive: false))
         }
-        let (identity, peers) = try identity(arguments, cluster: try newCluster(arguments, from: backup.manifest))
         var image = try working(on: source, backup.image)
         if arguments.has("keep-records") { image.state.keepOldRecords() }
+        let held = image.state.holdExpiry()
+        let cluster = try newCluster(arguments, from: backup.manifest, changes: image.state.hold ?? "")
+        let (identity, peers) = try identity(arguments, cluster: cluster)
         let origin = try working(on: "\(source) to \(path)") {
             let disk = try SystemDisk(root: path)
             let pending = try ClusterImage.pendingIdentity(on: disk)
@@ -53,13 +56,14 @@ extension Command {
         }
         try Output.printAll("restored \(path) for node \(identity.node) of cluster \(identity.cluster)\n\(origin)\n")
         warnOfRetention(image.state)
+        warnOfHold(held)
         return 0
     }
 
     /// Id of the new cluster. The default depends on everything that must be equal on all its nodes. So nodes that were
-    /// restored from different backups refuse each other.
+    /// restored from different backups refuse each other. `changes` stands for what the restore changes by itself.
     private static func newCluster(
-        _ arguments: Arguments, from manifest: BackupManifest
+        _ arguments: Arguments, from manifest: BackupManifest, changes: String
     ) throws(CommandFailure) -> ClusterID {
         if arguments.has("cluster-id") {
             let given = try clusterID(arguments)
@@ -67,9 +71,19 @@ extension Command {
             return given
         }
         let peers = try arguments.text("peers").split(separator: ",").sorted()
-        let flags = CRC32C.checksum(ByteSlice(utf8: peers.joined(separator: ",") + "\(arguments.has("keep-records"))"))
+        let words = peers.joined(separator: ",") + "\(arguments.has("keep-records"))" + changes
+        let flags = CRC32C.checksum(ByteSlice(utf8: words))
         return ClusterID(
             high: manifest.cluster.high ^ manifest.last.chain, low: manifest.cluster.low &+ UInt64(flags) &+ 1)
+    }
+
+    private static func warnOfHold(_ queues: [QueueName]) {
+        if queues.isEmpty { return }
+        let names = queues.prefix(20).map(\.topicName).joined(separator: ", ")
+        let more = queues.count > 20 ? " and \(queues.count - 20) more" : ""
+        Console.error(
+            "warning: the queues \(names)\(more) and their messages do not expire until you run "
+                + "'holdfast queue resume-expiry'")
     }
 
     private static func warnOfRetention(_ state: Broker) {

@@ -3,8 +3,8 @@ extension Command {
     package static let clientCommands: [Command] = [
         health, status, clusterAdd, clusterPromote, clusterRemove, clusterTransfer, clusterUpgrade, topicCreate,
         topicList, topicDescribe, topicConfigure, topicDelete, groupList, groupDescribe, groupResetOffsets, groupDelete,
-        queueList, queueDescribe, queueDeclare, queuePurge, queueRedrive, queueDelete, exchangeList, exchangeDescribe,
-        exchangeDeclare, exchangeBind, exchangeUnbind, exchangeDelete,
+        queueList, queueDescribe, queueDeclare, queuePurge, queueRedrive, queueResumeExpiry, queueDelete,
+        exchangeList, exchangeDescribe, exchangeDeclare, exchangeBind, exchangeUnbind, exchangeDelete,
         quotaList, quotaSet, userList, userSet, userDelete, aclList, aclAdd, aclRemove, produce, consume, outcome,
         bench, contextList, contextUse, contextShow, contextAdd, contextRemove,
     ]

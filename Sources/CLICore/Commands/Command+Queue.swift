@@ -91,5 +91,20 @@ extension Command {
         return moved < wanted && left > 0 ? 1 : 0
     }
 
+    static let queueResumeExpiry = Command(
+        "queue resume-expiry", "let the queues and messages of a restored backup expire",
+        flags: [.json] + Flag.adminCluster,
+        details: """
+            After 'holdfast restore', messages stay beyond their time to live, and unused queues are not deleted. This
+            command ends that. Messages that are too old then expire within seconds.
+            """
+    ) { arguments throws(CommandFailure) in
+        var nodes = try AdminNodes(arguments)
+        let answer = try nodes.ask("/queue/resume-expiry", posting: .object([]))
+        let text = answer["wasHeld"]?.flag == true ? "queues and messages expire again" : "expiry was not held"
+        try Output.printAll((arguments.has("json") ? answer.encoded : text) + "\n")
+        return 0
+    }
+
     private static func messages(_ count: Int64?) -> String { count == 1 ? "1 message" : "\(count ?? 0) messages" }
 }

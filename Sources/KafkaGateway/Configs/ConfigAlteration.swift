@@ -63,7 +63,11 @@ struct ConfigAlteration {
             throw Refusal(
                 .invalidRequest, "'\(change.name)' cannot be changed while a node runs; use its configuration file")
         }
-        let changes = try settled(ConfigCatalog.ofBrokers, gateway.broker.configs.brokers)
+        var changes = try settled(ConfigCatalog.ofBrokers, gateway.broker.configs.brokers)
+        // Kafka's tools do not see the hold of a restore, so they must not end it.
+        if replacesAll, let hold = gateway.broker.hold {
+            changes.append(ConfigChange(name: Broker.holdSetting, value: hold))
+        }
         return .configuration(.set(.brokers, changes: changes, replacesAll: replacesAll))
     }
 

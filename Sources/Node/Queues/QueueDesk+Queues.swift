@@ -171,6 +171,6 @@ extension QueueDesk {
         guard queue.dying.isEmpty, !changing.contains(queue.name) else {
             return schedule(queue, afterMilliseconds: Self.retryMilliseconds)
         }
-        delete(queue) { _ in }
+        if !isExpiryHeld(queue) { delete(queue) { _ in } }
     }
 }

@@ -153,7 +153,7 @@ extension QueueDesk {
         visit.time = .some(time)
         if expiry.offset >= queue.witnessed.end { queue.witnessed = (queue.dispatch.end, now) }
         let age = max(Int64((now - queue.witnessed.at) / 1_000_000), time.map { $0 - expiry.timestamp } ?? 0)
-        if age >= expiry.lifetime { return true }
+        if age >= expiry.lifetime { return !isExpiryHeld(queue) }
         schedule(queue, afterMilliseconds: time == nil ? Int64(Self.retryMilliseconds) : expiry.lifetime - age)
         return false
     }

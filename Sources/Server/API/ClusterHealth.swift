@@ -51,6 +51,11 @@ struct ClusterHealth {
                 "Start the missing nodes, or lower min.insync.replicas of these topics.")
         }
         for member in members { judge(member, time: best["source"]?["time"]?.int ?? 0, hasLeader: leader != nil) }
+        if best["expiryHeld"]?.flag == true {
+            raise(
+                "yellow", "expiry-held", nil, "The queues and messages of the restored backup do not expire.",
+                "When the consumers have read what they need, run 'holdfast queue resume-expiry'.")
+        }
     }
 
     var document: Document { ["health": colour, "summary": summary, "alarms": alarms] }

@@ -203,6 +203,25 @@ def test_records_beyond_their_retention_can_be_kept(single, new_cluster, scratch
 
 
 @pytest.mark.slow
+def test_restored_messages_expire_only_on_the_operators_word(single, new_cluster, scratch):
+    with Client(single.leader().amqp_port) as client:
+        queue = client.queue()
+        # A message behind one without a time to live stays, until it reaches the head of the queue.
+        client.publish(queue, b"head")
+        client.publish(queue, b"kept", b"expired", expiration="1")
+    holdfast(single, "backup", "--to", scratch / "backup", "--admin", single.admin)
+    assert f"the queues {queue} and" in restore(single, scratch / "backup", scratch / "data")
+    new = restored(new_cluster, scratch / "backup", 1)
+    with Client(new.leader().amqp_port) as client:
+        assert [client.take(queue).body for _ in range(2)] == [b"head", b"kept"]
+        assert b"expiry-held" in new.leader().get("/api/v1/overview", 30)[1]
+        assert b"\nholdfast_expiry_held 1" in new.leader().get("/metrics", 30)[1]
+        assert "expire again" in holdfast(new, "queue", "resume-expiry", "--admin", new.admin)
+        assert client.ready(queue) == 0
+    assert b"\nholdfast_expiry_held 0" in new.leader().get("/metrics", 30)[1]
+
+
+@pytest.mark.slow
 def test_the_best_survivor_becomes_a_cluster_that_grows_again(new_cluster, scratch):
     cluster = new_cluster(nodes=4, **SMALL)
     create_topic(ports(cluster), "t", 1)
