@@ -11,6 +11,11 @@ extension Broker {
         return state.perform(command, &changes)
     }
 
+    /// Lets the next batch of each producer have any sequence, because batches of the partition are lost.
+    package mutating func forgetProducers(of key: PartitionKey) {
+        _ = state.directory.update(key) { $0.producers = ProducerTable() }
+    }
+
     /// Sets `retention.ms` of all topics to -1, so that no record is deleted because of its age.
     package mutating func keepOldRecords() {
         let (index, defaults) = (appliedIndex, configs.topicDefaults)

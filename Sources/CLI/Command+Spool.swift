@@ -23,6 +23,7 @@ extension Command {
             Flag("amqp-listen", "HOST:PORT", "address for RabbitMQ publishers, on loopback", default: "127.0.0.1:5772"),
             Flag("amqp-vhosts", "NAME;...", "virtual hosts that RabbitMQ clients may open", default: "/"),
             Flag("accept-cluster", "UUID", "deliver to this cluster, although the spool has delivered to another"),
+            NewDirectory.giveUpFlag,
             Flag("admin-listen", "HOST:PORT", "address for /metrics and 'holdfast spool status'", default: spoolAdmin),
             Flag("log-level", "debug|info|warn|error", "least severe log line that is printed", default: "info"),
         ] + Flag.spoolCluster,
@@ -41,7 +42,8 @@ extension Command {
             """
     ) { arguments throws(CommandFailure) in
         let settings = try spoolSettings(arguments)
-        let node = try spoolNode(arguments, settings)
+        var node = try spoolNode(arguments, settings)
+        node.givesUpDamage = arguments.has("give-up-damaged")
         do {
             // A forwarder's thread may still run, so the process must end without exit handlers.
             endProcess(code: try Spool(node, settings).run())

@@ -25,6 +25,13 @@ extension LogEntry {
 
     /// Decodes an entry and verifies its checksums. The caller checks with `continues(_:)` that it fits the log.
     package static func decodeWire(from reader: inout ByteReader) throws(DecodeError) -> LogEntry {
+        let found = try findWire(from: &reader)
+        guard found.isIntact else { throw .badValue("entry payload checksum", Int64(found.entry.payloadChecksum)) }
+        return found.entry
+    }
+
+    /// Like `decodeWire`, but also returns an entry whose payload is damaged.
+    package static func findWire(from reader: inout ByteReader) throws(DecodeError) -> FoundEntry {
         let header = try reader.bytes(wireHeaderSize)
         var fields = ByteReader(header)
         let index = try fields.uint64()
@@ -43,11 +50,9 @@ extension LogEntry {
         }
         guard length <= UInt32(maximumPayload) else { throw .badValue("entry payload length", Int64(length)) }
         let payload = try reader.bytes(Int(length))
-        guard checksum == CRC32C.checksum(payload) else {
-            throw .badValue("entry payload checksum", Int64(checksum))
-        }
-        return LogEntry(
+        let entry = LogEntry(
             index: index, term: term, kind: kind, timestamp: timestamp, payload: length == 0 ? [] : [payload],
             payloadLength: Int(length), payloadChecksum: checksum, chain: chain)
+        return FoundEntry(entry, isIntact: checksum == CRC32C.checksum(payload))
     }
 }

@@ -45,6 +45,45 @@ package struct LogReplay {
         return entry
     }
 
+    /// Like `next`, but returns what is left of a damaged entry. `term` guesses the term of an entry without a header.
+    package mutating func find(term: (UInt64) -> UInt64) throws(LogStoreError) -> FoundEntry? {
+        do {
+            return try next().map { FoundEntry($0, isIntact: true) }
+        } catch {
+            guard case .damaged = error else { throw error }
+        }
+        let (index, segment, disk) = (nextIndex, segments[position], disk)
+        let slots = (loaded ?? segment.slots).dropFirst(Int(index - segment.first)).prefix(2)
+        nextIndex += 1
+        let guess = term(index)
+        return try onDisk { () throws(DiskFailure) in
+            var window = try FileWindow(disk, segment.file, windowSize: EntryHeader.size)
+            return try Self.remains(of: index, term: guess, at: Array(slots), in: &window)
+        }
+    }
+
+    /// `slots` are those of the entry and of the next one, whose header repeats length and checksum of the payload.
+    private static func remains(
+        of index: UInt64, term: UInt64, at slots: [EntrySlot], in window: inout FileWindow
+    ) throws(DiskFailure) -> FoundEntry {
+        for slot in slots where slot.isPlaced {
+            guard let bytes = try window.bytes(at: slot.headerOffset, count: EntryHeader.size),
+                let header = EntryHeader.decode(bytes), header.chain == slot.chain
+            else { continue }
+            let start = slot.headerOffset + UInt64(EntryHeader.size)
+            if header.index == index {
+                let payload = try window.bytes(at: start, count: header.payloadLength) ?? .empty
+                return FoundEntry(LogEntry(header, payload: payload), isIntact: false)
+            }
+            let (known, span) = (header.previous, EntryHeader.span(payloadLength: header.previous.payloadLength))
+            guard known.isKnown, span <= start,
+                let payload = try window.bytes(at: start - span, count: known.payloadLength)
+            else { continue }
+            return FoundEntry(headless: index, term: term, payload: payload, checksum: known.payloadChecksum)
+        }
+        return FoundEntry(headless: index, term: term)
+    }
+
     private mutating func readEntry(
         _ slot: EntrySlot, of segment: Segment, index: UInt64
     ) throws(DiskFailure) -> LogEntry? {

@@ -67,7 +67,7 @@ package enum RecordBatch {
         return header
     }
 
-    static func checksum(of slice: ByteSlice, _ header: RecordBatchHeader) -> UInt32 {
+    package static func checksum(of slice: ByteSlice, _ header: RecordBatchHeader) -> UInt32 {
         let from = RecordBatchHeader.checksummedFrom
         return CRC32C.checksum(slice.slice(from, header.totalLength - from))
     }

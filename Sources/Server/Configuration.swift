@@ -53,6 +53,8 @@ package struct Configuration: Sendable {
     package var firstBrokerID: Int
     /// Largest size of the log in bytes, if this node is the store of a spool; otherwise nil.
     var spoolBytes: Int?
+    /// Whether a spool leaves out damaged records that it has not delivered.
+    package var givesUpDamage = false
     package var access: AccessConfiguration
 
     package init(_ values: SettingValues) throws(ConfigurationError) {

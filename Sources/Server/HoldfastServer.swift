@@ -72,6 +72,7 @@ package final class HoldfastServer {
         self.disk = disk
         queue = try Self.system { () throws(SystemError) in try SystemDiskQueue(loop: parts, disk: disk) }
         queue.onDeletionFailed = { [logger] in logger.warning("a file stays until the next start", ["error": "\($0)"]) }
+        try Self.finishMending(disk, configuration, logger)
         let identity = try Self.identity(disk, configuration, logger)
         let key = try configuration.readKey()
         if key == nil {
@@ -211,7 +212,7 @@ extension HoldfastServer {
     /// Ends the process at once after a fault of the node, because the node's answers can no longer be trusted. If a
     /// new start cures the fault, the process starts again.
     private func stop(_ fault: NodeFault) {
-        if fault.isCuredByStart {
+        if fault.isCuredByStart || markDamage(fault) {
             if stoppingSince != nil {
                 logger.info("stopped; the next start cures the fault", ["fault": fault.description])
                 endProcess(code: 0)
@@ -300,6 +301,7 @@ extension HoldfastServer {
             }
             return opened.node
         } catch {
+            if case .unreadableEntry = error { try mend(environment.disk, configuration, logger) }
             throw .node(error, data: configuration.data)
         }
     }

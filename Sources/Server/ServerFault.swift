@@ -8,6 +8,8 @@ package enum ServerFault: Error, CustomStringConvertible {
     /// Fault of the node, and its data directory: the fault names only paths relative to this directory.
     case node(NodeFault, data: String)
     case configuration(ConfigurationError)
+    /// Reason why a node without peers cannot get past damage in its log.
+    case damage(String)
 
     package var description: String {
         switch self {
@@ -18,6 +20,7 @@ package enum ServerFault: Error, CustomStringConvertible {
         case .disk(let failure): "\(failure)"
         case .node(let fault, let data): "\(data): \(fault)"
         case .configuration(let error): "\(error)"
+        case .damage(let reason): reason
         }
     }
 }

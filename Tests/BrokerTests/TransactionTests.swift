@@ -59,6 +59,22 @@ struct TransactionTests {
         #expect(leader.broker.transaction(named: "x")?.phase == .committed)
     }
 
+    /// Each byte of an entry with two markers is damaged in turn.
+    @Test func aDamagedMarkerIsMadeAgainAndOtherDamageIsNeverAccepted() throws {
+        var (leader, topic, producer) = try begin()
+        _ = try leader.run(add([key(topic, 0), key(topic, 1)], producer))
+        try leader.end("x", commits: true)
+        let payload = try #require(leader.pending.last).payload
+        let intact = payload.withUnsafeBytes { Array($0) }
+        let mended = intact.indices.compactMap { place in
+            var bytes = intact
+            bytes[place] ^= 0x10
+            return DamagedCommand.mend(ByteSlice(bytes), checksum: CRC32C.checksum(payload))
+        }
+        #expect(mended.count == 2 * (RecordBatch.markerBytes - 21), "the bytes that a batch's checksum covers")
+        #expect(mended.allSatisfy { $0.payload == payload && $0.lost.isEmpty })
+    }
+
     @Test func theMarkerIsABatchOfOneRecord() throws {
         for commits in [true, false] {
             let bytes = RecordBatch.marker(

@@ -132,6 +132,17 @@ import Testing
         }
     }
 
+    /// The damaged byte is in the header of an entry, in its table, or in its record. Nil: the file is missing.
+    @Test(arguments: [10, 60, 1_000, nil]) func aDamagedBackupLosesOnlyTheNamedRecord(byte: Int?) throws {
+        let (manifest, disk) = (try begin(), SimulatedDisk(seed: 2))
+        try copy(manifest, to: disk)
+        let name = BackupPart.name(manifest.last.index - 2)
+        if let byte { disk.flip(name, byte: byte, mask: 1) } else { disk.lose(name) }
+        #expect(throws: BackupError.self) { try BackupFiles(disk).verify() }
+        #expect(try BackupFiles(disk).image().damage.losses == ["lost: offset 9 of topic t, partition 0"])
+        #expect(try restoreAndRead(disk) == values.filter { $0 != values[9] })
+    }
+
     @Test func aLossOfPowerAtAnyStepOfARecoveryLosesNothing() throws {
         var outcomes: Set<String> = []
         for calls in 1... {

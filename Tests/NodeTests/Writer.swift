@@ -28,7 +28,7 @@ final class Writer: ProposalWaiter {
         topic = other.topic
     }
 
-    private func createTopic() throws {
+    func createTopic() throws {
         created = nil
         let command = Command.topics(.create(
             name: name, id: TopicID(high: name.utf8.reduce(0) { $0 + UInt64($1) }, low: UInt64(topic) + 1),
@@ -115,7 +115,11 @@ final class Writer: ProposalWaiter {
             var bytes: ByteSlice?
             replica.read(range) { bytes = $0 }
             cluster.settle()
-            for batch in try RecordBatch.split(try #require(bytes)) {
+            var rest = try #require(bytes)
+            while !rest.isEmpty {
+                let batch = rest.slice(0, try RecordBatch.framedHeader(rest).totalLength)
+                rest = rest.dropFirst(batch.count)
+                try RecordBatch.validateStored(batch)
                 for record in try RecordBatch.allRecords(of: batch) { values.append(record.value?.text ?? "") }
             }
         }

@@ -30,6 +30,27 @@ extension Broker {
         directory.topics.lazy.compactMap { topic in topic.partitions.lazy.compactMap(\.lowestLiveIndex).min() }.min()
     }
 
+    /// Records that may be stored in one of the log entries `indexes`, which ascend. Each result names the entries that
+    /// have its batches. The results of a partition ascend.
+    package func records(near indexes: [UInt64]) -> [(records: PartitionOffsets, entries: ClosedRange<UInt64>)] {
+        var found: [(records: PartitionOffsets, entries: ClosedRange<UInt64>)] = []
+        for topic in directory.topics {
+            for (number, partition) in topic.partitions.enumerated() {
+                let key = PartitionKey(topic: topic.number, partition: UInt32(number))
+                var next = partition.logStartOffset
+                partition.forEachPiece { piece in
+                    let (start, place) = (max(next, piece.baseOffset), indexes.lowerBound { $0 < piece.firstIndex })
+                    next = max(start, piece.endOffset)
+                    if start < next, place < indexes.count, indexes[place] <= piece.lastIndex {
+                        found.append((PartitionOffsets(key, start..<next), piece.firstIndex...piece.lastIndex))
+                    }
+                    return true
+                }
+            }
+        }
+        return found
+    }
+
     /// Removes index rows (`PartitionIndex`) for log entries up to `index` from memory. They must be on disk.
     /// A partition with more than `maximumFences` merges some of them; the least value is 4.
     package mutating func seal(through index: UInt64, maximumFences: Int = .max) {

@@ -67,7 +67,8 @@ package struct SegmentRows: Sendable {
 }
 
 extension Command {
-    fileprivate var rows: [ProduceItem] {
+    /// Rows of the batches that the command appends to partitions.
+    package var rows: [ProduceItem] {
         switch self {
         case .records(.produce(let table)): table.items
         case .transactions(.end(let end)): end.table.items

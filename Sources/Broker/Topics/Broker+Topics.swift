@@ -1,5 +1,7 @@
 /// A `Topic` shares memory with the broker. Release it before `apply`; otherwise a change of the topic must copy it.
 extension Broker {
+    /// Number that the next new topic or queue gets.
+    package var nextTopicNumber: UInt32 { directory.nextNumber }
     package func topic(named name: String) -> Topic? { topicNumber(named: name).flatMap(topic(number:)) }
     package func topic(id: TopicID) -> Topic? { topicNumber(id: id).flatMap(topic(number:)) }
     package func topic(number: UInt32) -> Topic? { directory.slot(number).map { directory.topics[$0] } }

@@ -14,7 +14,7 @@ extension Command {
             Flag("data", "DIR", "data directory of the surviving node, which must be stopped", need: .required),
             Flag(switch: "accept-loss", "recover; without this flag, only print what may be lost"),
             Flag("to", "DIR", "write the new cluster into this empty directory, and keep --data as it is"),
-            NewDirectory.segmentFlag,
+            NewDirectory.giveUpFlag, NewDirectory.segmentFlag,
         ] + Flag.adminCluster,
         details: """
             Use this only if half of the voters or more are gone for good. Acknowledged records may be lost.
@@ -24,6 +24,9 @@ extension Command {
               3. Run it again with --accept-loss. The log is copied, so the disk needs room for it.
               4. Stop the other survivors, and start this node as before. It is now a cluster of one, with a new id.
               5. Add empty nodes with 'holdfast format --join' and 'holdfast cluster add'.
+
+            The command names damaged records, and leaves them out only with --give-up-damaged. That also helps a
+            cluster of one node that does not start because of damage.
 
             If the command is interrupted, run it again. The exit code is 0 only if the node was recovered.
             """
@@ -66,6 +69,8 @@ extension Command {
         let survivor = try Survivor(disk, settings: directory.settings, entropy: entropy)
         try requireBest(survivor, key: key, arguments)
         try Output.printAll(losses(survivor.image.state))
+        try NewDirectory.judge(
+            survivor.image.damage, arguments, advice: "If another node is left, run both: they repair each other")
         guard arguments.has("accept-loss") else {
             throw CommandFailure.failed("nothing was changed; add --accept-loss to recover from this node")
         }
@@ -91,6 +96,7 @@ extension Command {
     private static func requireBest(_ survivor: Survivor, key: ClusterKey?, _ arguments: Arguments) throws {
         let own = survivor.identity
         let voters = survivor.voters.filter { $0 != own.node.rawValue }
+        if voters.isEmpty, survivor.isDamaged { return }
         if voters.isEmpty { throw BackupError("node \(own.node) is alone in cluster \(own.cluster); start it") }
         let choice = try ClusterChoice(arguments, .admin)
         let addresses = try choice.addresses()

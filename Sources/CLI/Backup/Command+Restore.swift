@@ -19,7 +19,7 @@ extension Command {
             Flag("key-file", "FILE", "cluster key to copy: cluster.key of the first new node [HOLDFAST_KEY_FILE]"),
             Flag("cluster-id", "UUID", "id of the new cluster [computed from the backup and the flags]"),
             Flag(switch: "keep-records", "set retention.ms of all topics to -1, so that old records stay"),
-            NewDirectory.segmentFlag,
+            NewDirectory.giveUpFlag, NewDirectory.segmentFlag,
         ],
         details: """
             Run this instead of 'holdfast format', once for each node, with the same backup, --peers and --keep-records.
@@ -36,10 +36,13 @@ extension Command {
         let backup = try working(on: source) {
             try BackupFiles(try SystemDisk(root: source, creating: false, exclusive: false))
         }
+        Progress.show("checking \(source)")
         var image = try working(on: source, backup.image)
+        try NewDirectory.judge(image.damage, arguments, advice: "Another copy of the backup may be intact")
         if arguments.has("keep-records") { image.state.keepOldRecords() }
         let held = image.state.holdExpiry()
-        let cluster = try newCluster(arguments, from: backup.manifest, changes: image.state.hold ?? "")
+        let changes = (image.state.hold ?? "") + image.damage.lines.joined()
+        let cluster = try newCluster(arguments, from: backup.manifest, changes: changes)
         let (identity, peers) = try identity(arguments, cluster: cluster)
         let origin = try working(on: "\(source) to \(path)") {
             let disk = try SystemDisk(root: path)

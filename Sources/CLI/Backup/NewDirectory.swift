@@ -7,6 +7,7 @@ import SystemIO
 /// Steps that `holdfast restore` and `holdfast recover` share when they write the data directory of a new cluster.
 struct NewDirectory {
     static let segmentFlag = Flag("segment-bytes", "BYTES", "size of the log files", default: "134217728")
+    static let giveUpFlag = Flag(switch: "give-up-damaged", "leave out damaged records, and keep all others")
 
     let settings: LogStoreSettings
 
@@ -28,6 +29,15 @@ struct NewDirectory {
         {
             throw CommandFailure.failed("\(disk.root) holds a node or a backup already; choose an empty directory")
         }
+    }
+
+    /// Prints what is damaged. Throws if something is lost, unless the operator gives it up.
+    /// `advice` names another way.
+    static func judge(_ damage: LogDamage, _ arguments: Arguments, advice: String) throws(CommandFailure) {
+        Progress.show(nil)
+        for line in damage.lines { Console.error(line) }
+        if damage.isHarmless || arguments.has("give-up-damaged") { return }
+        throw .failed("nothing was changed; add --give-up-damaged to go on without the lost data. \(advice)")
     }
 
     func write(_ image: ClusterImage, to disk: SystemDisk, as identity: NodeIdentity) throws {

@@ -21,14 +21,23 @@ package struct BackupFiles {
     /// Reads every file, and throws at the first problem.
     package func verify() throws {
         _ = try encodedState()
-        try forEachEntry { _ in }
+        try forEachEntry { found in
+            guard found.isIntact else {
+                throw BackupError("the backup is damaged: entry \(found.entry.index) is missing or wrong")
+            }
+        }
     }
 
+    /// Reads every file. Damaged and missing entries are in the image's `damage`; other problems are thrown.
     package func image() throws -> ClusterImage {
-        ClusterImage(
-            state: try Broker(snapshot: try encodedState()), configuration: manifest.configuration,
-            first: manifest.first, last: manifest.last.index, term: manifest.last.term,
-            forEachEntry: { try forEachEntry($0) })
+        let last = manifest.last
+        let source: MendedLog.Source = { first, body in
+            if first <= last.index { try forEachEntry { if $0.entry.index >= first { try body($0) } } }
+        }
+        let state = try Broker(snapshot: try encodedState())
+        return ClusterImage(
+            try MendedLog(source, from: manifest.first, snapshot: state, at: last.index),
+            configuration: manifest.configuration, oldest: manifest.first, last: last.index, term: last.term)
     }
 
     private func encodedState() throws -> ByteSlice {
@@ -40,32 +49,35 @@ package struct BackupFiles {
     }
 
     /// Passes on all entries in order. They are proven to lead to the state only when the call returns.
-    private func forEachEntry(_ body: (LogEntry) throws -> Void) throws {
+    private func forEachEntry(_ body: (FoundEntry) throws -> Void) throws {
         var next = manifest.first
         var previous: LogEntry?
-        for first in try disk.list("").compactMap({ BackupPart.first(ofFile: $0.name) }) where first <= next {
-            for entry in try entries(from: first) where entry.index == next && next <= manifest.last.index {
-                guard previous.map({ entry.continues($0.chain) }) ?? true,
+        func skip(to end: UInt64) throws {
+            for index in next..<end { try body(FoundEntry(headless: index, term: previous?.term ?? 1)) }
+        }
+        for name in try disk.list("").map(\.name) where BackupPart.first(ofFile: name) != nil {
+            for found in BackupPart.find(in: try remains(of: name)) {
+                let entry = found.entry
+                guard entry.index >= next, entry.index <= manifest.last.index else { continue }
+                guard previous.map({ entry.index > next || entry.continues($0.chain) }) ?? true,
                     entry.term >= previous?.term ?? 1, entry.term <= manifest.last.term,
                     entry.index < manifest.last.index || entry.chain == manifest.last.chain
                 else {
                     throw BackupError(
-                        "the backup is damaged: entry \(next) in \(BackupPart.name(first)) belongs to another history")
+                        "the backup is damaged: entry \(entry.index) in \(name) belongs to another history")
                 }
-                try body(entry)
-                previous = entry
-                next += 1
+                try skip(to: entry.index)
+                try body(found)
+                (previous, next) = (entry, entry.index + 1)
             }
         }
-        guard next > manifest.last.index else { throw BackupError("the backup is damaged: entry \(next) is missing") }
+        try skip(to: manifest.last.index + 1)
     }
 
-    private func entries(from first: UInt64) throws -> [LogEntry] {
-        do {
-            return try BackupPart.decode(try disk.wholeFile(BackupPart.name(first)), first: first)
-        } catch let error as DecodeError {
-            throw BackupError("the backup is damaged: \(BackupPart.name(first)): \(error)")
-        }
+    private func remains(of name: String) throws(DiskFailure) -> ByteSlice {
+        let file = try disk.open(name, .readOnly)
+        defer { disk.close(file) }
+        return try disk.salvage(file, offset: 0, count: Int(try disk.size(file))).bytes
     }
 }
 

@@ -23,6 +23,22 @@ package enum BackupPart {
         return writer.finish()
     }
 
+    /// All entries with an intact header. After a damaged header, the next one is searched byte by byte. The caller
+    /// checks the chain checksums, because a record may look like an entry.
+    static func find(in bytes: ByteSlice) -> [FoundEntry] {
+        var (rest, entries) = (bytes, [FoundEntry]())
+        while rest.count >= LogEntry.wireHeaderSize {
+            var reader = ByteReader(rest)
+            do {
+                entries.append(try LogEntry.findWire(from: &reader))
+                rest = rest.dropFirst(reader.position)
+            } catch {
+                rest = rest.dropFirst(1)
+            }
+        }
+        return entries
+    }
+
     /// Decodes one or more entries, and checks their checksums and indexes.
     package static func decode(_ bytes: ByteSlice, first: UInt64) throws(DecodeError) -> [LogEntry] {
         var reader = ByteReader(bytes)

@@ -15,6 +15,8 @@ package struct ClusterImage {
     private static let draftDirectory = "new-log"
     /// File with the new identity. It exists from when the new log is complete until the log is in its place.
     static let draftIdentity = "new-identity"
+    /// Empty file that a node without peers leaves when it finds damage. Its next start writes the log anew.
+    package static let damageMarker = "damage-found"
 
     package var state: Broker
     let configuration: GroupConfiguration
@@ -22,8 +24,16 @@ package struct ClusterImage {
     package let last: UInt64
     /// Term of entry `last`.
     let term: UInt64
-    /// Passes on the entries `first ... last`.
-    let forEachEntry: ((LogEntry) throws -> Void) throws -> Void
+    private let entries: MendedLog
+
+    /// Damaged entries are left out of the new log. The caller decides whether that is acceptable.
+    package var damage: LogDamage { entries.damage }
+
+    /// `entries` has all from `oldest` to `last`. Those before the first one with needed records are left out.
+    init(_ entries: MendedLog, configuration: GroupConfiguration, oldest: UInt64, last: UInt64, term: UInt64) {
+        (self.entries, state, self.configuration) = (entries, entries.state, configuration)
+        (first, self.last, self.term) = (max(entries.state.lowestLiveIndex ?? last + 1, oldest), last, term)
+    }
 
     /// Makes `disk` the data directory of a founder of a new cluster, and replaces the log and identity that it has.
     /// After a crash, the directory is the old node, the new node, or one that `finishInterrupted` makes the new node.
@@ -32,7 +42,7 @@ package struct ClusterImage {
         on disk: any Disk, as identity: NodeIdentity, settings: LogStoreSettings, entropy: any Entropy,
         progress: (UInt64) -> Void = { _ in }
     ) throws {
-        try disk.removeDurably([Self.draftIdentity, Self.draftDirectory])
+        try disk.removeDurably([Self.draftIdentity, Self.draftDirectory, Self.damageMarker])
         do {
             try writeLog(on: disk, identity, settings, entropy, progress)
         } catch {
@@ -69,7 +79,8 @@ package struct ClusterImage {
 
     /// First configuration of the new cluster. Everything but the members continues that of the old cluster.
     private func configuration(of founders: Membership) -> GroupConfiguration {
-        GroupConfiguration(membership: founders, level: configuration.level)
+        // A damaged configuration may have raised the level.
+        GroupConfiguration(membership: founders, level: damage.isEmpty ? configuration.level : state.level)
     }
 
     private func writeLog(
@@ -81,7 +92,7 @@ package struct ClusterImage {
         var log = try OfflineLog(
             disk, directory: Self.draftDirectory, after: base, term: term + Self.skippedTerms, settings: settings,
             entropy: entropy.next)
-        try forEachEntry { entry in
+        try entries.forEachEntry(from: first) { entry in
             let (kind, payload) = entry.kind.isCommand ? (EntryKind.command, entry.payload) : (.noop, [])
             try log.append(kind, term: entry.term, timestamp: entry.timestamp, payload: payload)
             progress(entry.index)

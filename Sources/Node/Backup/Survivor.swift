@@ -3,50 +3,39 @@ import LogStore
 import Ports
 import Raft
 
-/// The data of a stopped node whose cluster has lost its majority.
+/// The data of a stopped node whose cluster has lost its majority, or that is damaged and has no peers.
 package struct Survivor {
     package let identity: NodeIdentity
     /// Everything in the log. Entries that this node does not know as committed may have been acknowledged, too.
     package let image: ClusterImage
+    /// Whether damage was found, also in entries that are older than all in `image`.
+    package let isDamaged: Bool
 
     package var lastTerm: UInt64 { image.term }
     package var voters: [MemberID] { image.configuration.membership.voters }
+    /// Whether no other node has a copy of the log.
+    package var isAlone: Bool { image.configuration.membership == Membership(voters: [identity.node.rawValue]) }
 
-    /// Opens the log as a start of the node does, and applies all its entries in memory. Blocks.
-    package init(_ disk: any Disk, settings: LogStoreSettings, entropy: any Entropy) throws {
+    /// Opens the log as a start of the node does, checks all needed entries, and applies them in memory. Blocks.
+    /// `mayLoseEnd`: whether the log is opened even if the disk cannot read its end.
+    package init(_ disk: any Disk, settings: LogStoreSettings, entropy: any Entropy, mayLoseEnd: Bool = true) throws {
         identity = try Node.readIdentity(disk).identity
         let (log, recovered) = try LogStore.open(
-            disk, directory: Node.groupDirectory, settings: settings, entropy: entropy.next, formats: .broker)
+            disk, directory: Node.groupDirectory, settings: settings, entropy: entropy.next, formats: .broker,
+            mayLoseEnd: { _ in mayLoseEnd })
         if let missing = recovered.missingState { throw missing }
         let restored = try Node.restore(log, recovered, disk, NodeSettings(), identity)
         guard log.lastIndex >= max(restored.appliedIndex, 1) else {
             throw BackupError("node \(identity.node) had not finished copying the log; use another node or a backup")
         }
-        var state = restored.broker
-        try Self.forEachEntry(of: log, from: restored.appliedIndex + 1) { entry in
-            if entry.kind == .configuration {
-                state.level = try GroupConfiguration(decoding: entry.payload).level ?? state.level
-            }
-            guard entry.kind.isCommand else { return }
-            var changes = BrokerChanges()
-            _ = try state.apply(
-                index: entry.index, term: entry.term, timestamp: entry.timestamp, payload: entry.payload[0],
-                changes: &changes)
+        let source: MendedLog.Source = { first, body in
+            var replay = log.replay(from: first)
+            while let found = try replay.find(term: { log.term(at: $0) ?? log.lastTerm }) { try body(found) }
         }
-        let first = log.firstLiveIndex(of: state, through: log.lastIndex)
+        let first = log.firstLiveIndex(of: restored.broker, through: restored.appliedIndex)
         image = ClusterImage(
-            state: state, configuration: restored.configurations.newest, first: first, last: log.lastIndex,
-            term: log.lastTerm, forEachEntry: { try Self.forEachEntry(of: log, from: first, $0) })
-    }
-
-    private static func forEachEntry(of log: LogStore, from first: UInt64, _ body: (LogEntry) throws -> Void) throws {
-        var replay = log.replay(from: first)
-        do {
-            while let entry = try replay.next() { try body(entry) }
-        } catch LogStoreError.damaged(let path, let index) {
-            throw BackupError(
-                "entry \(index) in \(path) is damaged. If another node is left, run both until they have repaired it; "
-                    + "otherwise restore a backup")
-        }
+            try MendedLog(source, from: first, snapshot: restored.broker, at: restored.appliedIndex),
+            configuration: restored.configurations.newest, oldest: first, last: log.lastIndex, term: log.lastTerm)
+        isDamaged = !image.damage.isEmpty || !recovered.damaged.isEmpty
     }
 }

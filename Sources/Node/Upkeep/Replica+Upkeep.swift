@@ -22,6 +22,7 @@ struct Idleness {
 extension Replica {
     private static let retryMilliseconds = 10_000
     private static let releaseMilliseconds = 200
+    private static let spoolSnapshotMilliseconds = 60_000
 
     func tickUpkeep() {
         if isDue(every: Self.retryMilliseconds) {
@@ -31,6 +32,11 @@ extension Replica {
             backups.expire(at: ticks)
         }
         if isDue(every: settings.rewriteCheckMilliseconds) { deleteFirstSegment() }
+        // Nobody repairs the entries of a spool. A snapshot lets it do without those that it has delivered.
+        if settings.isSpool, isDue(every: Self.spoolSnapshotMilliseconds), log.newestSnapshot?.index != appliedIndex {
+            snapshots.hasten()
+            takeSnapshotIfDue()
+        }
         if isDue(every: Self.releaseMilliseconds) { releaseSlots() }
         let isIdle = idleness.tick(
             isWriting: !diskWork.isIdle, lastIndex: log.lastIndex, milliseconds: settings.tickMilliseconds)

@@ -20,6 +20,7 @@ final class SpoolFile: Sendable {
     /// record that it has delivered.
     static func prepare(_ path: String, segmentBytes: Int) throws {
         let disk = try SystemDisk(root: path)
+        try ClusterImage.finishInterrupted(on: disk)
         let names = try disk.list("").map(\.name)
         let isFormatted = names.contains { NodeIdentity.fileNames.contains($0) || $0 == Node.groupDirectory }
         if !names.contains(fileName) {

@@ -11,7 +11,7 @@ import confluent_kafka
 import pytest
 
 from amqp_client import Client, bodies
-from backups import SEGMENTS, SMALL, cluster_id, restore, restored
+from backups import SEGMENTS, SMALL, cluster_id, damage, restore, restored
 from clients import Kcat
 from commands import holdfast
 from keys import keyed_environment
@@ -151,6 +151,8 @@ def test_a_backup_continues_after_a_kill_and_after_the_loss_of_the_leader(three,
 
 @pytest.mark.slow
 def test_damaged_backups_and_used_directories_are_refused(single, scratch):
+    # The clock is confirmed first, so that each entry of the backup has a record.
+    wait_until(lambda: single.leader().status()["applied"] >= 4, 30, "the node to confirm its clock")
     write(single, 3)
     good, bad, data = scratch / "good", scratch / "bad", scratch / "data"
     holdfast(single, "backup", "--to", good, "--admin", single.admin)
@@ -219,6 +221,24 @@ def test_restored_messages_expire_only_on_the_operators_word(single, new_cluster
         assert "expire again" in holdfast(new, "queue", "resume-expiry", "--admin", new.admin)
         assert client.ready(queue) == 0
     assert b"\nholdfast_expiry_held 0" in new.leader().get("/metrics", 30)[1]
+
+
+@pytest.mark.slow
+def test_a_single_node_names_damaged_records_and_can_give_them_up(single):
+    node = single.nodes[0]
+    for value in (b"before", b"to be damaged", b"after"):
+        assert produce_to_leader(ports(single), "t", 0, batch([value]))[0] == 0
+    assert node.stop() == 0
+    damage(node.data, b"to be damaged")
+    node.start()
+    wait_until(lambda: "'holdfast recover' with --give-up-damaged" in node.log.read_text(), 30, "the refusal")
+    node.kill()
+    recover = ("recover", "--data", node.data, "--accept-loss", *SEGMENTS)
+    assert "lost: offset 1 of topic t, partition 0" in holdfast(single, *recover, code=1)
+    single.shape.cluster_id = cluster_id(holdfast(single, *recover, "--give-up-damaged"))
+    node.start()
+    single.wait_ready()
+    assert read(single) == [b"before", b"after"]
 
 
 @pytest.mark.slow

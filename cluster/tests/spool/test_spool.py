@@ -13,12 +13,12 @@ import pytest
 from confluent_kafka import KafkaError, TopicPartition
 
 from amqp_client import Client, bodies, refused
-from backups import restored
+from backups import damage, restored
 from certificates import SASL_SSL, TLSNode, make_certificates, secure_options
 from clients import CODECS
 from clusters import addresses
 from commands import allow, holdfast, run, tool
-from nodes import REPOSITORY, wait_until
+from nodes import REPOSITORY, Node, wait_until
 from spools import Spool
 from wire import Connection, batch, create_topic
 
@@ -250,6 +250,28 @@ def test_a_crash_between_the_commit_and_the_deletion_repeats_nothing_and_a_copy_
     with Client(cluster.nodes[0].amqp_port) as client:
         assert bodies(client.drain(queue)) == numbered(0, 10)
     assert one.log.read_text().count("another one has delivered under its name") == 2
+
+
+@pytest.mark.slow
+def test_damage_stops_the_spool_only_if_it_hits_a_waiting_record(cluster, topic, spool):
+    name, one = topic(), spool(cluster)
+    write(one, name, [b"delivered long ago"])
+    one.wait_empty()
+    restart(one, to=NOWHERE)
+    for value in (b"first", b"waits and is lost", b"last"):
+        write(one, name, [value])
+    # The background check finds this damage while the spool runs.
+    damage(one.data, b"delivered long ago")
+    wait_until(lambda: "written anew" in one.log.read_text(), SECONDS, "a new log")
+    one.wait_for(lambda figures: (figures["waiting"] or {}).get("records") == 3, "the spool to go on")
+    one.kill()
+    damage(one.data, b"waits and is lost")
+    Node.start(one)
+    wait_until(lambda: "once with --give-up-damaged" in one.log.read_text(), SECONDS, "the refusal")
+    assert f"lost: offset 2 of topic {name}, partition 0" in one.log.read_text()
+    restart(one, "--give-up-damaged", to=cluster.bootstrap)
+    one.wait_empty()
+    assert values(cluster, name) == [b"delivered long ago", b"first", b"last"]
 
 
 @pytest.mark.slow

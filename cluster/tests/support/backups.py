@@ -1,4 +1,4 @@
-"""Restores backups into new clusters."""
+"""Restores backups into new clusters, and damages logs."""
 
 import re
 
@@ -7,6 +7,14 @@ from commands import holdfast
 SEGMENTS = ("--segment-bytes", str(1 << 20))
 SMALL = {"format_options": SEGMENTS,
          "serve_options": (*SEGMENTS, "--max-request-bytes", str(1 << 20), "--cache-bytes", str(1 << 20))}
+
+
+def damage(data, text):
+    """Changes one byte of `text`, where it first occurs in the log of a data directory."""
+    path = next(path for path in sorted(data.rglob("*.log")) if text in path.read_bytes())
+    with open(path, "r+b") as file:
+        file.seek(path.read_bytes().find(text))
+        file.write(b"#")
 
 
 def restore(cluster, backup, data, *flags, node=1, code=0):

@@ -1,0 +1,94 @@
+import Bytes
+import Records
+
+/// Offsets of one partition.
+package struct PartitionOffsets: Equatable, Sendable {
+    package let key: PartitionKey
+    package let offsets: Range<Int64>
+
+    package init(_ key: PartitionKey, _ offsets: Range<Int64>) {
+        self.key = key
+        self.offsets = offsets
+    }
+}
+
+/// Makes payloads that take the place of damaged ones in a new log. Batches without records stand for the lost ones, so
+/// all other records keep their offsets.
+package enum DamagedCommand {
+    /// Replaces the damaged batches of `payload`, whose CRC-32C should be `checksum`. Returns nil if anything else is
+    /// damaged.
+    ///
+    /// A CRC is linear: damage changes the checksum of a batch by the same bits as the running checksum of the payload.
+    /// So these bits are taken out again. If the result is `checksum`, the command and all other batches are intact.
+    package static func mend(
+        _ payload: ByteSlice, checksum: UInt32
+    ) -> (payload: ByteSlice, lost: [PartitionOffsets])? {
+        guard case .success(let command) = Result(catching: { try Command.decode(payload) }),
+            let kind = ProduceTable.Kind(rawValue: payload[0]),
+            case .success(let (stored, tail)) = Result(catching: { try ProduceTable.decode(payload) })
+        else { return nil }
+        var (table, batches, lost) = (stored, ByteWriter(capacity: payload.count), [PartitionOffsets]())
+        var sum = CRC32C.checksum(payload.slice(0, table.prefixLength + tail.count))
+        for (row, item) in stored.items.enumerated() {
+            guard Int(item.position) + Int(item.length) <= payload.count else { return nil }
+            var rest = payload.slice(Int(item.position), Int(item.length))
+            let start = batches.count
+            while !rest.isEmpty {
+                guard case .success(let header) = Result(catching: { try RecordBatch.framedHeader(rest) }) else {
+                    return nil
+                }
+                let batch = rest.slice(0, header.totalLength)
+                rest = rest.dropFirst(header.totalLength)
+                let difference = RecordBatch.checksum(of: batch, header) ^ header.crc
+                sum = CRC32C.checksum(batch, continuing: sum) ^ difference
+                let end = rest.count >= 8 ? rest.int64(at: 0) : item.offsets.upperBound
+                guard header.baseOffset >= 0, header.baseOffset < end else { return nil }
+                if difference == 0 {
+                    batches.bytes(batch)
+                } else if case .transactions(.end(let transaction)) = command {
+                    batches.bytes(marker(item, commits: transaction.commits, epoch: header.partitionLeaderEpoch))
+                } else {
+                    batches.bytes(RecordBatch.empty(before: end))
+                    lost.append(PartitionOffsets(item.key, header.baseOffset..<end))
+                }
+            }
+            table.items[row].length = UInt32(batches.count - start)
+        }
+        guard sum == checksum else { return nil }
+        table.place(after: tail.count)
+        return (joined(table.encode(kind, tail: tail), batches.finish()), lost)
+    }
+
+    /// Payload that appends `gaps` without any record. Each gap has less than 2^32 offsets.
+    package static func filling(_ gaps: [PartitionOffsets]) -> ByteSlice {
+        var (table, batches) = (ProduceTable(items: []), ByteWriter())
+        for gap in gaps {
+            let batch = RecordBatch.empty(before: gap.offsets.upperBound)
+            batches.bytes(batch)
+            table.items.append(
+                ProduceItem(
+                    key: gap.key, baseOffset: gap.offsets.lowerBound, recordCount: UInt32(gap.offsets.count),
+                    position: 0, length: UInt32(batch.count), maxTimestamp: -1))
+        }
+        table.place(after: 0)
+        return joined(table.encode(), batches.finish())
+    }
+
+    /// The command has all that a marker says, so a damaged marker loses nothing.
+    private static func marker(_ item: ProduceItem, commits: Bool, epoch: Int32) -> ByteSlice {
+        RecordBatch.marker(
+            commits: commits, producerId: item.producerId, producerEpoch: item.producerEpoch,
+            baseOffset: item.baseOffset, leaderEpoch: epoch, timestamp: item.maxTimestamp)
+    }
+
+    private static func joined(_ command: ByteSlice, _ batches: ByteSlice) -> ByteSlice {
+        var writer = ByteWriter(capacity: command.count + batches.count)
+        writer.bytes(command)
+        writer.bytes(batches)
+        return writer.finish()
+    }
+}
+
+extension ProduceItem {
+    package var offsets: Range<Int64> { baseOffset..<baseOffset + Int64(recordCount) }
+}

@@ -1,0 +1,105 @@
+import Broker
+import Bytes
+
+/// Finds the offsets that lost entries had, from the gaps between the rows of the other entries.
+struct GapSearch {
+    private struct Gap {
+        let key: PartitionKey
+        /// Nil if no earlier row of the partition is left.
+        let start: Int64?
+        let end: Int64
+        /// Lost entries between the rows on both sides; never empty.
+        let entries: ArraySlice<UInt64>
+    }
+
+    /// Offsets that the snapshot locates in `entries`, and that no intact entry among these has had so far.
+    private struct Unseen {
+        let entries: ClosedRange<UInt64>
+        var offsets = OffsetRanges()
+    }
+
+    private let lost: [UInt64]
+    private let snapshot: Broker
+    private let snapshotIndex: UInt64
+    private var isPastSnapshot = false
+    /// End of each partition's last row so far, and the entry with that row.
+    private var ends: [PartitionKey: (offset: Int64, index: UInt64)] = [:]
+    private var unseen: [PartitionKey: [Unseen]] = [:]
+    private var gaps: [Gap] = []
+
+    /// `lost` are log indexes, ascending. `snapshot` is the state after entry `index`.
+    init(lost: [UInt64], snapshot: Broker, at index: UInt64) {
+        (self.lost, self.snapshot, snapshotIndex) = (lost, snapshot, index)
+        for (records, entries) in snapshot.records(near: lost) {
+            var span = Unseen(entries: entries)
+            span.offsets.insert(records.offsets)
+            unseen[records.key, default: []].append(span)
+        }
+    }
+
+    /// Takes the next command that is not lost.
+    mutating func add(_ command: Command, at index: UInt64) {
+        if index > snapshotIndex { passSnapshot() }
+        for row in command.rows { note(row.key, row.offsets, at: index) }
+        var rows = command.rows
+        if case .records(.replace(let replacement)) = command { rows = replacement.table.items }
+        for row in rows {
+            let places = unseen[row.key]?.enumerated().filter { $0.element.entries.contains(index) }.map(\.offset)
+            for place in places ?? [] {
+                unseen[row.key]?[place].offsets.remove(row.offsets)
+            }
+        }
+    }
+
+    /// The end offsets in the snapshot count like rows.
+    private mutating func passSnapshot() {
+        if isPastSnapshot { return }
+        for topic in snapshot.topics {
+            for (number, partition) in topic.partitions.enumerated() {
+                let key = PartitionKey(topic: topic.number, partition: UInt32(number))
+                note(key, partition.endOffset..<partition.endOffset, at: snapshotIndex)
+            }
+        }
+        isPastSnapshot = true
+    }
+
+    private mutating func note(_ key: PartitionKey, _ offsets: Range<Int64>, at index: UInt64) {
+        let before = ends[key] ?? (isPastSnapshot ? (0, snapshotIndex) : nil)
+        ends[key] = (max(offsets.upperBound, before?.offset ?? 0), index)
+        let entries = lost[lost.lowerBound { $0 <= before?.index ?? 0 }..<lost.lowerBound { $0 <= index }]
+        guard !entries.isEmpty, before?.offset ?? 0 < offsets.lowerBound else { return }
+        gaps.append(Gap(key: key, start: before?.offset, end: offsets.lowerBound, entries: entries))
+    }
+
+    /// The offsets of each lost entry. Throws if one has not appended its batches, but has moved or compacted them.
+    mutating func finish() throws(BackupError) -> [UInt64: [PartitionOffsets]] {
+        passSnapshot()
+        var found: [UInt64: [PartitionOffsets]] = [:]
+        for gap in gaps {
+            var (next, entry) = (gap.start, gap.entries[gap.entries.endIndex - 1])
+            // Records that are still needed must be in an entry in which the snapshot looks for them.
+            for (place, span) in (unseen[gap.key] ?? []).enumerated() {
+                guard let holder = gap.entries.first(where: span.entries.contains) else { continue }
+                for range in span.offsets.ranges where range.lowerBound >= next ?? 0 && range.upperBound <= gap.end {
+                    if gap.start == nil, range.lowerBound != next ?? range.lowerBound { throw Self.moved(holder) }
+                    let offsets = (next ?? range.lowerBound)..<range.upperBound
+                    found[holder, default: []].append(PartitionOffsets(gap.key, offsets))
+                    unseen[gap.key]?[place].offsets.remove(range)
+                    (next, entry) = (range.upperBound, holder)
+                }
+            }
+            guard let next, next < gap.end else { continue }
+            guard gap.start != nil else { throw Self.moved(entry) }
+            found[entry, default: []].append(PartitionOffsets(gap.key, next..<gap.end))
+        }
+        let left = unseen.values.joined().filter { !$0.offsets.isEmpty }
+        if let entry = lost.first(where: { index in left.contains { $0.entries.contains(index) } }) {
+            throw Self.moved(entry)
+        }
+        return found
+    }
+
+    private static func moved(_ entry: UInt64) -> BackupError {
+        BackupError("entry \(entry) is too damaged to be left out: it had moved or compacted records")
+    }
+}

@@ -1,0 +1,35 @@
+import Broker
+
+/// Damage in a log or a backup, and what a new cluster that is made from it lacks.
+package struct LogDamage {
+    /// Log indexes of all damaged entries that were read.
+    var entries = OffsetRanges()
+    /// Damaged entries whose commands are lost, and whose effects no snapshot has.
+    var unknown = OffsetRanges()
+    /// One sentence for each range of lost records, and for each topic that has lost its name.
+    var losses: [String] = []
+
+    package var isEmpty: Bool { entries.isEmpty }
+    /// Whether nobody needs the damaged data any more.
+    package var isHarmless: Bool { unknown.isEmpty && losses.isEmpty }
+
+    /// Report for the operator; empty without damage.
+    package var lines: [String] {
+        if isEmpty { return [] }
+        let heading = "damaged: " + Self.words(entries.ranges, "entry", "entries")
+        if isHarmless { return [heading + "; nothing in there is needed any more"] }
+        if unknown.isEmpty { return [heading] + losses }
+        return [heading] + losses + [
+            "lost: the unknown contents of \(Self.words(unknown.ranges, "entry", "entries")). These may be the last "
+                + "records of a partition, acks, offsets of groups, settings, rights, or the end of a transaction. If "
+                + "a topic was created there, the next new topic may have its records"
+        ]
+    }
+
+    /// For example "offset 7", or "offsets 3 to 5, 9". Names at most 50 ranges.
+    static func words(_ ranges: [Range<Int64>], _ one: String, _ many: String) -> String {
+        let named = ranges.prefix(50).map { "\($0.lowerBound)" + ($0.count > 1 ? " to \($0.upperBound - 1)" : "") }
+        let more = ranges.count > 50 ? " and \(ranges.count - 50) more ranges" : ""
+        return "\(ranges.count == 1 && ranges[0].count == 1 ? one : many) \(named.joined(separator: ", "))\(more)"
+    }
+}
