@@ -18,6 +18,28 @@ package enum Outbox {
 
     package static func name(of host: ByteString) -> QueueName { QueueName(host: host, name: "holdfast.spool.outbox") }
 
+    /// Header of a spool's progress message, which is the last publish of its transaction. The spool sends it without
+    /// a value. The cluster stores one digit in it for each earlier publish: 1 if that has reached no queue, else 0.
+    /// So the outcome is as durable as the progress, while a `basic.return` may be lost with its connection.
+    package static let outcomeHeader: ByteString = "x-holdfast-unrouted"
+
+    /// Stores the outcome of a transaction in its last publish, if that is a progress message.
+    static func fillOutcome(
+        _ isUnrouted: [Bool], in message: inout QueueMessage, _ properties: inout MessageProperties
+    ) {
+        guard properties.headers?[outcomeHeader] == .void, message.exchange.isEmpty,
+            message.routingKey.hasPrefix("holdfast.spool.")
+        else { return }
+        let digits = isUnrouted.map { $0 ? UInt8(ascii: "1") : UInt8(ascii: "0") }
+        properties.headers?[outcomeHeader] = .text(ByteString(digits))
+        message.properties = properties.encode()
+    }
+
+    /// Reads what `fillOutcome` has stored; empty if an older build has stored nothing.
+    package static func outcome(in properties: MessageProperties) -> [Bool] {
+        properties.headers?[outcomeHeader]?.text?.bytes.map { $0 == UInt8(ascii: "1") } ?? []
+    }
+
     /// Whether a record of the kind `method` can have this method.
     package static func keeps(_ method: AMQPMethod) -> Bool {
         switch method {

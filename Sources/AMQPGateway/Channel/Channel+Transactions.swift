@@ -51,10 +51,15 @@ extension Channel {
         var unrouted: [(message: QueueMessage, isMandatory: Bool)] = []
         // Twice the limit leaves room for the records' own bytes. The desk checks the exact size of the entry.
         var room = 2 * gateway.settings.maximumTransactionBytes
-        for publish in open.publishes {
-            let properties = try Self.decode(publish.message.properties)
+        var isUnrouted = [Bool](repeating: false, count: open.publishes.count)
+        for (position, var publish) in open.publishes.enumerated() {
+            var properties = try Self.decode(publish.message.properties)
+            if position == isUnrouted.count - 1 {
+                Outbox.fillOutcome(isUnrouted.dropLast(), in: &publish.message, &properties)
+            }
             guard let publication = try route(publish.message, properties, isMandatory: publish.isMandatory) else {
                 unrouted.append(publish)
+                isUnrouted[position] = true
                 continue
             }
             publications.append(publication)

@@ -1,3 +1,4 @@
+import AMQPGateway
 import Broker
 import Bytes
 import Records
@@ -19,6 +20,7 @@ final class Forwarder {
     /// Most records of a partition that go one by one in a round.
     private static let maximumSingles = 4_096
     private static let postponeNanoseconds: UInt64 = 500_000_000
+    private static let unrouted = "the mandatory message reaches no queue"
 
     /// After a refusal, a partition's records before `end` go one by one, at most `window` in a round.
     private struct Caution {
@@ -114,8 +116,8 @@ final class Forwarder {
 
     /// Deletes the records that `progress` names: the spool may have crashed between the commit and the deletion.
     /// Returns false, and deletes nothing, if the progress is not that of this spool's records.
-    private func skipDelivered(_ progress: ByteSlice) throws -> Bool {
-        guard let marks = Mark.decode(progress) else { return false }
+    private func skipDelivered(_ progress: Progress) throws -> Bool {
+        guard let marks = Mark.decode(progress.marks) else { return false }
         var settlements: [Settlement] = []
         for mark in marks {
             let lane: Lane? = store.call { backlog, answer in
@@ -127,10 +129,33 @@ final class Forwarder {
             guard stored?.offsets.contains(mark.end - 1) == true, stored?.checksum == mark.checksum else {
                 return false
             }
-            settlements.append(Settlement(key: lane.key, end: mark.end))
+            var settlement = Settlement(key: lane.key, end: mark.end)
+            if let isUnrouted = progress.isUnrouted {
+                settlement.deadLetters = try returns(of: lane, before: mark.end, by: isUnrouted)
+            }
+            settlements.append(settlement)
         }
         try store.settle(settlements)
         return true
+    }
+
+    /// The mandatory messages of the last transaction that have reached no queue. If `isUnrouted` does not fit its
+    /// messages, all mandatory ones are kept.
+    private func returns(of lane: Lane, before end: Int64, by isUnrouted: [Bool]) throws -> DeadLetters {
+        var (messages, offset) = ([Record](), lane.start)
+        while offset < end {
+            let stored = try store.read([(lane, offset, Self.firstBudget)], total: Self.firstBudget)[0]
+            for piece in stored.pieces where piece.offsets.lowerBound < end {
+                messages += try piece.records().filter { (offset..<end).contains($0.offset) && $0.kind != .method }
+            }
+            offset = stored.end ?? end
+        }
+        let isKnown = messages.count == isUnrouted.count
+        let kept = messages.indices.filter { messages[$0].kind == .mandatory && (!isKnown || isUnrouted[$0]) }
+        let reason = isKnown ? Self.unrouted : "the cluster has got the mandatory message, but may not have routed it"
+        var letters = DeadLetters()
+        if !kept.isEmpty { try letters.add(kept.map { messages[$0] }, of: lane, reason: reason) }
+        return letters
     }
 
     // MARK: One round
@@ -192,7 +217,7 @@ final class Forwarder {
         settlement.deliveredRecords = taken.reduce(0) { $0 + $1.offsets.count } - parcel.returned.count
         settlement.deliveredBytes = taken.reduce(0) { $0 + $1.bytes.count }
         if !parcel.returned.isEmpty {
-            try settlement.deadLetters.add(parcel.returned, of: lane, reason: "the mandatory message reaches no queue")
+            try settlement.deadLetters.add(parcel.returned, of: lane, reason: Self.unrouted)
         }
         var caution = caution(of: lane)
         postponed[lane.key] = nil

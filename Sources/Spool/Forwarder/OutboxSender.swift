@@ -7,6 +7,7 @@ import SystemIO
 
 /// Delivers the outbox of one virtual host as an AMQP client, so that the cluster routes the messages. A `tx.commit` is
 /// one entry of the cluster's log. It has the messages, and their progress as a message in a queue of the spool's own.
+/// The cluster adds to that message which of the others have reached no queue (`Outbox.outcomeHeader`).
 final class OutboxSender: Sender {
     /// No further piece joins a transaction that has this many messages or bytes. The cluster takes 10,000 and 32 MiB.
     private static let limit = (messages: 3_000, bytes: 4 << 20)
@@ -36,7 +37,7 @@ final class OutboxSender: Sender {
     }
 
     /// An exclusive queue is the fence: the cluster grants it only when the last session's connection has ended.
-    func open(as name: String) throws -> ByteSlice {
+    func open(as name: String) throws -> Progress {
         (connection, self.name, knownMethods) = (nil, ByteString(name), [])
         guard !settings.amqpCluster.isEmpty else {
             throw SpoolProblem("messages of AMQP clients wait; start the spool with --to-amqp", isOutage: false)
@@ -50,9 +51,10 @@ final class OutboxSender: Sender {
             let arguments: FieldTable = ["x-max-length": .int32(1), "x-delivery-limit": .int32(-1)]
             try opened.ask(.queueDeclare(name: self.name, options: .durable, arguments: arguments))
             // The queue drops an old record a moment after it has got the next one. So there may be several.
-            var progress = ByteSlice.empty
+            var progress = Progress()
             while case .getOk = try opened.ask(.get(queue: self.name, noAck: false)) {
-                progress = try opened.content().body
+                let (properties, body) = try opened.content()
+                progress = Progress(marks: body, isUnrouted: Outbox.outcome(in: try MessageProperties(properties)))
             }
             try opened.ask(.recover(requeue: true))
             try opened.ask(.txSelect)
@@ -103,14 +105,18 @@ final class OutboxSender: Sender {
                 }
             }
             parcel.taken = count
+            var properties = MessageProperties()
+            properties.headers = [Outbox.outcomeHeader: .void]
             let progress = QueueMessage(
-                exchange: "", routingKey: name, properties: MessageProperties().encode(), body: Mark.encode([parcel]))
+                exchange: "", routingKey: name, properties: properties.encode(), body: Mark.encode([parcel]))
             connection.publish(progress, isMandatory: false)
             try connection.ask(.txCommit)
             var candidates = mandatory[...]
             for returned in connection.takeReturns() {
                 candidates = candidates.drop { $0.message != returned }
-                if let found = candidates.popFirst() { parcel.returned.append(found.record) }
+                // The next session finds the message by the stored outcome.
+                guard let found = candidates.popFirst() else { throw SpoolProblem("a returned message is unknown") }
+                parcel.returned.append(found.record)
             }
         } catch let closed as AMQPConnection.ChannelClosed {
             (parcel.taken, parcel.refusal) = (0, .one(among: count, reason: closed.text))
@@ -126,13 +132,13 @@ final class OutboxSender: Sender {
     }
 
     private func isNewMethod(_ record: Record) -> Bool {
-        record.key?.text == Outbox.Kind.method.rawValue && !knownMethods.contains(ByteString(record.value ?? .empty))
+        record.kind == .method && !knownMethods.contains(ByteString(record.value ?? .empty))
     }
 
     /// Publishes the record's message and returns it, or carries out its declaration.
     private func pass(_ record: Record, to connection: AMQPConnection) throws -> (QueueMessage, Outbox.Kind)? {
         let message = QueueMessage.read(record, of: Outbox.name(of: host).name).0
-        let kind = record.key.flatMap { Outbox.Kind(rawValue: $0.text) }
+        let kind = record.kind
         if let kind, kind != .method {
             connection.publish(message, isMandatory: kind == .mandatory)
             return (message, kind)
@@ -145,4 +151,9 @@ final class OutboxSender: Sender {
         knownMethods.insert(ByteString(message.body))
         return nil
     }
+}
+
+extension Record {
+    /// Kind of a record in an outbox; nil if no AMQP client has written it.
+    var kind: Outbox.Kind? { key.flatMap { Outbox.Kind(rawValue: $0.text) } }
 }

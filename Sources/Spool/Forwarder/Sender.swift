@@ -60,11 +60,20 @@ struct Mark {
     }
 }
 
+/// The last transaction that a route has committed, as the cluster has stored it.
+struct Progress {
+    /// See `Mark.encode`; empty if there was no transaction.
+    var marks = ByteSlice.empty
+    /// For each AMQP message of the transaction, whether it has reached no queue. Empty if the cluster has not stored
+    /// that; nil for Kafka records.
+    var isUnrouted: [Bool]?
+}
+
 /// Session with the cluster, in one protocol. Every call blocks. After an error, only `open` may be called.
 protocol Sender: AnyObject {
     /// Connects, and makes sure that no transaction of an earlier session with this name can still commit.
-    /// Returns the progress record of the last transaction that did; it is empty if there was none.
-    func open(as name: String) throws -> ByteSlice
+    /// Returns the progress record of the last transaction that did.
+    func open(as name: String) throws -> Progress
     /// Called before each round, and four times a second while there is nothing to deliver.
     func prepare(for work: Work) throws
     /// Commits one transaction with some pieces of the parcels and with their progress record. Notes in each parcel

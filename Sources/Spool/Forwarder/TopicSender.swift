@@ -47,7 +47,7 @@ final class TopicSender: Sender {
 
     private var progressPlace: Place { Place(topic: name, partition: 0) }
 
-    func open(as name: String) throws -> ByteSlice {
+    func open(as name: String) throws -> Progress {
         (self.name, sequences, partitionCounts) = (name, [:], [:])
         try cluster.open()
         let metadata = try cluster.ask(MetadataRequest(topics: []), MetadataResponse.self)
@@ -69,7 +69,7 @@ final class TopicSender: Sender {
         if let reason = try findOrCreate(name, partitions: 1, settings) {
             throw SpoolProblem("topic '\(name)', which has the spool's progress: \(reason)", isOutage: false)
         }
-        return try lastProgress()
+        return Progress(marks: try lastProgress())
     }
 
     /// Size in bytes above which the node closes the connection instead of answering; nil if the spool may not ask.

@@ -253,6 +253,38 @@ def test_a_crash_between_the_commit_and_the_deletion_repeats_nothing_and_a_copy_
 
 
 @pytest.mark.slow
+def test_unroutable_messages_stay_though_the_spool_misses_their_return(cluster, amqp, spool):
+    queue, one = amqp.queue(), spool(cluster, "--to-amqp", amqp_addresses(cluster))
+    progress = one.wait_empty()["names"]
+    reachable = one.options[-1]
+    one.options[-1] = NOWHERE
+    restart(one)
+    with Client(one.amqp_port) as client:
+        for key, body in ((queue, b"routed"), ("nobody", b"returned")):
+            client.publish(key, body, mandatory=True)
+        client.publish("nobody", b"dropped")
+    assert one.stop() == 0
+    shutil.copytree(one.data, one.directory / "undelivered")
+    one.options[-1] = reachable
+
+    def dead_letters_after_a_crash():
+        """Starts the spool as it was before the commit."""
+        one.kill()
+        shutil.rmtree(one.data)
+        shutil.copytree(one.directory / "undelivered", one.data)
+        one.start().wait_empty()
+        return values(one, DEAD)
+
+    assert dead_letters_after_a_crash() == dead_letters_after_a_crash() == [b"returned"]
+    # An older build stores the progress without the outcome.
+    one.kill()
+    name = next(name for name in progress if amqp.has_queue(name))
+    amqp.publish(name, amqp.drain(name)[-1].body)
+    assert dead_letters_after_a_crash() == [b"routed", b"returned"]
+    assert bodies(amqp.drain(queue)) == [b"routed"]
+
+
+@pytest.mark.slow
 def test_damage_stops_the_spool_only_if_it_hits_a_waiting_record(cluster, topic, spool):
     name, one = topic(), spool(cluster)
     write(one, name, [b"delivered long ago"])
