@@ -13,6 +13,8 @@ final class AMQPConnection {
     }
 
     private static let frameBytes = 128 << 10
+    /// Size of the largest properties that fit into a frame, in bytes.
+    static let largestProperties = frameBytes - 20
     /// The cluster ends a silent connection after twice this time. Only then can the next one take over.
     private static let heartbeatSeconds: UInt16 = 5
 

@@ -139,7 +139,8 @@ final class OutboxSender: Sender {
     private func pass(_ record: Record, to connection: AMQPConnection) throws -> (QueueMessage, Outbox.Kind)? {
         let message = QueueMessage.read(record, of: Outbox.name(of: host).name).0
         let kind = record.kind
-        if let kind, kind != .method {
+        // Only a Kafka client can have written larger properties. The cluster would end each connection with them.
+        if let kind, kind != .method, message.properties.count <= AMQPConnection.largestProperties {
             connection.publish(message, isMandatory: kind == .mandatory)
             return (message, kind)
         }
