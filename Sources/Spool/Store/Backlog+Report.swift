@@ -15,6 +15,7 @@ struct SpoolMeter {
     fileprivate var deliveredBytes: UInt64 = 0
     fileprivate var refusedRecords: UInt64 = 0
     fileprivate var lastRefusal: String?
+    fileprivate var refusals = RefusalFilter()
     /// `time` is in monotonic nanoseconds. The other two count records.
     fileprivate var samples: [(time: UInt64, delivered: UInt64, waiting: Int64)] = []
     /// Oldest log entry with waiting records, and its time in milliseconds since 1970; nil while that is being read.
@@ -37,7 +38,7 @@ extension Backlog: SpoolReporter {
         meter.deliveredBytes += UInt64(settlement.deliveredBytes)
         guard let reason = settlement.deadLetters.lastReason else { return }
         meter.refusedRecords += UInt64(settlement.deadLetters.count)
-        if meter.lastRefusal != reason {
+        if meter.refusals.shouldLog(reason, now: hub.now) {
             logger.warning("the cluster refuses records", ["reason": reason, "kept-in": Self.deadLetterTopic])
         }
         meter.lastRefusal = reason
