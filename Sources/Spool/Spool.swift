@@ -22,13 +22,15 @@ package final class Spool {
         node.rack = SpoolSettings.rack
         server = try HoldfastServer(node)
         let file = try SpoolFile(server.disk, settings.acceptedCluster)
-        backlog = Backlog(server, settings, file, at: node.kafkaListen)
+        backlog = Backlog(server.kafka, server.loop, server.logger, settings, file, at: node.kafkaListen)
         server.spool = backlog
-        let calls = server.loop.makeMailbox(of: LocalStore.Call.self) { [backlog] in for call in $0 { call(backlog) } }
+        let calls = server.loop.makeMailbox(of: SystemHost.Call.self) { [backlog] in for call in $0 { call(backlog) } }
         let address = BrokerAddress(host: node.kafkaListen.host, port: node.kafkaListen.port)
         backlog.start { [transactions, logger = server.logger] route throws(SystemError) in
             _ = try WorkerThread("forwarder") {
-                Forwarder(route, LocalStore(route, calls, address), settings, file, transactions, logger).run()
+                let host = SystemHost(settings, calls, address)
+                let forwarder = Forwarder(route, host, settings, file, transactions, logger)
+                while true { forwarder.step() }
             }
         }
     }
@@ -46,8 +48,10 @@ package final class Spool {
 
 /// Counts the forwarders' open transactions in the cluster. One that is left open holds up consumers until it times
 /// out, so a spool that is stopped finishes them first.
-final class OpenTransactions: Sendable {
+package final class OpenTransactions: Sendable {
     private let state = Mutex((count: 0, isStopping: false))
+
+    package init() {}
 
     func during<Result>(_ body: () throws -> Result) throws -> Result {
         try state.withLock { state in

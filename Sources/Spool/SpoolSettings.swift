@@ -47,13 +47,13 @@ package struct SpoolProblem: Error, CustomStringConvertible {
 }
 
 /// Way from the spool to the cluster. Each has its own forwarder, so that a problem of one does not stop the others.
-enum Route: Hashable, Sendable, CustomStringConvertible {
+package enum Route: Hashable, Sendable, CustomStringConvertible {
     /// All Kafka topics.
     case topics
     /// The outbox of a virtual host.
     case outbox(ByteString)
 
-    var description: String {
+    package var description: String {
         switch self {
         case .topics: "kafka"
         case .outbox(let host): "amqp \(host)"

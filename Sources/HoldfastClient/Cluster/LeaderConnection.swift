@@ -14,8 +14,12 @@ package final class LeaderConnection {
     package var throttleMilliseconds = 0
 
     /// Reads the files that `settings.tls` names, but does not connect yet.
-    package init(bootstrap: [BrokerAddress], settings: ClientSettings) throws(HoldfastError) {
-        cluster = try ClusterClient(bootstrap: bootstrap, settings: settings, network: SystemNetwork(settings))
+    /// `network` is nil for that of the operating system.
+    package init(
+        bootstrap: [BrokerAddress], settings: ClientSettings, network: (any ClientNetwork)? = nil
+    ) throws(HoldfastError) {
+        let used: any ClientNetwork = if let network { network } else { try SystemNetwork(settings) }
+        cluster = try ClusterClient(bootstrap: bootstrap, settings: settings, network: used)
     }
 
     /// Closes the connection, asks a node who leads, and connects to the leader.

@@ -2,7 +2,6 @@ import AMQPWire
 import Bytes
 import HoldfastClient
 import Records
-import SystemIO
 
 /// Blocking AMQP 0-9-1 client with one channel. Releasing it closes the connection.
 final class AMQPConnection {
@@ -18,7 +17,10 @@ final class AMQPConnection {
     /// The cluster ends a silent connection after twice this time. Only then can the next one take over.
     private static let heartbeatSeconds: UInt16 = 5
 
-    private let socket: BlockingConnection
+    private let host: any ForwarderHost
+    private let address: BrokerAddress
+    private let socket: any ByteStream
+    private let timeoutMilliseconds: Int
     private var input = FrameSplitter(maximumFrame: frameBytes)
     private var output = FrameWriter(maximumFrame: frameBytes)
     private var returns: [QueueMessage] = []
@@ -27,11 +29,11 @@ final class AMQPConnection {
 
     /// Connects, logs in and opens the channel. Throws if the address does not belong to the cluster with this id.
     init(
-        to address: BrokerAddress, of cluster: String, tls: TLSContext?, _ settings: ClientSettings, host: ByteString
+        to address: BrokerAddress, of cluster: String, _ host: any ForwarderHost, _ settings: ClientSettings,
+        virtualHost: ByteString
     ) throws {
-        socket = try BlockingConnection(
-            host: address.host, port: address.port, timeoutMilliseconds: settings.connectTimeoutMilliseconds, tls: tls)
-        socket.timeoutMilliseconds = settings.requestTimeoutMilliseconds
+        (self.host, self.address, timeoutMilliseconds) = (host, address, settings.requestTimeoutMilliseconds)
+        socket = try host.connect(to: address)
         output.protocolHeader()
         let greeting: AMQPMethod
         do { greeting = try answer() } catch { throw SpoolProblem("\(error); it may be no AMQP port") }
@@ -49,7 +51,7 @@ final class AMQPConnection {
         output.method(
             .connectionTuneOk(channelMax: 1, frameMax: UInt32(Self.frameBytes), heartbeat: Self.heartbeatSeconds),
             channel: 0)
-        try ask(.connectionOpen(host: host), on: 0)
+        try ask(.connectionOpen(host: virtualHost), on: 0)
         try ask(.channelOpen)
     }
 
@@ -107,17 +109,17 @@ final class AMQPConnection {
 
     /// Next frame that is not a heartbeat. Heartbeats do not extend the time limit.
     private func frame() throws -> AMQPFrame {
-        let deadline = SystemClock.monotonicNanoseconds + UInt64(socket.timeoutMilliseconds) * 1_000_000
-        while SystemClock.monotonicNanoseconds < deadline {
+        let deadline = host.monotonicNanoseconds + UInt64(timeoutMilliseconds) * 1_000_000
+        while host.monotonicNanoseconds < deadline {
             if let frame = try input.next() {
                 if frame.kind != .heartbeat { return frame }
                 continue
             }
-            let chunk = try socket.receive(upTo: 16 << 10)
-            if chunk.isEmpty { throw SpoolProblem("\(socket.target) has closed the connection") }
+            let chunk = try socket.receive()
+            if chunk.isEmpty { throw SpoolProblem("\(address) has closed the connection") }
             input.append(chunk)
         }
         if let blockage { throw SpoolProblem("the cluster takes no messages: \(blockage)", isOutage: false) }
-        throw SpoolProblem("\(socket.target) has not answered within \(socket.timeoutMilliseconds) ms")
+        throw SpoolProblem("\(address) has not answered within \(timeoutMilliseconds) ms")
     }
 }

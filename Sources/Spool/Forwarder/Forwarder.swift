@@ -2,14 +2,13 @@ import AMQPGateway
 import Broker
 import Bytes
 import Records
-import SystemIO
 
 /// Moves the records of one route to the cluster, in rounds, on a thread of its own.
 ///
 /// A round commits records and their progress in one transaction of the cluster. Then it deletes these records here.
 /// The next round begins only when that deletion is on disk. So only the newest progress record can name records that
 /// the spool still has.
-final class Forwarder {
+package final class Forwarder {
     /// Bounds for `budget`, in bytes.
     private static let roundBytes = (16 << 10)...(32 << 20)
     /// Largest budget at the start of a session. It is about the largest batch that producers make by default.
@@ -29,12 +28,14 @@ final class Forwarder {
     }
 
     private let route: Route
+    private let host: any ForwarderHost
     private let store: LocalStore
     private let settings: SpoolSettings
     private let file: SpoolFile
     private let transactions: OpenTransactions
-    private let logger: LineLogger
+    private let logger: any SpoolLog
     private var sender: (any Sender)?
+    private var isOpen = false
     private var cautions: [PartitionKey: Caution] = [:]
     /// Partitions that the cluster refuses for now. They are tried again at `due`, in monotonic nanoseconds.
     private var postponed: [PartitionKey: (due: UInt64, reason: String)] = [:]
@@ -49,52 +50,52 @@ final class Forwarder {
     /// Attempts that have failed in a row; nil while the cluster answers.
     private var failures: Int? = 0
 
-    init(
-        _ route: Route, _ store: LocalStore, _ settings: SpoolSettings, _ file: SpoolFile,
-        _ transactions: OpenTransactions, _ logger: LineLogger
+    package init(
+        _ route: Route, _ host: any ForwarderHost, _ settings: SpoolSettings, _ file: SpoolFile,
+        _ transactions: OpenTransactions, _ logger: any SpoolLog
     ) {
-        (self.route, self.store, self.settings, self.file) = (route, store, settings, file)
-        (self.transactions, self.logger) = (transactions, logger)
+        (self.route, self.host, self.settings, self.file) = (route, host, settings, file)
+        (store, self.transactions, self.logger) = (LocalStore(route, host), transactions, logger)
     }
 
-    func run() -> Never {
-        while true {
-            do {
-                try serve()
-            } catch {
-                store.report(SpoolProblem(error))
-            }
+    /// Makes one round, or waits a moment if there is nothing to deliver. Opens a session first if there is none.
+    package func step() {
+        do {
+            let sender = try sender ?? makeSender()
+            self.sender = sender
+            if !isOpen { try open(sender) }
+            isOpen = true
+            try serve(sender)
+        } catch {
+            store.report(SpoolProblem(error))
             let count = failures ?? 0
-            (failures, budget) = (count + 1, min(budget, Self.firstBudget))
-            SystemClock.sleep(nanoseconds: 30_000_000 << UInt64(min(count, 4)))
+            (failures, budget, isOpen) = (count + 1, min(budget, Self.firstBudget), false)
+            host.pause(nanoseconds: 30_000_000 << UInt64(min(count, 4)))
         }
     }
 
-    private func serve() throws -> Never {
-        let sender = try sender ?? makeSender()
-        self.sender = sender
-        if try !skipDelivered(try sender.open(as: file.name(of: route))) {
-            logger.error(
-                "the data directory is a copy, and another one has delivered under its name; all waiting records are "
-                    + "delivered under a new name, and some may arrive twice", ["to": route])
-            _ = try sender.open(as: file.rename(route))
-        }
-        while true {
-            let work = store.awaitWork(after: last)
-            try sender.prepare(for: work)
-            // After a failure, only a whole round shows that its cause has gone.
-            if failures == 0 { noteSuccess() }
-            let now = SystemClock.monotonicNanoseconds
-            let lanes = work.lanes.filter { postponed[$0.key]?.due ?? 0 <= now }
-            if lanes.isEmpty { last = work.lanes.last?.key ?? last }
-            let bytes = lanes.isEmpty ? 0 : try deliver(lanes, by: sender)
-            noteSuccess()
-            reportHoldUp(now: now)
-            let isInHurry = settings.isThrough || !cautions.isEmpty || bytes >= min(Self.lingerBytes, budget / 2)
-            if !work.lanes.isEmpty, lanes.isEmpty || !isInHurry {
-                SystemClock.sleep(nanoseconds: Self.lingerNanoseconds)
-            }
-        }
+    private func open(_ sender: any Sender) throws {
+        let name = try file.name(of: route) ?? file.rename(route, random: host.random)
+        if try skipDelivered(try sender.open(as: name)) { return }
+        logger.error(
+            "the data directory is a copy, and another one has delivered under its name; all waiting records are "
+                + "delivered under a new name, and some may arrive twice", ["to": route])
+        _ = try sender.open(as: file.rename(route, random: host.random))
+    }
+
+    private func serve(_ sender: any Sender) throws {
+        let work = try store.awaitWork(after: last)
+        try sender.prepare(for: work)
+        // After a failure, only a whole round shows that its cause has gone.
+        if failures == 0 { noteSuccess() }
+        let now = host.monotonicNanoseconds
+        let lanes = work.lanes.filter { postponed[$0.key]?.due ?? 0 <= now }
+        if lanes.isEmpty { last = work.lanes.last?.key ?? last }
+        let bytes = lanes.isEmpty ? 0 : try deliver(lanes, by: sender)
+        noteSuccess()
+        reportHoldUp(now: now)
+        let isInHurry = settings.isThrough || !cautions.isEmpty || bytes >= min(Self.lingerBytes, budget / 2)
+        if !work.lanes.isEmpty, lanes.isEmpty || !isInHurry { host.pause(nanoseconds: Self.lingerNanoseconds) }
     }
 
     private func noteSuccess() { if failures.take() != nil { store.report(nil) } }
@@ -109,8 +110,8 @@ final class Forwarder {
 
     private func makeSender() throws -> any Sender {
         switch route {
-        case .topics: try TopicSender(settings, file, store, logger)
-        case .outbox(let host): try OutboxSender(host, settings, file)
+        case .topics: try TopicSender(host, file, store, logger)
+        case .outbox(let virtualHost): OutboxSender(virtualHost, host, settings, file)
         }
     }
 
@@ -120,7 +121,7 @@ final class Forwarder {
         guard let marks = Mark.decode(progress.marks) else { return false }
         var settlements: [Settlement] = []
         for mark in marks {
-            let lane: Lane? = store.call { backlog, answer in
+            let lane: Lane? = try store.call { backlog, answer in
                 let number = backlog.broker.topicNumber(id: mark.topicID)
                 answer(number.flatMap { backlog.lane(PartitionKey(topic: $0, partition: mark.partition)) })
             }
@@ -166,9 +167,9 @@ final class Forwarder {
         let places = lanes.map { ($0, $0.start, caution(of: $0) == nil ? share : 128 << 10) }
         var parcels = zip(lanes, try store.read(places, total: budget)).compactMap(parcel)
         let bytes = parcels.reduce(0) { $0 + $1.pieces.reduce(0) { $0 + $1.bytes.count } }
-        let began = SystemClock.monotonicNanoseconds
+        let began = host.monotonicNanoseconds
         do {
-            defer { adapt(to: bytes, in: SystemClock.monotonicNanoseconds - began) }
+            defer { adapt(to: bytes, in: host.monotonicNanoseconds - began) }
             try transactions.during { try sender.send(&parcels) }
         }
         try store.settle(try parcels.map(settlement))
@@ -223,7 +224,7 @@ final class Forwarder {
         postponed[lane.key] = nil
         switch parcel.refusal {
         case .forNow(let reason):
-            let due = SystemClock.monotonicNanoseconds + Self.postponeNanoseconds
+            let due = host.monotonicNanoseconds + Self.postponeNanoseconds
             postponed[lane.key] = (due, "topic '\(lane.topic)' takes no records now: \(reason)")
         case nil: caution = caution.map { Caution(end: $0.end, window: min($0.window * 2, Self.maximumSingles)) }
         case .all(let reason):

@@ -3,50 +3,45 @@ import Bytes
 import HoldfastClient
 import KafkaWire
 import Synchronization
-import SystemIO
 
 /// A forwarder's way to the spool's own node. It reads records as a Kafka consumer does, and makes changes by calls on
 /// the event loop. Every call blocks.
 final class LocalStore {
-    typealias Call = @Sendable (Backlog) -> Void
-
     private final class Answer<Value: Sendable>: Sendable {
         let value = Mutex<Value?>(nil)
     }
 
     private let route: Route
-    private let calls: Mailbox<Call>
-    private let address: BrokerAddress
-    private let gate = Gate()
+    private let host: any ForwarderHost
     private var connection: LeaderConnection?
 
-    init(_ route: Route, _ calls: Mailbox<Call>, _ address: BrokerAddress) {
-        (self.route, self.calls, self.address) = (route, calls, address)
-    }
+    init(_ route: Route, _ host: any ForwarderHost) { (self.route, self.host) = (route, host) }
 
     /// Runs `body` on the event loop, and waits until it has answered.
-    func call<Value: Sendable>(_ body: @escaping @Sendable (Backlog, @escaping (Value) -> Void) -> Void) -> Value {
+    func call<Value: Sendable>(
+        _ body: @escaping @Sendable (Backlog, @escaping (Value) -> Void) -> Void
+    ) throws -> Value {
         let answer = Answer<Value>()
-        calls.post { [gate] backlog in
+        try host.call { backlog, done in
             body(backlog) { value in
                 answer.value.withLock { $0 = .some(value) }
-                gate.open()
+                done()
             }
         }
-        while true {
-            gate.pass()
-            if let value = answer.value.withLock({ $0 }) { return value }
-        }
+        guard let value = answer.value.withLock({ $0 }) else { fatalError("a call has ended without its answer") }
+        return value
     }
 
-    func report(_ problem: SpoolProblem?) { calls.post { [route] in $0.report(problem, of: route) } }
+    func report(_ problem: SpoolProblem?) { host.post { [route] in $0.report(problem, of: route) } }
 
-    func report(holdUp: String?) { calls.post { [route] in $0.report(holdUp: holdUp, of: route) } }
+    func report(holdUp: String?) { host.post { [route] in $0.report(holdUp: holdUp, of: route) } }
 
-    func awaitWork(after last: PartitionKey?) -> Work { call { [route] in $0.awaitWork(of: route, after: last, $1) } }
+    func awaitWork(after last: PartitionKey?) throws -> Work {
+        try call { [route] in $0.awaitWork(of: route, after: last, $1) }
+    }
 
     func settle(_ settlements: [Settlement]) throws {
-        if let problem: SpoolProblem = call({ $0.settle(settlements, $1) }) { throw problem }
+        if let problem: SpoolProblem = try call({ $0.settle(settlements, $1) }) { throw problem }
     }
 
     /// Reads committed records of several partitions, each from `offset` on and about `bytes` at most. Together they
@@ -78,9 +73,7 @@ final class LocalStore {
                 return response
             }
         }
-        var settings = ClientSettings()
-        settings.clientID = "holdfast-spool"
-        let opened = try LeaderConnection(bootstrap: [address], settings: settings)
+        let opened = try host.localConnection()
         try opened.open()
         let response = try opened.ask(request, FetchResponse.self)
         connection = opened

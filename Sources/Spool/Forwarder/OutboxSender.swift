@@ -3,7 +3,6 @@ import AMQPWire
 import Bytes
 import HoldfastClient
 import Records
-import SystemIO
 
 /// Delivers the outbox of one virtual host as an AMQP client, so that the cluster routes the messages. A `tx.commit` is
 /// one entry of the cluster's log. It has the messages, and their progress as a message in a queue of the spool's own.
@@ -14,10 +13,10 @@ final class OutboxSender: Sender {
     private static let checkNanoseconds: UInt64 = 1_000_000_000
     private static let maximumKnownMethods = 1_000
 
-    private let host: ByteString
+    private let virtualHost: ByteString
+    private let host: any ForwarderHost
     private let settings: SpoolSettings
     private let file: SpoolFile
-    private let tls: TLSContext?
     private var connection: AMQPConnection?
     private var name: ByteString = ""
     /// Declarations that this session has carried out. Many clients repeat theirs before each message.
@@ -27,13 +26,8 @@ final class OutboxSender: Sender {
     /// Time of the next check of the connection, in monotonic nanoseconds. The check also serves as a heartbeat.
     private var nextCheck: UInt64 = 0
 
-    init(_ host: ByteString, _ settings: SpoolSettings, _ file: SpoolFile) throws {
-        (self.host, self.settings, self.file) = (host, settings, file)
-        tls = try settings.client.tls.map {
-            try TLSContext(
-                authorities: $0.authorities, certificate: $0.certificate, key: $0.key,
-                verifiesServer: $0.verifiesBrokers)
-        }
+    init(_ virtualHost: ByteString, _ host: any ForwarderHost, _ settings: SpoolSettings, _ file: SpoolFile) {
+        (self.virtualHost, self.host, self.settings, self.file) = (virtualHost, host, settings, file)
     }
 
     /// An exclusive queue is the fence: the cluster grants it only when the last session's connection has ended.
@@ -45,7 +39,7 @@ final class OutboxSender: Sender {
         attempts += 1
         let address = settings.amqpCluster[attempts % settings.amqpCluster.count]
         guard let cluster = file.cluster else { throw SpoolProblem("the spool has not reached --to yet") }
-        let opened = try AMQPConnection(to: address, of: cluster, tls: tls, settings.client, host: host)
+        let opened = try AMQPConnection(to: address, of: cluster, host, settings.client, virtualHost: virtualHost)
         do {
             try opened.ask(.queueDeclare(name: ByteString(name + ".lock"), options: .exclusive))
             let arguments: FieldTable = ["x-max-length": .int32(1), "x-delivery-limit": .int32(-1)]
@@ -72,7 +66,7 @@ final class OutboxSender: Sender {
     }
 
     func prepare(for work: Work) throws {
-        let now = SystemClock.monotonicNanoseconds
+        let now = host.monotonicNanoseconds
         guard work.lanes.isEmpty, now >= nextCheck else { return }
         nextCheck = now + Self.checkNanoseconds
         try current().ask(.txCommit)
@@ -137,7 +131,7 @@ final class OutboxSender: Sender {
 
     /// Publishes the record's message and returns it, or carries out its declaration.
     private func pass(_ record: Record, to connection: AMQPConnection) throws -> (QueueMessage, Outbox.Kind)? {
-        let message = QueueMessage.read(record, of: Outbox.name(of: host).name).0
+        let message = QueueMessage.read(record, of: Outbox.name(of: virtualHost).name).0
         let kind = record.kind
         // Only a Kafka client can have written larger properties. The cluster would end each connection with them.
         if let kind, kind != .method, message.properties.count <= AMQPConnection.largestProperties {

@@ -1,7 +1,6 @@
 import Broker
 import HoldfastClient
 import KafkaWire
-import SystemIO
 
 /// Keeps the topics of the spool and of the cluster alike.
 extension TopicSender {
@@ -10,8 +9,8 @@ extension TopicSender {
 
     /// Copies the cluster's topics: those that clients ask for at once, and all from time to time, for the next outage.
     func prepare(for work: Work) throws {
-        let now = SystemClock.monotonicNanoseconds
-        if !work.wanted.isEmpty { try copy(Array(Set(work.wanted.joined())), for: work.wanted.count) }
+        let now = host.monotonicNanoseconds
+        if !work.wanted.isEmpty { try copy(Set(work.wanted.joined()).sorted(), for: work.wanted.count) }
         if now >= due.copy {
             try copy(nil, for: 0)
             due.copy = now + Self.copyNanoseconds
@@ -30,7 +29,7 @@ extension TopicSender {
             (name: $0.name ?? "", partitions: $0.partitions.count)
         }
         for (name, partitions) in topics where partitionCounts[name] != nil { partitionCounts[name] = partitions }
-        store.call { $0.copy(topics, for: requests, $1) }
+        try store.call { $0.copy(topics, for: requests, $1) }
     }
 
     private func describe(_ names: [String]?) throws -> [MetadataResponse.Topic] {

@@ -3,7 +3,6 @@ import Bytes
 import HoldfastClient
 import KafkaWire
 import Records
-import SystemIO
 
 /// Delivers Kafka topics as a transactional producer (KIP-98). Batches go as they are stored, with a new producer id
 /// and sequence. The progress is a record in a compacted topic that has the name of the transactional id.
@@ -26,7 +25,8 @@ final class TopicSender: Sender {
 
     let cluster: LeaderConnection
     let store: LocalStore
-    let logger: LineLogger
+    let host: any ForwarderHost
+    let logger: any SpoolLog
     private let file: SpoolFile
     private(set) var name = ""
     private var producer: (id: Int64, epoch: Int16) = (-1, -1)
@@ -40,9 +40,9 @@ final class TopicSender: Sender {
     /// Times of the next check of the connection and of the next copy of all topics, in monotonic nanoseconds.
     var due: (check: UInt64, copy: UInt64) = (0, 0)
 
-    init(_ settings: SpoolSettings, _ file: SpoolFile, _ store: LocalStore, _ logger: LineLogger) throws {
-        cluster = try LeaderConnection(bootstrap: settings.cluster, settings: settings.client)
-        (self.file, self.store, self.logger) = (file, store, logger)
+    init(_ host: any ForwarderHost, _ file: SpoolFile, _ store: LocalStore, _ logger: any SpoolLog) throws {
+        cluster = try host.clusterConnection()
+        (self.host, self.file, self.store, self.logger) = (host, file, store, logger)
     }
 
     private var progressPlace: Place { Place(topic: name, partition: 0) }
@@ -156,7 +156,7 @@ final class TopicSender: Sender {
     /// Adds the partitions to a new transaction. If the spool may not write to some of their topics, it adds none and
     /// returns the names of these topics.
     private func begin(_ places: [Place]) throws -> Set<String>? {
-        let topics = Dictionary(grouping: places + [progressPlace], by: \.topic).map {
+        let topics = Dictionary(grouping: places + [progressPlace], by: \.topic).sorted { $0.key < $1.key }.map {
             KafkaTopicIndexes(name: $0.key, partitions: $0.value.map(\.partition))
         }
         let request = AddPartitionsToTxnRequest(

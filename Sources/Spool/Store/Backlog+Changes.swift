@@ -26,7 +26,7 @@ extension Backlog {
         let letters = settlements.flatMap(\.deadLetters.batches)
         // Earlier deletions free their files with a delay. Waiting for ever could stop a spool that is really full.
         if !letters.isEmpty, waits < Self.maximumWaits, replica.diskSpace?.space.free ?? .max < settings.segmentBytes {
-            loop.schedule(afterNanoseconds: 100_000_000) { [unowned self] in
+            loop.after(nanoseconds: 100_000_000) { [unowned self] in
                 settle(settlements, waits: waits + 1, answer)
             }
             return

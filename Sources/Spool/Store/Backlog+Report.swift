@@ -89,7 +89,7 @@ extension Backlog: SpoolReporter {
 
     private var isReachable: Bool { routes[.topics].map { $0.problem?.isOutage != true } ?? false }
 
-    var document: JSONValue {
+    package var document: JSONValue {
         let (figures, problems) = (figures, problems)
         let waiting: [(String, JSONValue)] = [
             ("records", .integer(figures.records)), ("bytes", .integer(figures.bytes)),
@@ -118,7 +118,7 @@ extension Backlog: SpoolReporter {
         return .object(members)
     }
 
-    func addMetrics(to page: inout MetricsPage) {
+    package func addMetrics(to page: inout MetricsPage) {
         if routes.isEmpty { return }
         let (figures, problems) = (figures, problems)
         func gauge(_ name: String, _ help: String, _ value: Int64) { page.gauge("holdfast_spool_" + name, help, value) }

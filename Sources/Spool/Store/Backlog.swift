@@ -4,7 +4,6 @@ import Bytes
 import GatewayCore
 import KafkaGateway
 import Node
-import Server
 import SystemIO
 
 /// Partition of the spool with records to deliver.
@@ -28,8 +27,8 @@ struct Work: Sendable {
 
 /// The event loop's side of a spool: knows which partitions have records to deliver, hands them to the forwarders, and
 /// decides when acknowledgements are sent.
-final class Backlog {
-    static let deadLetterTopic = "holdfast.spool.dead"
+package final class Backlog {
+    package static let deadLetterTopic = "holdfast.spool.dead"
     private static let tickNanoseconds: UInt64 = 250_000_000
     /// Largest number of partitions in one transaction.
     private static let maximumLanes = 256
@@ -51,10 +50,10 @@ final class Backlog {
     let settings: SpoolSettings
     let file: SpoolFile
     let hub: GatewayHub
-    let logger: LineLogger
+    let logger: any SpoolLog
     /// Address for Kafka clients.
     let address: Address
-    let loop: EventLoop
+    let loop: any SpoolLoop
     /// Empty until the node has applied its log.
     private(set) var routes: [Route: RouteState] = [:]
     var meter = SpoolMeter()
@@ -65,16 +64,19 @@ final class Backlog {
     /// Number of delivered records when the cluster went away; nil if the spool has caught up since.
     private var deliveredAtOutage: UInt64?
 
-    init(_ server: HoldfastServer, _ settings: SpoolSettings, _ file: SpoolFile, at address: Address) {
+    package init(
+        _ kafka: KafkaGateway, _ loop: any SpoolLoop, _ logger: any SpoolLog, _ settings: SpoolSettings,
+        _ file: SpoolFile, at address: Address
+    ) {
         (self.settings, self.file, self.address) = (settings, file, address)
-        (hub, logger, loop) = (server.gateways, server.logger, server.loop)
+        (hub, self.logger, self.loop) = (kafka.hub, logger, loop)
         if settings.isThrough { hub.hold = AcknowledgementHold() }
-        server.kafka.beforeCreating = { [unowned self] names, proceed in
+        kafka.beforeCreating = { [unowned self] names, proceed in
             if isAway(.topics) { return proceed() }
             creations.append((names, proceed))
             offerWork(.topics)
         }
-        server.kafka.mayFetch = { [unowned self] topic, rack in
+        kafka.mayFetch = { [unowned self] topic, rack in
             // A consumer would get only the records that happen to wait, and no sign that it misses all others.
             if rack == SpoolSettings.rack || route(ofTopic: topic) == nil { return true }
             if refusals.shouldLog("fetch", now: hub.now) {
@@ -98,9 +100,9 @@ final class Backlog {
     // MARK: Start
 
     /// Waits until the node leads, creates the outboxes, and calls `launch` for each route.
-    func start(_ launch: @escaping (Route) throws(SystemError) -> Void) {
+    package func start(_ launch: @escaping (Route) throws(SystemError) -> Void) {
         guard replica.admission != nil else {
-            loop.schedule(afterNanoseconds: 5_000_000) { [unowned self] in start(launch) }
+            loop.after(nanoseconds: 5_000_000) { [unowned self] in start(launch) }
             return
         }
         hub.propose(preparations, deadline: .max) { [unowned self] _ in
@@ -247,7 +249,7 @@ final class Backlog {
         if let hold = hub.hold { steer(hold) }
         measure()
         tickIndex = replica.appliedIndex
-        loop.schedule(afterNanoseconds: Self.tickNanoseconds) { [unowned self] in tick() }
+        loop.after(nanoseconds: Self.tickNanoseconds) { [unowned self] in tick() }
     }
 
     /// Logs when the cluster begins to count as away, and when the spool has caught up after that.

@@ -8,11 +8,11 @@ import SystemIO
 
 /// The file `spool.json`. It marks a data directory as that of a spool, and has the id of the cluster and the name of
 /// each route there. Every change is on disk when the call returns. Callable from any thread.
-final class SpoolFile: Sendable {
+package final class SpoolFile: Sendable {
     private static let fileName = "spool.json"
     private static let clusterMember = "cluster"
 
-    private let disk: SystemDisk
+    private let disk: any Disk
     private let accepted: ClusterID?
     private let members: Mutex<[String: String]>
 
@@ -25,19 +25,22 @@ final class SpoolFile: Sendable {
         let isFormatted = names.contains { NodeIdentity.fileNames.contains($0) || $0 == Node.groupDirectory }
         if !names.contains(fileName) {
             if isFormatted { throw SpoolProblem("\(path) belongs to a node of a cluster; choose another directory") }
-            try disk.replace(fileName, with: [ByteSlice(utf8: "{}\n")], directory: "")
+            try create(on: disk)
         }
         if isFormatted { return }
         try ClusterKey.random().write(to: disk)
+        let cluster = ClusterID(high: SystemEntropy().next(), low: SystemEntropy().next())
         try Node.format(
-            disk, identity: NodeIdentity(cluster: randomID(), node: NodeID(1), membership: Membership(voters: [1])),
+            disk, identity: NodeIdentity(cluster: cluster, node: NodeID(1), membership: Membership(voters: [1])),
             settings: LogStoreSettings(segmentBytes: UInt64(segmentBytes)), entropy: SystemEntropy())
     }
 
-    private static func randomID() -> ClusterID { ClusterID(high: SystemEntropy().next(), low: SystemEntropy().next()) }
+    package static func create(on disk: any Disk) throws {
+        try disk.replace(fileName, with: [ByteSlice(utf8: "{}\n")], directory: "")
+    }
 
     /// `accepted` is a cluster that may take the place of the one in the file.
-    init(_ disk: SystemDisk, _ accepted: ClusterID?) throws {
+    package init(_ disk: any Disk, _ accepted: ClusterID?) throws {
         (self.disk, self.accepted) = (disk, accepted)
         let file = try disk.open(Self.fileName, .readOnly)
         defer { disk.close(file) }
@@ -48,8 +51,8 @@ final class SpoolFile: Sendable {
             for (name, value) in members { found[name] = value.text }
         } catch {
             throw SpoolProblem(
-                "\(disk.root)/\(Self.fileName) is damaged: \(error). Replace its content by {}; the records of the "
-                    + "last transaction may then arrive twice")
+                "\(Self.fileName) in the data directory is damaged: \(error). Replace its content by {}; the records "
+                    + "of the last transaction may then arrive twice")
         }
         members = Mutex(found)
     }
@@ -73,11 +76,12 @@ final class SpoolFile: Sendable {
     var names: [String] { members.withLock { $0.filter { $0.key != Self.clusterMember }.values.sorted() } }
 
     /// Name of the route in the cluster: its transactional id, and the topic or queue that has its progress.
-    func name(of route: Route) throws -> String { try members.withLock { $0["\(route)"] } ?? rename(route) }
+    /// Nil until `rename` has given it one.
+    func name(of route: Route) -> String? { members.withLock { $0["\(route)"] } }
 
     /// Gives the route a name that the cluster has never seen, and returns it.
-    func rename(_ route: Route) throws -> String {
-        let name = "holdfast.spool.\(Self.randomID())"
+    func rename(_ route: Route, random: () -> UInt64) throws -> String {
+        let name = "holdfast.spool.\(ClusterID(high: random(), low: random()))"
         try set("\(route)", name)
         return name
     }

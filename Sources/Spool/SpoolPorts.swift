@@ -1,0 +1,54 @@
+import Bytes
+import HoldfastClient
+import SystemIO
+
+/// Clock, connections and event loop, as one forwarder reaches them. `SystemHost` has the real ones, and the simulator
+/// has its own. Calls block.
+package protocol ForwarderHost: AnyObject {
+    var monotonicNanoseconds: UInt64 { get }
+    func random() -> UInt64
+    func pause(nanoseconds: UInt64)
+    /// Kafka connections to the cluster and to the spool's own node. They are not open yet.
+    func clusterConnection() throws -> LeaderConnection
+    func localConnection() throws -> LeaderConnection
+    /// Opens a connection to an AMQP port of the cluster.
+    func connect(to address: BrokerAddress) throws -> any ByteStream
+    /// Runs `body` on the event loop, and does not wait.
+    func post(_ body: @escaping @Sendable (Backlog) -> Void)
+    /// Runs `body` on the event loop, and waits until it has called its second argument. Throws if the spool has ended.
+    func call(_ body: @escaping @Sendable (Backlog, @escaping () -> Void) -> Void) throws
+}
+
+/// An open connection. Its calls throw after the time limit for requests. Releasing it closes the connection.
+package protocol ByteStream: AnyObject {
+    func send(_ pieces: [ByteSlice]) throws
+    /// Waits for bytes; empty if the other side has closed the connection.
+    func receive() throws -> ByteSlice
+}
+
+/// Event loop of a spool's node.
+package protocol SpoolLoop: AnyObject {
+    func after(nanoseconds: UInt64, _ action: @escaping () -> Void)
+    /// Runs `work` in the next turn.
+    func soon(_ work: @escaping () -> Void)
+    func onTurnEnd(_ hook: @escaping () -> Void)
+}
+
+/// Takes the log lines of a spool.
+package protocol SpoolLog {
+    func log(_ level: LogLevel, _ event: String, _ fields: @autoclosure () -> LogFields)
+}
+
+extension SpoolLog {
+    func info(_ event: String, _ fields: LogFields = [:]) { log(.info, event, fields) }
+    func warning(_ event: String, _ fields: LogFields = [:]) { log(.warning, event, fields) }
+    func error(_ event: String, _ fields: LogFields = [:]) { log(.error, event, fields) }
+}
+
+extension LineLogger: SpoolLog {}
+
+extension EventLoop: SpoolLoop {
+    package func after(nanoseconds: UInt64, _ action: @escaping () -> Void) {
+        schedule(afterNanoseconds: nanoseconds, action)
+    }
+}
