@@ -1,5 +1,6 @@
 import CLICore
 import Simulator
+import SpoolSimulator
 import Synchronization
 import SystemIO
 
@@ -7,6 +8,7 @@ import SystemIO
 struct Campaign: Sendable {
     let seeds: ClosedRange<UInt64>
     let withQueues: Bool
+    let withSpool: Bool
     let jobs: Int
     /// Number of failed seeds after which the campaign stops.
     let maximumFailures: Int
@@ -63,7 +65,9 @@ struct Campaign: Sendable {
             }
             guard let seed else { return }
             ProcessTraps.note("seed \(seed) of the simulation")
-            let result = Simulation(plan: SimulationPlan(seed: seed, withQueues: withQueues)).run()
+            let result =
+                withSpool
+                ? SpoolRun(seed: seed).run() : Simulation(plan: .init(seed: seed, withQueues: withQueues)).run()
             shared.state.withLock { state in
                 state.report.add(result)
                 if state.report.failures.count >= maximumFailures { state.next = nil }
@@ -76,9 +80,11 @@ struct Campaign: Sendable {
         try output.write(report.summary(seconds: seconds, jobs: jobs))
         for failure in report.failures.sorted(by: { $0.seed < $1.seed }) {
             try output.write("\n" + CampaignReport.describe(failure))
-            try output.write("replay: cluster/simulate --seed \(failure.seed)\(withQueues ? " --queues" : "")\n")
+            let flag = withSpool ? " --spool" : withQueues ? " --queues" : ""
+            try output.write("replay: cluster/simulate --seed \(failure.seed)\(flag)\n")
         }
-        let missing = report.missing(afterRuns: Self.seedsForCoverage)
+        // Runs with a spool lack most other clients, and so the faults that are aimed at these.
+        let missing = withSpool ? [] : report.missing(afterRuns: Self.seedsForCoverage)
         if !missing.isEmpty {
             let names = missing.map(\.rawValue).joined(separator: ", ")
             try output.write("\nfaults that never took effect: \(names)\n")

@@ -1,5 +1,6 @@
 import CLICore
 import Simulator
+import SpoolSimulator
 
 extension Command {
     static let simulate = Command(
@@ -8,6 +9,7 @@ extension Command {
             Flag("seed", "N", "run this seed and print every event"),
             Flag("seeds", "A..B", "run all seeds from A to B"),
             Flag(switch: "queues", "give every seed queues and AMQP clients"),
+            Flag(switch: "spool", "give every seed a spool, in place of most other clients"),
             Flag("jobs", "N", "number of threads for --seeds", default: "2"),
             Flag("stop-after", "N", "stop after N failed seeds", default: "10"),
             Flag("link-graph", "N", "run test N of --link-graphs and print every event"),
@@ -26,15 +28,16 @@ extension Command {
             if a kind of fault never took effect in \(Campaign.seedsForCoverage) seeds or more.
             """
     ) { arguments throws(CommandFailure) in
+        if arguments.has("queues"), arguments.has("spool") { throw .usage("give --queues or --spool, not both") }
         if arguments.has("link-graphs") { return try linkGraphs() }
         if arguments.has("link-graph") {
             return try replay(graph: try arguments.integer("link-graph", in: 0...LinkGraphRun.count - 1))
         }
         switch (arguments.optional("seed"), arguments.optional("seeds")) {
-        case (let seed?, nil): return try replay(try number(seed), withQueues: arguments.has("queues"))
+        case (let seed?, nil): return try replay(try number(seed), arguments)
         case (nil, let seeds?):
             let campaign = Campaign(
-                seeds: try range(seeds), withQueues: arguments.has("queues"),
+                seeds: try range(seeds), withQueues: arguments.has("queues"), withSpool: arguments.has("spool"),
                 jobs: try arguments.integer("jobs", in: 1...64),
                 maximumFailures: try arguments.integer("stop-after", in: 1...1_000_000))
             return try campaign.run()
@@ -76,11 +79,12 @@ extension Command {
         return violation == nil ? 0 : 1
     }
 
-    private static func replay(_ seed: UInt64, withQueues: Bool) throws(CommandFailure) -> Int32 {
+    private static func replay(_ seed: UInt64, _ arguments: Arguments) throws(CommandFailure) -> Int32 {
         let transcript = Transcript()
-        let plan = SimulationPlan(seed: seed, withQueues: withQueues)
-        let simulation = Simulation(plan: plan) { transcript.add($0, $1, $2, $3) }
-        let result = simulation.run()
+        let plan = SimulationPlan(seed: seed, withQueues: arguments.has("queues"))
+        let result =
+            arguments.has("spool")
+            ? SpoolRun(seed: seed, trace: transcript.add).run() : Simulation(plan: plan, trace: transcript.add).run()
         if let failure = transcript.failure { throw failure }
         try Output.printAll(CampaignReport.describe(result))
         return result.violation == nil ? 0 : 1

@@ -43,10 +43,13 @@ enum Layers {
         ]),
         "SimulatedIO": ["Bytes", "Ports", "LogStore"],
         "Simulator": cores.union(codecs).union(gateways).union(["GatewayCore", "Compression", "SimulatedIO"]),
+        "SpoolSimulator": cores.union(codecs).union(gateways).union([
+            "GatewayCore", "SimulatedIO", "Simulator", "Spool", "HoldfastClient", "SystemIO",
+        ]),
         "CLICore": codecs.union(["HoldfastClient", "SystemIO", "Records", "Ports", "Bytes"]),
         "CLI": cores.union(codecs).union(["CLICore", "Server", "Spool", "SystemIO", "HoldfastClient"]),
         "holdfast": ["CLI", "CLICore"],
-        "holdfast-devtools": ["CLICore", "Simulator", "Node", "SystemIO"],
+        "holdfast-devtools": ["CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO"],
     ]
 
     /// Modules that may call the operating system.

@@ -29,12 +29,13 @@ final class ClientSocket: ClientConnection {
     var lastRequestArrival: UInt64 = 0
     var lastResponseArrival: UInt64 = 0
 
-    /// Client's end of an AMQP connection, which splits the bytes into frames itself; nil for Kafka.
+    /// Client's end of a connection, which splits the bytes into frames itself; nil for a `KafkaClient`.
     var receiver: Receiver?
 
     struct Receiver {
         let receive: (ByteSlice) throws -> Void
         let closed: () -> Void
+        var isKafka = false
     }
 
     struct PendingCall {
@@ -95,7 +96,7 @@ final class ClientSocket: ClientConnection {
     }
 
     private func open(at machine: Machine) -> (any ClientInput)? {
-        guard receiver != nil else {
+        guard receiver?.isKafka == false else {
             return machine.kafka.map { $0.hub.open(self, by: KafkaListener.plain.listener, of: $0) }
         }
         let listener = AMQPListener.plain.listener(needsLogin: false)

@@ -30,11 +30,14 @@ extension Simulation {
     package func run() -> SimulationResult {
         var recovery: UInt64 = 0
         boot()
+        guest?.prepare()
         if violation == nil {
             nemesis.begin(in: self)
+            guest?.work(until: plan.safetyPhase)
             _ = run(until: plan.safetyPhase) { false }
         }
         if violation == nil { recovery = converge() }
+        if violation == nil { guest?.finish() }
         if violation == nil { finish() }
         coverage[.committedUnflushed] += observer.unflushedCommits
         coverage[.leaderAckLost] += history.lostLeaderAcks

@@ -36,6 +36,7 @@ package final class Simulation {
     private var timers: [(() -> Void)?] = []
     private var freeTimers: [Int] = []
     package private(set) var violation: String?
+    package weak var guest: (any Guest)?
     let cluster = ClusterID(high: 0x486f_6c64, low: 0x6661_7374)
 
     package init(plan: SimulationPlan, trace sink: ((UInt64, String, String, String) -> Void)? = nil) {
@@ -66,13 +67,13 @@ package final class Simulation {
     package var eventHash: UInt64 { trace.hash }
     package var eventCount: Int { trace.events }
 
-    func fail(_ reason: String) {
+    package func fail(_ reason: String) {
         guard violation == nil else { return }
         violation = reason
         note("checker", "VIOLATION", reason)
     }
 
-    func note(_ who: @autoclosure () -> String, _ what: String, _ detail: @autoclosure () -> String = "") {
+    package func note(_ who: @autoclosure () -> String, _ what: String, _ detail: @autoclosure () -> String = "") {
         trace.note(now, who(), what, detail())
     }
 
@@ -81,7 +82,7 @@ package final class Simulation {
     func schedule(_ event: SimulationEvent, after delay: UInt64) { queue.add(event, at: now + delay) }
 
     /// Calls `body` after `delay` microseconds.
-    func after(_ delay: UInt64, _ body: @escaping () -> Void) {
+    package func after(_ delay: UInt64, _ body: @escaping () -> Void) {
         let token = freeTimers.popLast() ?? timers.count
         if token == timers.count { timers.append(body) } else { timers[token] = body }
         schedule(.timer(token), after: delay)
@@ -222,7 +223,7 @@ package final class Simulation {
 
     private func install(_ node: Node, on machine: Machine) {
         machine.serve(kafka: plan.kafka)
-        if plan.queues != nil { machine.serveQueues() }
+        if plan.queues != nil || guest != nil { machine.serveQueues() }
         node.replica.onRoleChange = { [unowned self, unowned machine] change in
             machine.gateways?.onRoleChange()
             self.trace.mix(change.term)

@@ -4,7 +4,7 @@ import KafkaWire
 import Records
 
 /// A record batch to deliver: a stored one, or one that was made of a single record of a stored one.
-struct Piece {
+package struct Piece {
     let bytes: ByteSlice
     /// Offsets of the records in the spool.
     let offsets: Range<Int64>
@@ -12,7 +12,7 @@ struct Piece {
     let checksum: UInt32
 
     /// Decompresses and decodes the records. Throws if their producer has sent bytes that are no records.
-    func records() throws -> [Record] {
+    package func records() throws -> [Record] {
         var header = try RecordBatch.framedHeader(bytes)
         header.baseOffset = offsets.lowerBound
         var iterator = RecordIterator(header: header, body: try Compression.records(of: bytes, header))
@@ -43,15 +43,15 @@ extension RecordBatch {
 }
 
 /// Committed batches in the answer to a fetch, without markers and without the batches of aborted transactions.
-struct StoredBatches {
+package struct StoredBatches {
     /// The first one may begin before the offset of the fetch.
-    private(set) var pieces: [Piece] = []
+    package private(set) var pieces: [Piece] = []
     /// Offset after the last batch in the answer, also if that batch is left out; nil if the answer has none.
-    private(set) var end: Int64?
+    package private(set) var end: Int64?
 
     init() {}
 
-    init(_ partition: FetchResponse.Partition, from offset: Int64) throws {
+    package init(_ partition: FetchResponse.Partition, from offset: Int64) throws {
         guard case .inline(var rest) = partition.records else { return }
         var upcoming = (partition.abortedTransactions ?? []).sorted { $0.firstOffset < $1.firstOffset }[...]
         var aborting: Set<Int64> = []

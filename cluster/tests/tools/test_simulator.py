@@ -62,6 +62,12 @@ def test_every_link_graph_passes():
 
 
 @pytest.mark.simulator
+def test_a_spool_loses_no_confirmed_message():
+    code, words = simulate("--seeds", "1..100", "--spool")
+    assert code == 0, words[-4000:]
+
+
+@pytest.mark.simulator
 def test_a_seed_always_gives_the_same_output():
     first = simulate("--seed", "7")
     assert first == simulate("--seed", "7")

@@ -30,6 +30,8 @@ IN_QUEUES = {
     "keeps-settled", "moves-in-two-entries", "relays-out-of-order", "routes-before-binding", "settles-on-delivery",
     "settles-unrouted", "shows-open-transaction", "snapshot-forgets-settled", "splits-publish", "stamps-by-own-clock",
 }
+# These defects show only in runs with a spool.
+IN_SPOOL = {"spool-forgets-returns", "spool-ignores-progress"}
 
 
 def bugs():
@@ -129,6 +131,8 @@ def find(program, bug, first, limit, jobs):
         arguments = ["--seeds", f"{first}..{first + limit - 1}", "--stop-after", "1", "--jobs", str(jobs)]
         if bug in IN_QUEUES:
             arguments.append("--queues")
+        if bug in IN_SPOOL:
+            arguments.append("--spool")
     environment = dict(os.environ, SWIFT_BACKTRACE="enable=no", HOLDFAST_PLANTED=bug)
     try:
         result = subprocess.run([program, "simulate", *arguments], capture_output=True, text=True,

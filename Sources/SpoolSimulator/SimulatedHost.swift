@@ -1,0 +1,138 @@
+import Bytes
+import HoldfastClient
+import Simulator
+import Spool
+
+/// A program's end of a simulated connection.
+protocol Socket: AnyObject {
+    var received: [ByteSlice] { get set }
+    var isClosed: Bool { get }
+    /// A Kafka port takes one request at a time, without its length.
+    func send(_ bytes: ByteSlice)
+    func close(isSilent: Bool)
+}
+
+extension GuestSocket: Socket {}
+
+/// Gives a forwarder simulated time and connections. Each wait runs the simulation, and may end with a fault.
+final class SimulatedHost: ForwarderHost, ClientNetwork {
+    fileprivate let process: SpoolProcess
+    fileprivate unowned let run: SpoolRun
+    /// Whether Kafka connections lead to the spool's own node.
+    private let isLocal: Bool
+
+    init(_ process: SpoolProcess, in run: SpoolRun, isLocal: Bool = false) {
+        (self.process, self.run, self.isLocal) = (process, run, isLocal)
+    }
+
+    var monotonicNanoseconds: UInt64 { (1_000_000 + run.simulation.now) * 1000 }
+    var wallMilliseconds: Int64 { process.kafka.hub.node.clock.wallMilliseconds }
+    func random() -> UInt64 { run.random.next() }
+
+    func pause(nanoseconds: UInt64) {
+        _ = run.simulation.wait(microseconds: nanoseconds / 1000) { !process.isRunning }
+    }
+
+    /// Returns false if the time is over first. Throws if the spool has crashed, or after a violation.
+    fileprivate func wait(milliseconds: Int, until isDone: () -> Bool) throws(ConnectionLost) -> Bool {
+        let isInTime = run.simulation.wait(microseconds: UInt64(milliseconds) * 1000) { isDone() || !process.isRunning }
+        if process.isRunning { run.perhapsCrash() }
+        guard process.isRunning, run.simulation.violation == nil else { throw ConnectionLost("the spool has ended") }
+        return isInTime
+    }
+
+    func clusterConnection() throws -> LeaderConnection {
+        try LeaderConnection(bootstrap: run.settings.cluster, settings: run.settings.client, network: self)
+    }
+
+    func localConnection() throws -> LeaderConnection {
+        let network = SimulatedHost(process, in: run, isLocal: true)
+        return try LeaderConnection(bootstrap: [run.settings.cluster[0]], settings: ClientSettings(), network: network)
+    }
+
+    func connect(to address: BrokerAddress) throws -> any ByteStream { try stream(to: address, isAMQP: true) }
+
+    func connect(to address: BrokerAddress, timeoutMilliseconds: Int) throws(ConnectionLost) -> any ClientStream {
+        try stream(to: address, isAMQP: false)
+    }
+
+    /// The port of a simulated node ends with its id.
+    private func stream(to address: BrokerAddress, isAMQP: Bool) throws(ConnectionLost) -> SimulatedStream {
+        guard process.isRunning else { throw ConnectionLost("the spool has ended") }
+        if isLocal { return SimulatedStream(LocalSocket(to: process, isAMQP: false), self) }
+        return SimulatedStream(run.simulation.connect(to: Int(address.port % 100), isAMQP: isAMQP), self)
+    }
+
+    func post(_ body: @escaping @Sendable (Backlog) -> Void) {
+        process.soon { [unowned process] in process.backlog.map(body) }
+    }
+
+    func call(_ body: @escaping @Sendable (Backlog, @escaping () -> Void) -> Void) throws {
+        var isAnswered = false
+        process.soon { [unowned process] in process.backlog.map { body($0) { isAnswered = true } } }
+        if try wait(milliseconds: 20_000, until: { isAnswered }) { return }
+        run.simulation.fail("spool: the event loop does not answer its forwarder")
+        throw ConnectionLost("the spool has ended")
+    }
+}
+
+private final class SimulatedStream: ClientStream, ByteStream {
+    private let socket: any Socket
+    private let host: SimulatedHost
+    private var assembler = FrameAssembler(maximumFrame: 16 << 20, bufferSize: 2048)
+
+    init(_ socket: any Socket, _ host: SimulatedHost) { (self.socket, self.host) = (socket, host) }
+
+    deinit { socket.close(isSilent: host.process.hasVanished) }
+
+    func send(_ bytes: ByteSlice, timeoutMilliseconds: Int) throws(ConnectionLost) {
+        var (rest, frames) = (bytes, [ByteSlice]())
+        while !rest.isEmpty {
+            frames.append(rest.slice(4, Int(rest.uint32(at: 0))))
+            rest = rest.dropFirst(4 + frames[frames.count - 1].count)
+        }
+        try send(frames)
+    }
+
+    func send(_ pieces: [ByteSlice]) throws(ConnectionLost) {
+        guard host.process.isRunning else { throw ConnectionLost("the spool has ended") }
+        for piece in pieces { socket.send(piece.detached()) }
+    }
+
+    /// Nil if nothing arrives in time. The connection may break before the answer is sent, or just when it arrives.
+    private func chunk(milliseconds: Int) throws(ConnectionLost) -> ByteSlice? {
+        try perhapsBreak()
+        guard try host.wait(milliseconds: milliseconds, until: { !socket.received.isEmpty || socket.isClosed }) else {
+            return nil
+        }
+        try perhapsBreak()
+        guard !socket.received.isEmpty else { throw ConnectionLost("the node has closed the connection", .closed) }
+        return socket.received.removeFirst()
+    }
+
+    private func perhapsBreak() throws(ConnectionLost) {
+        guard socket is GuestSocket, host.run.shouldBreakLink() else { return }
+        socket.close(isSilent: false)
+        throw ConnectionLost("the connection has broken")
+    }
+
+    func receive() throws -> ByteSlice {
+        guard let chunk = try chunk(milliseconds: host.run.settings.client.requestTimeoutMilliseconds) else {
+            throw ConnectionLost("the node has not answered")
+        }
+        return chunk
+    }
+
+    func receiveFrame(maximum: Int, timeoutMilliseconds: Int) throws(ConnectionLost) -> ByteSlice? {
+        while true {
+            do throws(FrameError) {
+                if let frame = try assembler.next() { return frame }
+            } catch {
+                host.run.simulation.fail("spool: \(error)")
+                throw ConnectionLost("\(error)")
+            }
+            guard let chunk = try chunk(milliseconds: timeoutMilliseconds) else { return nil }
+            assembler.append(chunk)
+        }
+    }
+}

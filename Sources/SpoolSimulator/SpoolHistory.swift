@@ -1,0 +1,39 @@
+/// Messages that producers have given to a spool, and the check of where they are in the end.
+struct SpoolHistory {
+    /// A partition or a queue of the cluster.
+    struct Place: Hashable {
+        let topic: String
+        var partition: Int32 = 0
+    }
+
+    /// Destination of each message, by its number; nil if the cluster will refuse it, or route it to no queue.
+    private var places: [Place?] = []
+    private(set) var confirmed: [Int] = []
+
+    /// Returns the number of the new message.
+    mutating func add(for place: Place?) -> Int {
+        places.append(place)
+        return places.count - 1
+    }
+
+    mutating func confirm(_ number: Int) { confirmed.append(number) }
+
+    /// Returns the first violation; nil if there is none. `stored` has the numbers in each place, in their order.
+    func violation(stored: [(place: Place, numbers: [Int])], deadLetters: [Int]) -> String? {
+        for (place, numbers) in stored {
+            if let number = numbers.first(where: { places[$0] != place }) {
+                return "spool: message \(number) does not belong into \(place.topic)"
+            }
+            if let (first, second) = zip(numbers, numbers.dropFirst()).first(where: { $0 >= $1 }) {
+                return "spool: message \(second) follows message \(first) in \(place.topic)"
+            }
+        }
+        if let number = deadLetters.first(where: { places[$0] != nil }) {
+            return "spool: message \(number) is a dead letter, although the cluster takes it"
+        }
+        let found = Set(stored.flatMap(\.numbers) + deadLetters)
+        return confirmed.first { !found.contains($0) }.map {
+            "spool: confirmed message \($0) is neither in the cluster nor a dead letter"
+        }
+    }
+}

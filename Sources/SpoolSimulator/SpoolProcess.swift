@@ -1,0 +1,137 @@
+import AMQPGateway
+import Bytes
+import GatewayCore
+import KafkaGateway
+import Node
+import Simulator
+import Spool
+import SystemIO
+
+/// One life of a simulated spool: the event loop around its node, from a start until a crash.
+final class SpoolProcess: SpoolLoop {
+    private struct Log: SpoolLog {
+        unowned let simulation: Simulation
+
+        func log(_ level: LogLevel, _ event: String, _ fields: @autoclosure () -> LogFields) {
+            simulation.note("spool", event, fields().map { "\($0.key)=\($0.value)" }.joined(separator: " "))
+        }
+    }
+
+    /// Time that a piece of disk work takes, in microseconds.
+    private static let diskMicroseconds: UInt64 = 300
+
+    unowned let simulation: Simulation
+    let kafka: KafkaGateway
+    let amqp: AMQPGateway
+    private let machine: SimulatedCluster
+    private(set) var backlog: Backlog?
+    /// Empty until the node leads.
+    private(set) var forwarders: [Forwarder] = []
+    private var hooks: [() -> Void] = []
+    private var isTurnDue = false
+    private(set) var isRunning = true
+    /// Whether the cluster does not learn that the connections have ended, as after a loss of power.
+    private(set) var hasVanished = false
+
+    /// The node of `machine` has just started.
+    init(on machine: SimulatedCluster, in run: SpoolRun) throws {
+        (self.machine, simulation) = (machine, run.simulation)
+        kafka = machine.member(1).serve().kafka
+        var amqpSettings = AMQPSettings()
+        amqpSettings.isSpool = true
+        amqp = AMQPGateway(kafka.hub, settings: amqpSettings)
+        let (file, log) = (try SpoolFile(machine.member(1).disk, nil), Log(simulation: simulation))
+        backlog = Backlog(kafka, self, log, run.settings, file, at: Address(host: "spool", port: 1))
+        backlog?.start { [unowned self, unowned run] route in
+            let host = SimulatedHost(self, in: run)
+            forwarders.append(Forwarder(route, host, run.settings, file, OpenTransactions(), log))
+        }
+    }
+
+    /// A forwarder may be waiting. All its calls fail from now on.
+    func crash(losesPower: Bool, vanishes: Bool) {
+        (isRunning, hasVanished) = (false, vanishes)
+        machine.crash(machine.member(1), losesPower: losesPower)
+        (backlog, forwarders, hooks) = (nil, [], [])
+    }
+
+    func after(nanoseconds: UInt64, _ action: @escaping () -> Void) {
+        simulation.after(nanoseconds / 1000) { [weak self] in
+            guard let self, isRunning else { return }
+            action()
+            turn()
+        }
+    }
+
+    func soon(_ work: @escaping () -> Void) { after(nanoseconds: 0, work) }
+    func onTurnEnd(_ hook: @escaping () -> Void) { hooks.append(hook) }
+
+    /// Ends a turn of the event loop. Disk work follows later, piece by piece, so that a crash can come in between.
+    func turn() {
+        guard isRunning else { return }
+        for hook in hooks { hook() }
+        machine.member(1).endTurn()
+        if let fault = machine.member(1).fault { return simulation.fail("the spool has stopped: \(fault)") }
+        if isTurnDue { return }
+        isTurnDue = true
+        simulation.after(Self.diskMicroseconds) { [weak self] in
+            guard let self, isRunning else { return }
+            isTurnDue = false
+            if machine.step() { turn() }
+        }
+    }
+}
+
+/// Connection of a program on the spool's machine. It has no delay, and breaks only when the spool crashes.
+final class LocalSocket: ClientConnection, Socket {
+    private unowned let process: SpoolProcess
+    private var link: ClientLink?
+    var received: [ByteSlice] = []
+    private(set) var isClosed = false
+
+    init(to process: SpoolProcess, isAMQP: Bool) {
+        self.process = process
+        let hub = process.kafka.hub
+        link =
+            isAMQP
+            ? hub.open(self, by: AMQPListener.plain.listener(needsLogin: false), of: process.amqp)
+            : hub.open(self, by: KafkaListener.plain.listener, of: process.kafka)
+    }
+
+    // MARK: The program's end
+
+    func send(_ bytes: ByteSlice) { process.soon { [weak self] in self?.link?.receive(bytes) } }
+
+    func close(isSilent: Bool) {
+        isClosed = true
+        guard let link = link.take(), process.isRunning else { return }
+        process.soon { link.connectionEnded() }
+    }
+
+    // MARK: The spool's end
+
+    var queuedBytes: Int { 0 }
+    var clientHost: String { "127.0.0.1" }
+
+    func send(_ pieces: [StoredBytes]) {
+        do {
+            received += try pieces.map(process.read)
+        } catch {
+            close(reason: "\(error)")
+        }
+    }
+
+    /// The programs send too little to be held back for long, and the link keeps what it cannot serve yet.
+    func setReading(_ enabled: Bool) {}
+    func close(reason: String) { close(isSilent: false) }
+}
+
+extension SpoolProcess {
+    fileprivate func read(_ piece: StoredBytes) throws -> ByteSlice {
+        switch piece {
+        case .memory(let slice): slice.detached()
+        case .file(let file, let offset, let length):
+            try machine.member(1).disk.read(file, offset: offset, count: length)
+        }
+    }
+}

@@ -1,0 +1,108 @@
+import AMQPWire
+import Broker
+import Bytes
+import KafkaWire
+import Records
+
+/// A Kafka producer and an AMQP publisher on the spool's machine. They end with its process, and repeat nothing.
+final class SpoolProducers {
+    typealias Place = SpoolHistory.Place
+
+    /// The cluster refuses batches of the topic `narrow` that are larger than this, in bytes.
+    static let narrowBytes = 200
+    static let narrow = Place(topic: "narrow")
+    static let queue = Place(topic: "jobs")
+    static let partitions = [Place(topic: "spooled"), Place(topic: "spooled", partition: 1), narrow]
+    private static let version: Int16 = 9
+
+    private unowned let run: SpoolRun
+    private let kafka: LocalSocket
+    private let amqp: LocalSocket
+    private var responses = FrameAssembler(maximumFrame: 1 << 20, bufferSize: 2048)
+    private var input = FrameSplitter(maximumFrame: 128 << 10)
+    private var output = FrameWriter()
+    /// Numbers of the messages of each produce request, by correlation id.
+    private var requests: [[Int]] = []
+    /// Numbers of all published messages, and how many of them are confirmed.
+    private var published: [Int] = []
+    private var confirmed = 0
+
+    init(_ process: SpoolProcess, in run: SpoolRun) {
+        self.run = run
+        (kafka, amqp) = (LocalSocket(to: process, isAMQP: false), LocalSocket(to: process, isAMQP: true))
+        let creations = [("spooled", UInt32(2)), ("narrow", 1)].map { name, count in
+            let id = TopicID(high: 1, low: UInt64(count) + 1)
+            return Command.topics(.create(name: name, id: id, partitionCount: count, configs: []))
+        }
+        process.kafka.hub.propose(creations) { _ in }
+        output.protocolHeader()
+        let handshake: [AMQPMethod] = [
+            .connectionStartOk(properties: [:], mechanism: "PLAIN", response: "\0guest\0guest", locale: "en_US"),
+            .connectionTuneOk(channelMax: 1, frameMax: 128 << 10, heartbeat: 0), .connectionOpen(host: "/"),
+        ]
+        for method in handshake { output.method(method, channel: 0) }
+        let declaration = AMQPMethod.queueDeclare(name: ByteString(Self.queue.topic), options: .durable)
+        for method in [.channelOpen, declaration, .confirmSelect()] { output.method(method, channel: 1) }
+    }
+
+    /// Sends a few messages by each protocol.
+    func send() {
+        produce()
+        for _ in 0..<run.random.skewed(below: 6) { publish() }
+        for piece in output.finish() { amqp.send(piece) }
+    }
+
+    func close() { for socket in [kafka, amqp] { socket.close(isSilent: true) } }
+
+    private func produce() {
+        let place = run.random.pick(Self.partitions)
+        var (builder, numbers) = (RecordBatchBuilder(), [Int]())
+        for _ in 0...run.random.skewed(below: 4) {
+            let isLarge = run.random.chance(perMille: 100)
+            let number = run.history.add(for: isLarge && place == Self.narrow ? nil : place)
+            let value = "\(number) " + String(repeating: "x", count: isLarge ? Self.narrowBytes : 0)
+            builder.append(key: nil, value: ByteSlice(utf8: value), timestamp: -1)
+            numbers.append(number)
+        }
+        var (request, frame) = (ProduceRequest(transactionalId: nil, acks: -1, timeoutMs: 30_000), ByteWriter())
+        request.append(
+            topic: ByteSlice(utf8: place.topic), partitions: [.init(index: place.partition, records: builder.finish())])
+        request.encodeFrame(into: &frame, version: Self.version, correlationId: Int32(requests.count))
+        requests.append(numbers)
+        kafka.send(frame.finish().dropFirst(4))
+    }
+
+    /// Most messages reach the queue. Some are mandatory and reach none, and a few name a missing exchange.
+    private func publish() {
+        let draw = run.random.below(20)
+        let (exchange, isRouted): (ByteString, Bool) = (draw == 0 ? "missing" : "", draw > 5)
+        let number = run.history.add(for: isRouted ? Self.queue : nil)
+        let key = isRouted ? ByteString(Self.queue.topic) : "nowhere"
+        output.method(.publish(exchange: exchange, key: key, isMandatory: draw < 12), channel: 1)
+        output.content(properties: MessageProperties().encode(), body: ByteSlice(utf8: "\(number)"), channel: 1)
+        published.append(number)
+    }
+
+    /// Notes the acknowledgements that have arrived.
+    func receive() throws {
+        for chunk in kafka.received { responses.append(chunk) }
+        for chunk in amqp.received { input.append(chunk) }
+        (kafka.received, amqp.received) = ([], [])
+        while let frame = try responses.next() {
+            let (correlation, response) = try ProduceResponse.decode(frame: frame, version: Self.version)
+            guard response.partitions.first?.errorCode.isError == false else { continue }
+            for number in requests[Int(correlation)] { run.history.confirm(number) }
+        }
+        while let frame = try input.next() {
+            switch try AMQPMethod(frame.payload) {
+            case .ack(let tag, _):
+                for number in published[confirmed..<Int(tag)] { run.history.confirm(number) }
+                confirmed = Int(tag)
+            case .channelClose(let reply), .connectionClose(let reply):
+                run.simulation.fail("spool: the publisher is refused: \(reply.text)")
+            case .nack: run.simulation.fail("spool: the publisher gets a nack")
+            default: break
+            }
+        }
+    }
+}

@@ -1,0 +1,196 @@
+import Bytes
+import HoldfastClient
+import KafkaWire
+import Node
+import SimulatedIO
+import Simulator
+import Spool
+
+/// One run of a spool beside a simulated cluster. Store and forwarders are the production code. Besides the faults of
+/// the cluster, the spool crashes and its connections break. The run depends only on the seed.
+///
+/// The forwarders take turns, because they share the simulation's only thread.
+package final class SpoolRun: Guest {
+    private static let tickMicroseconds: UInt64 = 10_000
+    /// Time for which one forwarder begins rounds. An idle one waits about as long for work.
+    private static let turnMicroseconds: UInt64 = 200_000
+    /// Time in which the spool must become empty after the faults. The cluster notices a silent link after 10 s.
+    private static let drainMicroseconds: UInt64 = 40_000_000
+
+    let simulation: Simulation
+    private(set) var settings = SpoolSettings()
+    var random: SimulationRandom
+    var history = SpoolHistory()
+    /// Chances of a fault at each wait of a forwarder, in thousandths; 0 outside the phase with faults.
+    private var chances = (crash: 0, break: 0)
+    private var isProducing = false
+    private var machine: SimulatedCluster?
+    private var process: SpoolProcess?
+    private var producers: SpoolProducers?
+    /// Numbers of faults that have hit the spool.
+    private(set) var faults = (crashes: 0, breaks: 0)
+
+    package init(seed: UInt64, trace: ((UInt64, String, String, String) -> Void)? = nil) {
+        let plan = SimulationPlan(forGuest: seed)
+        simulation = Simulation(plan: plan, trace: trace)
+        random = SimulationRandom(seed: seed ^ 0x7370_6f6f_6c)
+        settings.cluster = (1...plan.machines + plan.spares).map {
+            BrokerAddress(host: "node\($0)", port: 9000 + UInt16($0))
+        }
+        (settings.amqpCluster, settings.virtualHosts) = (settings.cluster, ["/"])
+        (settings.client.connectTimeoutMilliseconds, settings.client.requestTimeoutMilliseconds) = (300, 1_000)
+        (settings.maximumBytes, settings.awayMilliseconds) = (64 << 20, 500)
+        settings.isThrough = random.chance(perMille: 250)
+    }
+
+    package func run() -> SimulationResult {
+        simulation.guest = self
+        let result = simulation.run()
+        crash()
+        return result
+    }
+
+    // MARK: Phases
+
+    package func prepare() {
+        checking {
+            var node = NodeSettings()
+            (node.isSpool, node.spaceMilliseconds, node.raft.electionTicks, node.raft.heartbeatTicks) = (true, 0, 5, 1)
+            (node.log.segmentBytes, node.snapshotIntervalEntries, node.cacheBytes) = (64 << 10, 100, 4 << 10)
+            let machine = try SimulatedCluster(count: 1, seed: random.next(), settings: node)
+            try SpoolFile.create(on: machine.member(1).disk)
+            (self.machine, process) = (machine, try SpoolProcess(on: machine, in: self))
+            tick()
+            let limit = "\(SpoolProducers.narrowBytes)"
+            let topic = CreateTopicsRequest.Topic(
+                name: SpoolProducers.narrow.topic, numPartitions: 1, replicationFactor: -1, assignments: [],
+                configs: [.init(name: "max.message.bytes", value: limit)])
+            try retrying { host in
+                let connection = try host.clusterConnection()
+                try connection.open()
+                let request = CreateTopicsRequest(topics: [topic], timeoutMs: 1_000)
+                let code = try connection.ask(request, CreateTopicsResponse.self).topics.first?.errorCode
+                guard code?.isError == false || code == .topicAlreadyExists else { throw ConnectionLost("no topic") }
+            }
+        }
+    }
+
+    package func work(until end: UInt64) {
+        (chances, isProducing) = ((random.pick([0, 2, 6]), random.pick([1, 4, 12])), true)
+        while simulation.now < end, simulation.violation == nil { step() }
+        (chances, isProducing) = ((0, 0), false)
+    }
+
+    package func finish() {
+        let end = simulation.now + Self.drainMicroseconds
+        while simulation.violation == nil, process?.backlog?.document["waiting"]?["records"]?.int != 0 {
+            guard simulation.now < end else {
+                let problems = process?.backlog?.document["problems"]?.encoded ?? "it does not start"
+                return simulation.fail("spool: records still wait long after all faults have ended: \(problems)")
+            }
+            step()
+        }
+        checking {
+            let places = SpoolProducers.partitions + [SpoolProducers.queue]
+            let stored = try places.map { place in (place, try retrying { try read(place, $0.clusterConnection()) }) }
+            let dead = try retrying { try read(.init(topic: Backlog.deadLetterTopic), $0.localConnection()) }
+            simulation.note("spool", "checked", "\(history.confirmed.count) confirmed, \(dead.count) dead letters")
+            if let violation = history.violation(stored: stored, deadLetters: dead) { simulation.fail(violation) }
+        }
+        crash()
+    }
+
+    // MARK: The spool
+
+    /// Starts the spool if it is down, and gives each forwarder its turn.
+    private func step() {
+        _ = simulation.wait(microseconds: process == nil ? random.between(1_000...200_000) : 1_000) { false }
+        if process == nil, let machine {
+            checking {
+                try machine.start(machine.member(1))
+                process = try SpoolProcess(on: machine, in: self)
+            }
+        }
+        guard let running = process else { return }
+        for forwarder in running.forwarders {
+            let end = simulation.now + Self.turnMicroseconds
+            while running.isRunning, simulation.now < end, simulation.violation == nil { forwarder.step() }
+        }
+    }
+
+    private func tick() {
+        simulation.after(Self.tickMicroseconds) { [weak self] in self?.tick() }
+        machine?.tick()
+        guard let process else { return }
+        if producers == nil, !process.forwarders.isEmpty { producers = SpoolProducers(process, in: self) }
+        if isProducing, random.chance(perMille: 200) { producers?.send() }
+        checking { try producers?.receive() }
+        process.turn()
+        // This crash comes between any two pieces of disk work, not only when a forwarder gets an answer.
+        guard random.chance(perMille: chances.crash / 2) else { return }
+        simulation.after(random.between(0...3_000)) { [weak self] in if self?.isProducing == true { self?.crash() } }
+    }
+
+    private func crash() {
+        guard let ended = process.take() else { return }
+        checking { try producers?.receive() }
+        let losesPower = random.chance(perMille: 500)
+        simulation.note("spool", losesPower ? "power lost" : "killed")
+        ended.crash(losesPower: losesPower, vanishes: losesPower && random.chance(perMille: 100))
+        producers.take()?.close()
+        if isProducing { faults.crashes += 1 }
+    }
+
+    func perhapsCrash() { if random.chance(perMille: chances.crash) { crash() } }
+
+    func shouldBreakLink() -> Bool {
+        guard random.chance(perMille: chances.break) else { return false }
+        simulation.note("spool", "connection breaks")
+        faults.breaks += 1
+        return true
+    }
+
+    // MARK: Checks
+
+    private func checking(_ body: () throws -> Void) {
+        do { try body() } catch { simulation.fail("spool: \(error)") }
+    }
+
+    /// Repeats `body` until it succeeds, for at most `drainMicroseconds`. The spool must be running.
+    private func retrying<Value>(_ body: (SimulatedHost) throws -> Value) throws -> Value {
+        guard let process else { throw ConnectionLost("the spool has ended") }
+        let (host, end) = (SimulatedHost(process, in: self), simulation.now + Self.drainMicroseconds)
+        while true {
+            do {
+                return try body(host)
+            } catch where simulation.now < end && simulation.violation == nil {
+                host.pause(nanoseconds: 50_000_000)
+            }
+        }
+    }
+
+    /// Numbers of the committed messages in a partition or a queue.
+    private func read(_ place: SpoolHistory.Place, _ connection: LeaderConnection) throws -> [Int] {
+        try connection.open()
+        var (numbers, offset) = ([Int](), Int64(0))
+        while true {
+            var request = FetchRequest(maxWaitMs: 0, minBytes: 0, isolationLevel: 1)
+            request.append(
+                topic: ByteSlice(utf8: place.topic),
+                partitions: [.init(index: place.partition, fetchOffset: offset, maxBytes: 1 << 20)])
+            let partition = try connection.ask(request, FetchResponse.self).partitions.first ?? .init()
+            if partition.errorCode == .unknownTopicOrPartition { return [] }
+            if partition.errorCode.isError { throw ConnectionLost("reading \(place.topic): \(partition.errorCode)") }
+            if offset >= partition.highWatermark { return numbers }
+            let stored = try StoredBatches(partition, from: offset)
+            guard let end = stored.end else { throw ConnectionLost("\(place.topic) has an open transaction") }
+            for record in try stored.pieces.flatMap({ try $0.records() }) {
+                guard let number = record.value?.text.split(separator: " ").first.flatMap({ Int($0) }) else {
+                    throw ConnectionLost("\(place.topic) has a record that no producer has sent")
+                }
+                numbers.append(number)
+            }
+            offset = end
+        }
+    }
+}
