@@ -28,14 +28,16 @@ def check(found, pairs):
 
 
 def stored_codec(cluster, topic):
-    """Codec of the first batch that the broker has stored."""
+    """Codec of the first compressed batch that the broker has stored. Clients may leave a small batch uncompressed."""
     for partition in range(PARTITIONS):
         with Connection(leader_port(kafka_ports(cluster), topic, partition)) as connection:
             error, _, data = connection.fetch(topic, partition, 0, max_wait_ms=100)
         assert error == 0
-        if len(data) >= 61:
-            return CODECS[struct.unpack_from(">h", data, 21)[0] & 7]
-    return None
+        while len(data) >= 61:
+            if codec := struct.unpack_from(">h", data, 21)[0] & 7:
+                return CODECS[codec]
+            data = data[12 + struct.unpack_from(">i", data, 8)[0]:]
+    return "none"
 
 
 @pytest.mark.slow

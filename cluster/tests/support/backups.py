@@ -10,11 +10,14 @@ SMALL = {"format_options": SEGMENTS,
 
 
 def damage(data, text):
-    """Changes one byte of `text`, where it first occurs in the log of a data directory."""
-    path = next(path for path in sorted(data.rglob("*.log")) if text in path.read_bytes())
-    with open(path, "r+b") as file:
-        file.seek(path.read_bytes().find(text))
-        file.write(b"#")
+    """Changes one byte of `text` in the log of a data directory. A record that the node has moved occurs twice."""
+    places = [(path, found.start()) for path in data.rglob("*.log")
+              for found in re.finditer(re.escape(text), path.read_bytes())]
+    assert places, text
+    for path, position in places:
+        with open(path, "r+b") as file:
+            file.seek(position)
+            file.write(b"#")
 
 
 def restore(cluster, backup, data, *flags, node=1, code=0):

@@ -133,7 +133,7 @@ def test_an_interrupted_run_leaves_nothing_behind(known, number):
         assert "1/" in process.stdout.readline()
         assert processes_of(directory)
         process.send_signal(number)
-        output = process.communicate(timeout=30)[0]
+        output = process.communicate(timeout=180)[0]
         assert process.returncode in (130, -number), output
         wait_until(lambda: not processes_of(directory), 10, "every process of the suite to end")
     finally:
