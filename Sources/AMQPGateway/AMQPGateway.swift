@@ -12,6 +12,8 @@ package final class AMQPGateway: Gateway {
     private static let excessMilliseconds = 5000
     /// Number of sessions, channels and consumers after which a turn of the event loop checks no more rights.
     private static let checksPerTurn = 200
+    /// Time that all sessions together get in a turn of the event loop. It bounds work that the desk does not count.
+    private static let sliceNanoseconds: UInt64 = 20_000_000
 
     package unowned let hub: GatewayHub
     package let settings: AMQPSettings
@@ -24,6 +26,10 @@ package final class AMQPGateway: Gateway {
     private var sessions: [AMQPSession] = []
     /// Sessions whose next frame must wait, for example until the log has room.
     private var stalled: [AMQPSession] = []
+    /// Sessions whose next frame waits for the budget of a later turn, in the order in which they go on.
+    private var awaitingBudget = Deque<AMQPSession>()
+    private var isResuming = false
+    private var spentNanoseconds: UInt64 = 0
     /// Sessions and channels whose consumers are not checked against changed rules yet.
     private var uncheckedSessions = Deque<AMQPSession>()
     private var uncheckedChannels = Deque<Channel>()
@@ -66,6 +72,10 @@ package final class AMQPGateway: Gateway {
     package func endTurn() {
         dismissIfDeposed()
         checkConsumers()
+        (isResuming, spentNanoseconds) = (true, 0)
+        while hasBudget, let session = awaitingBudget.popFirst() { session.retry() }
+        isResuming = false
+        if !awaitingBudget.isEmpty { hub.requestTurn?() }
         guard !stalled.isEmpty else { return }
         let waiting = stalled
         stalled = []
@@ -86,7 +96,7 @@ package final class AMQPGateway: Gateway {
 
     package func abandon() {
         sessions = []
-        stalled = []
+        (stalled, awaitingBudget) = ([], [])
         (uncheckedSessions, uncheckedChannels) = ([], [])
         replyConsumers = [:]
         desk = nil
@@ -104,6 +114,22 @@ package final class AMQPGateway: Gateway {
     var holdsTooMuch: Bool { metrics.heldBytes > settings.maximumHeldBytes }
 
     func markStalled(_ session: AMQPSession) { stalled.append(session) }
+
+    /// Whether a session may handle a frame in this turn. It must not overtake sessions that wait for the budget.
+    var hasBudget: Bool {
+        desk?.isBusy != true && spentNanoseconds < Self.sliceNanoseconds && (isResuming || awaitingBudget.isEmpty)
+    }
+
+    /// Charges the time since `reading` of the stopwatch, and renews that reading.
+    func chargeTime(since reading: inout UInt64?) {
+        guard let start = reading, let now = hub.stopwatch?() else { return }
+        (spentNanoseconds, reading) = (spentNanoseconds + (now - start), now)
+    }
+
+    func markAwaitingBudget(_ session: AMQPSession) {
+        awaitingBudget.append(session)
+        hub.requestTurn?()
+    }
 
     /// Desk for a session that opens now; nil if this node has none.
     func currentDesk() -> QueueDesk? {

@@ -30,7 +30,7 @@ package struct AMQPFrame: Equatable, Sendable {
 package struct ContentHeader: Equatable, Sendable {
     /// The only class whose methods have content.
     package static var basicClass: UInt16 { 60 }
-    static var fixedSize: Int { 12 }
+    package static var fixedSize: Int { 12 }
 
     package let classID: UInt16
     package let bodySize: UInt64

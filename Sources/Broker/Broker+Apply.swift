@@ -19,6 +19,8 @@ extension Broker {
 
     /// Returns the answer that the command would get now, without applying it.
     package func preview(_ command: Command) -> ApplyResult {
+        // One request may ask about thousands of topics, and a copy of a large directory takes many milliseconds.
+        if case .topics(let command) = command { return directory.preview(command) }
         var copy = state
         var changes = BrokerChanges()
         return copy.perform(command, &changes)
@@ -58,14 +60,12 @@ extension BrokerState {
     }
 
     private mutating func apply(_ command: TopicCommand, _ changes: inout BrokerChanges) -> ApplyResult {
-        if case .delete(let topic) = command, let slot = directory.slot(topic),
-            let host = directory.topics[slot].queue?.declaration.name.host
-        {
-            routing.unbindAll(.queue(QueueID(topic)), in: host, index: appliedIndex)
+        if case .delete(let topic) = command, let slot = directory.slot(topic), directory.topics[slot].queue != nil {
+            routing.remove(queue: QueueID(topic), index: appliedIndex)
             changes.insert(PartitionKey(queue: topic))
         }
         let result = directory.apply(command, index: appliedIndex, defaults: configs.topicDefaults)
-        if case .delete(let topic) = command, directory.slot(topic) == nil { offsets.forget(topic: topic) }
+        if case .delete(let topic) = command, directory.slot(topic) == nil { forgetOffsets(ofTopic: topic) }
         return result
     }
 

@@ -68,6 +68,7 @@ extension BrokerState {
         producers = try ProducerRegistry(from: &reader)
         directory = try TopicDirectory(from: &reader)
         offsets = try NameTable(from: &reader)
+        topicsWithOffsets = Set(offsets.elements.lazy.flatMap(\.offsets).map(\.key.topic))
         groups = try NameTable(from: &reader)
         configs = try ConfigTable(from: &reader)
         if level >= .quotas { quotas = try QuotaTable(from: &reader) }
@@ -76,7 +77,7 @@ extension BrokerState {
         access.users = try ScramUsers(from: &reader)
         if level >= .queues {
             try directory.restoreQueues(from: &reader)
-            routing = try RoutingTable(from: &reader)
+            routing = try RoutingTable(from: &reader, directory)
         }
         try reader.requireEnd()
         directory.resolveSettings(defaults: configs.topicDefaults)

@@ -24,6 +24,9 @@ package struct BrokerChanges: Equatable, Sendable {
     /// Changed partitions, sorted, without duplicates. Empty if all partitions count as changed.
     private var partitions: [PartitionKey] = []
 
+    /// Topics of the partitions that did not fit into `partitions`, perhaps with repetitions.
+    private var overflow: [UInt32] = []
+
     package init() {}
 
     /// Everything may have changed, because a snapshot has replaced the whole state.
@@ -38,6 +41,10 @@ package struct BrokerChanges: Equatable, Sendable {
     /// Partitions for which `contains` is true, sorted; nil if it is true for all.
     package var changedPartitions: [PartitionKey]? { parts.contains(.everyPartition) ? nil : partitions }
 
+    /// Topics with changed partitions, perhaps with repetitions. Unlike `changedPartitions`, this list has no limit.
+    /// It is empty after a snapshot.
+    package var changedTopics: [UInt32] { overflow + partitions.map(\.topic) }
+
     /// True if the partition may have new records, or a later log start offset. Deleted topics are reported in `parts`.
     /// For a queue, it is also true if its state has changed or it was deleted.
     package func contains(_ key: PartitionKey) -> Bool {
@@ -46,18 +53,22 @@ package struct BrokerChanges: Equatable, Sendable {
     }
 
     mutating func insert(_ key: PartitionKey) {
+        if parts.contains(.everyPartition) { return overflow.last == key.topic ? () : overflow.append(key.topic) }
         let position = partitions.lowerBound { $0 < key }
-        if parts.contains(.everyPartition) || position < partitions.count && partitions[position] == key { return }
+        if position < partitions.count && partitions[position] == key { return }
         partitions.insert(key, at: position)
         guard partitions.count > Self.maximumPartitions else { return }
         parts.insert(.everyPartition)
-        partitions = []
+        (overflow, partitions) = (changedTopics, [])
     }
 
     package mutating func merge(_ later: BrokerChanges) {
         if isEmpty { return self = later }
         parts.formUnion(later.parts)
-        if parts.contains(.everyPartition) { partitions = [] }
+        if parts.contains(.everyPartition) {
+            overflow += partitions.map(\.topic) + later.overflow
+            partitions = []
+        }
         for key in later.partitions { insert(key) }
     }
 }

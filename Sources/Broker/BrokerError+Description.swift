@@ -21,12 +21,14 @@ extension BrokerError: CustomStringConvertible {
         case .duplicateConfig(let name): "topic configuration '\(name)' is given twice"
         case .invalidBatch(let reason): "\(reason)"
         case .messageTooLarge(let size, let limit): "a batch of \(size) bytes, the topic allows \(limit)"
+        case .headersTooLarge(let size, let limit):
+            "the key and the headers of a record take \(size) bytes, and a queue allows \(limit)"
         case .timestampOutOfRange(let timestamp, let now): "timestamp \(timestamp) is too far from now, \(now)"
         case .severalIdempotentBatches: "several batches in one request for a partition, from an idempotent producer"
         case .transactionMismatch: "a batch that does not say rightly whether it belongs to a transaction"
         case .keyMissing(let positions):
             "a compacted topic takes no record without a key, and \(positions.count) of the batch have none"
-        case .unreadableRecords: "compressed records that cannot be read, in a compacted topic"
+        case .unreadableRecords: "compressed records that cannot be read, in a compacted topic or a queue"
         case .invalidTransactionState: "there is no open transaction that this belongs to"
         case .unknownTransaction: "the transactional id is not known with this producer id"
         case .producerFenced: "another producer has taken over this transactional id"
@@ -48,6 +50,7 @@ extension BrokerError: CustomStringConvertible {
         case .exchangeInUse: "the exchange has bindings"
         case .levelTooLow(let needed, let current):
             "this needs cluster level \(needed), but the cluster is at level \(current); see 'holdfast cluster upgrade'"
+        case .queueFull: "the queue has reached its length limit; try again"
         case .entryFull: "the node is busy with a full entry; try again"
         case .replacedMeanwhile: "the batches have been replaced in the meantime"
         case .offsetMismatch(let expected, let found): "end offset \(found) where the leader had \(expected)"

@@ -18,6 +18,8 @@ package enum BrokerError: Error, Equatable, Sendable {
     case duplicateConfig(name: String)
     case invalidBatch(RecordError)
     case messageTooLarge(size: Int, limit: Int)
+    /// The key and the headers of a record for a queue would not fit into the properties of an AMQP message.
+    case headersTooLarge(size: Int, limit: Int)
     case timestampOutOfRange(timestamp: Int64, now: Int64)
     /// A produce request has several batches for one partition, and at least one of their producers is idempotent.
     case severalIdempotentBatches
@@ -26,7 +28,7 @@ package enum BrokerError: Error, Equatable, Sendable {
     case transactionMismatch
     /// A compacted topic needs keys. `at` lists the records without a key by their positions in the batch, from 0.
     case keyMissing(at: [Int32])
-    /// The topic is compacted, but the compressed records of the batch cannot be read, so their keys are unknown.
+    /// The topic is compacted or a queue, but the compressed records of the batch cannot be read.
     case unreadableRecords
     /// The producer has no open transaction, or has not added this partition or group to it.
     case invalidTransactionState
@@ -52,6 +54,8 @@ package enum BrokerError: Error, Equatable, Sendable {
     case tooMany(String, limit: Int)
     /// The topic belongs to a queue, so its settings and its number of partitions are fixed.
     case topicIsQueue
+    /// The queue has reached its length limit, and refuses new messages. The client should try again.
+    case queueFull
     case unknownExchange
     case exchangeInUse
     case levelTooLow(needed: ClusterLevel, current: ClusterLevel)

@@ -2,6 +2,8 @@ import Bytes
 
 protocol Named {
     var name: String { get }
+    /// Approximate memory of the element, in bytes.
+    var memoryBytes: Int { get }
 }
 
 /// Elements with unique names, in an array: loops over a dictionary would have a different order on each node.
@@ -9,12 +11,18 @@ struct NameTable<Element: Named & Sendable>: Sendable {
     /// The order changes with removals: the last element moves to the place of the removed one.
     private(set) var elements: [Element] = []
     private var slotOfName: [String: Int] = [:]
+    /// Approximate memory of all elements, in bytes.
+    private(set) var memoryBytes = 0
 
     func slot(_ name: String) -> Int? { slotOfName[name] }
 
     subscript(slot: Int) -> Element {
         get { elements[slot] }
-        _modify { yield &elements[slot] }
+        _modify {
+            memoryBytes -= elements[slot].memoryBytes
+            defer { memoryBytes += elements[slot].memoryBytes }
+            yield &elements[slot]
+        }
     }
 
     subscript(name: String) -> Element? { slotOfName[name].map { elements[$0] } }
@@ -24,11 +32,13 @@ struct NameTable<Element: Named & Sendable>: Sendable {
         guard slotOfName[element.name] == nil else { fatalError("NameTable: there is a '\(element.name)' already") }
         slotOfName[element.name] = elements.count
         elements.append(element)
+        memoryBytes += element.memoryBytes
         return elements.count - 1
     }
 
     mutating func remove(_ slot: Int) {
         slotOfName[elements[slot].name] = nil
+        memoryBytes -= elements[slot].memoryBytes
         let last = elements.removeLast()
         guard slot < elements.count else { return }
         elements[slot] = last

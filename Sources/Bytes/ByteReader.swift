@@ -1,7 +1,7 @@
 /// Reads big-endian fields from a slice. Every read is checked: wrong data makes it throw, and never stops the process.
-package struct ByteReader {
-    package let slice: ByteSlice
-    package var position: Int
+@usableFromInline package struct ByteReader: Sendable {
+    @usableFromInline package let slice: ByteSlice
+    @usableFromInline package var position: Int
     /// How many list elements may still be read, in all lists together. Decoders of client requests set this limit to
     /// save memory: a list element of one byte can take a hundred bytes in memory, and a thousand in the reply.
     package var remainingElements = Int.max
@@ -72,6 +72,10 @@ package struct ByteReader {
     @inlinable package mutating func text(_ count: Int) throws(DecodeError) -> String {
         let start = position
         let raw = try bytes(count)
+        // Most texts are ASCII, and this is much faster than the general check.
+        if raw.withUnsafeBytes({ $0.allSatisfy { $0 < 0x80 } }) {
+            return raw.withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
+        }
         guard let text = raw.withUnsafeBytes({ String(validating: $0, as: UTF8.self) }) else {
             throw .badText(position: start)
         }

@@ -1,8 +1,8 @@
 /// Reference to a range of bytes in a `ByteStorage`. A copy of a slice refers to the same bytes.
-package struct ByteSlice: Sendable {
+@usableFromInline package struct ByteSlice: Sendable {
     @usableFromInline package let storage: ByteStorage
     @usableFromInline package let lower: Int
-    package let count: Int
+    @usableFromInline package let count: Int
 
     @inlinable package init(storage: ByteStorage, lower: Int, count: Int) {
         guard lower >= 0 && count >= 0 && lower <= storage.capacity - count else {
@@ -13,7 +13,7 @@ package struct ByteSlice: Sendable {
         self.count = count
     }
 
-    package static let empty = ByteSlice(storage: ByteStorage(capacity: 0), lower: 0, count: 0)
+    @usableFromInline package static let empty = ByteSlice(storage: ByteStorage(capacity: 0), lower: 0, count: 0)
 
     package init(_ bytes: some Collection<UInt8>) {
         let storage = ByteStorage(capacity: bytes.count)
@@ -79,11 +79,11 @@ package struct ByteSlice: Sendable {
 }
 
 extension ByteSlice: Equatable {
-    package static func == (left: ByteSlice, right: ByteSlice) -> Bool {
+    @usableFromInline package static func == (left: ByteSlice, right: ByteSlice) -> Bool {
         left.count == right.count && left.unsafeBytes.elementsEqual(right.unsafeBytes)
     }
 }
 
 extension ByteSlice: CustomStringConvertible {
-    package var description: String { "\(count) bytes" }
+    @usableFromInline package var description: String { "\(count) bytes" }
 }

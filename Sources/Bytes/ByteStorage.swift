@@ -1,10 +1,10 @@
 /// Memory of a fixed size to which `ByteSlice`s refer. Only the code that creates it writes to it, before any other
 /// code sees it. After that it is only read, so it can be passed to other threads.
-package final class ByteStorage: @unchecked Sendable {
+@usableFromInline package final class ByteStorage: @unchecked Sendable {
     @usableFromInline package let base: UnsafeMutableRawPointer
     @usableFromInline package let capacity: Int
 
-    package init(capacity: Int) {
+    @usableFromInline package init(capacity: Int) {
         guard capacity >= 0 else { fatalError("ByteStorage: capacity \(capacity)") }
         self.capacity = capacity
         base = UnsafeMutableRawPointer.allocate(byteCount: max(capacity, 1), alignment: 16)

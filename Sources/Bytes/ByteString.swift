@@ -21,9 +21,23 @@ package struct ByteString: Hashable, Comparable, Sendable, ExpressibleByStringLi
         bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
     }
 
-    package static func < (left: ByteString, right: ByteString) -> Bool {
-        left.bytes.lexicographicallyPrecedes(right.bytes)
+    /// Negative if this text sorts before `other`, 0 if both are equal, and otherwise positive.
+    package func compare(_ other: ByteString) -> Int {
+        bytes.withUnsafeBytes { own in
+            other.bytes.withUnsafeBytes { theirs in
+                let common = min(own.count, theirs.count)
+                var position = 0
+                while position + 8 <= common,
+                    own.loadUnaligned(fromByteOffset: position, as: UInt64.self)
+                        == theirs.loadUnaligned(fromByteOffset: position, as: UInt64.self)
+                { position += 8 }
+                while position < common, own[position] == theirs[position] { position += 1 }
+                return position < common ? Int(own[position]) - Int(theirs[position]) : own.count - theirs.count
+            }
+        }
     }
+
+    package static func < (left: ByteString, right: ByteString) -> Bool { left.compare(right) < 0 }
 }
 
 extension ByteReader {

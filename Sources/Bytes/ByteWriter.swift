@@ -1,7 +1,7 @@
 /// Writes big-endian fields into growing memory. `finish` returns the result without a copy.
-package struct ByteWriter {
+@usableFromInline package struct ByteWriter: Sendable {
     @usableFromInline package var storage: ByteStorage
-    package var count: Int
+    @usableFromInline package var count: Int
 
     @inlinable package init(capacity: Int = 256) {
         storage = capacity == 0 ? ByteSlice.empty.storage : ByteStorage(capacity: capacity)

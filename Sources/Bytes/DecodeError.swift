@@ -1,5 +1,5 @@
 /// Reason why bytes could not be decoded. Each position is a byte offset in the slice that was read.
-package enum DecodeError: Error, Equatable, Sendable {
+@usableFromInline package enum DecodeError: Error, Equatable, Sendable {
     case truncated(position: Int, needed: Int, available: Int)
     /// A length or an element count is negative, or too large for the remaining bytes.
     case badLength(position: Int, length: Int64)
@@ -11,7 +11,7 @@ package enum DecodeError: Error, Equatable, Sendable {
 }
 
 extension DecodeError: CustomStringConvertible {
-    package var description: String {
+    @usableFromInline package var description: String {
         switch self {
         case .truncated(let position, let needed, let available):
             "truncated at byte \(position): needs \(needed) bytes, \(available) remain"

@@ -2,6 +2,7 @@
 ///
 /// A removed element is released at once, and the buffer shrinks when it is mostly empty. An `ArraySlice` does neither.
 /// Indexes count from 0 at the first element, so they shift when the front changes.
+@usableFromInline
 package struct Deque<Element>: RandomAccessCollection, MutableCollection, ExpressibleByArrayLiteral {
     /// Nil until the first element is added.
     @usableFromInline var storage: DequeStorage<Element>?

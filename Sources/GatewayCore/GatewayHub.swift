@@ -56,7 +56,10 @@ package final class GatewayHub {
         self.node = node
         self.settings = settings
         node.relay = relay
+        node.replica.queuePolicy = self
     }
+
+    deinit { node.replica.queuePolicy = nil }
 
     package var replica: Replica { node.replica }
     package var broker: Broker { node.replica.broker }

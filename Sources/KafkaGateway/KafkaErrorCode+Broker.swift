@@ -13,7 +13,7 @@ extension KafkaErrorCode {
         case .tooManyTopics, .tooManyPartitions: self = .policyViolation
         case .unknownConfig, .invalidConfig, .duplicateConfig: self = .invalidConfig
         case .invalidBatch(let reason): self = KafkaErrorCode(reason)
-        case .messageTooLarge: self = .messageTooLarge
+        case .messageTooLarge, .headersTooLarge: self = .messageTooLarge
         case .timestampOutOfRange: self = .invalidTimestamp
         case .severalIdempotentBatches: self = .invalidRecord
         case .transactionMismatch, .keyMissing, .unreadableRecords: self = .invalidRecord
@@ -32,7 +32,7 @@ extension KafkaErrorCode {
         case .groupNotEmpty: self = .nonEmptyGroup
         case .tooMany, .topicIsQueue, .unknownExchange, .exchangeInUse: self = .policyViolation
         case .levelTooLow: self = .unsupportedVersion
-        case .entryFull: self = .requestTimedOut
+        case .entryFull, .queueFull: self = .requestTimedOut
         case .offsetsExhausted, .offsetMismatch, .replacedMeanwhile: self = .kafkaStorageError
         }
     }

@@ -21,7 +21,7 @@ package final class KafkaSession: ClientSession {
     var topicCache: (name: ByteSlice, number: UInt32)?
     var gaps = ProduceGaps()
     /// Checked keys of the next produce request; nil if it needs no check, or if the check has not ended.
-    var keyCheck: KeyCheck?
+    var recordCheck: RecordCheck?
     /// Entries of this session in `WaitingFetches`: one for each waiting fetch, and `spareWatch`.
     var watches: Set<FetchWatch> = []
     /// Watch of the last fetch that has waited, until another fetch takes it.
@@ -52,14 +52,14 @@ package final class KafkaSession: ClientSession {
                 heldFor = awaited
                 return link.hold(frame)
             }
-            if case .produce(let body) = request.body, holdForKeyCheck(body, frame: frame) { return }
+            if case .produce(let body) = request.body, holdForRecordCheck(body, frame: frame) { return }
             gateway.metrics.count(request.header.apiKey)
             if link.summary.name == nil { link.summary.setName(request.header.clientId?.array) }
             link.beginQuotas(clientID: request.header.clientId)
             let ticket = responses.nextTicket
             let key = request.header.apiKey
             handle(request, frame: frame)
-            if key == .produce { keyCheck = nil } else { noteChanges(key, ticket) }
+            if key == .produce { recordCheck = nil } else { noteChanges(key, ticket) }
             link.endQuotas()
         } catch {
             gateway.metrics.requests += 1

@@ -35,8 +35,10 @@ struct WriteBatch {
 
     mutating func append(_ header: EntryHeader, payload: [ByteSlice]) {
         header.encode(into: &writer)
+        // The event loop would stand still while it copies the thousands of small pieces of a very large entry.
+        let threshold = header.payloadLength > 2 << 20 ? min(copyThreshold, 256) : copyThreshold
         for piece in payload {
-            if piece.count <= copyThreshold {
+            if piece.count <= threshold {
                 writer.bytes(piece)
             } else {
                 flushCopied()

@@ -60,8 +60,17 @@ package final class Node {
     /// Proposes the log entry with the records of all produce requests in this turn of the event loop, and lets
     /// the queues do their work.
     package func endTurn() {
+        replica.continueApply()
         replica.sealTurn()
         replica.desk?.endTurn()
+    }
+
+    /// Gives the queues a new budget, and returns their work in the turn that has ended. Call it once in each turn of
+    /// the event loop, after the last `endTurn`.
+    package func renewBudget() -> TurnWork {
+        var work = replica.desk?.work.renew() ?? TurnWork()
+        if replica.coldApply == .paused, !replica.restart.hasReplacedLog { work.isCutShort = true }
+        return work
     }
 
     private func onTransport(_ event: TransportEvent) {

@@ -66,8 +66,22 @@ package struct NodeSettings: Sendable {
     package var maximumQueueMessageBytes = 16 << 20
     /// Maximum size of all copies of one published message, and of one transaction of a queue client.
     package var maximumQueueEntryBytes = 32 << 20
-    /// Memory for the messages of all exclusive queues. Beyond it, they refuse messages.
-    package var exclusiveQueueBytes = 256 << 20
+    /// Maximum number of queues that get a copy of one message. A transaction may publish to half as many.
+    package var maximumQueuesPerMessage = 10_000
+    /// Budget of one turn of the event loop for each kind of work on queues, and for applying entries on a node that
+    /// takes no requests. A step is about a tenth of a microsecond.
+    package var stepsPerTurn = 100_000
+    /// Maximum cost of routing one message, in steps.
+    package var maximumRoutingSteps = 250_000
+    /// Memory for the declarations of all queues in the log. One user gets at most half of it (`SharedUsage`).
+    package var queueStateBytes = 512 << 20
+    /// Memory for all exchanges and bindings in the log, and as much again for the bindings of exclusive queues. One
+    /// user gets at most half of it.
+    package var routingStateBytes = 256 << 20
+    /// Memory for consumer groups and their committed offsets (`Broker.lackOfMemory`).
+    package var groupStateBytes = 256 << 20
+    /// Memory for all exclusive queues and their messages. One user gets at most half of it, one connection a quarter.
+    package var exclusiveQueueBytes = 512 << 20
     /// Memory for messages that were read from the log for the consumers of all queues.
     package var queueReadAheadBytes = 256 << 20
     package var snapshotPieceBytes = 1 << 20

@@ -10,8 +10,9 @@ extension RecordBatch {
     }
 
     /// Sets log-append time (KIP-32): attribute bit 3 and the maximum timestamp, which then applies to every record.
-    package static func stampAppendTime(_ milliseconds: Int64, in batch: ByteSlice) {
-        store(batch.int16(at: 21) | logAppendTimeBit, at: 21, in: batch)
+    /// `isFromClient` also sets `clientBit`.
+    package static func stampAppendTime(_ milliseconds: Int64, in batch: ByteSlice, isFromClient: Bool = false) {
+        store(batch.int16(at: 21) | logAppendTimeBit | (isFromClient ? clientBit : 0), at: 21, in: batch)
         store(milliseconds, at: 35, in: batch)
         updateChecksum(in: batch)
     }

@@ -6,6 +6,9 @@ package enum RecordBatch {
     package static let logAppendTimeBit: Int16 = 1 << 3
     package static let transactionalBit: Int16 = 1 << 4
     package static let controlBit: Int16 = 1 << 5
+    /// Marks a batch that a Kafka client has written to a queue. Kafka does not use this bit, and its clients ignore
+    /// it. A client can set the bit, but cannot keep the broker from setting it.
+    package static let clientBit: Int16 = 1 << 14
     /// Size in bytes of a record without key, value and headers: seven fields with at least one byte each.
     static let minimumRecordSize = 7
 

@@ -49,6 +49,8 @@ package struct RecordBatchHeader: Equatable, Sendable {
     package var usesLogAppendTime: Bool { attributes & RecordBatch.logAppendTimeBit != 0 }
     package var isTransactional: Bool { attributes & RecordBatch.transactionalBit != 0 }
     package var isControl: Bool { attributes & RecordBatch.controlBit != 0 }
+    /// Whether a Kafka client has written this batch to a queue.
+    package var isFromClient: Bool { attributes & RecordBatch.clientBit != 0 }
     package var hasProducer: Bool { producerId >= 0 }
     /// Offset of the last record. Clients may send any values, so an overflow must not stop the process.
     package var lastOffset: Int64 { baseOffset &+ Int64(lastOffsetDelta) }

@@ -9,6 +9,12 @@ package struct RecordIterator {
     private var lastDelta: Int64 = -1
     /// Position of the record that was returned last: its range of bytes in the body, with the length prefix.
     package private(set) var extent = 0..<0
+    /// Size of that record's key and headers in bytes, with four more for each header. As AMQP headers they take at
+    /// most this much.
+    package private(set) var headerBytes = 0
+    /// A record with a larger `headerBytes` is returned without its headers, and they are not checked. A record can
+    /// have millions of them.
+    package var maximumHeaderBytes = Int.max
 
     /// `body` has the decompressed records. With `skipsHeaders`, the records are returned without their headers, and
     /// the names of these headers need not be valid UTF-8.
@@ -61,7 +67,7 @@ package struct RecordIterator {
             offsetDelta = try fields.varint()
             key = try nullableBytes(&fields)
             value = try nullableBytes(&fields)
-            headers = try readHeaders(&fields)
+            headers = try readHeaders(&fields, keyBytes: key?.count ?? 0)
             try fields.requireEnd()
         } catch {
             throw .decode(error)
@@ -76,9 +82,14 @@ package struct RecordIterator {
             value: value, headers: headers)
     }
 
-    private func readHeaders(_ fields: inout ByteReader) throws(DecodeError) -> [RecordHeader] {
+    private mutating func readHeaders(_ fields: inout ByteReader, keyBytes: Int) throws(DecodeError) -> [RecordHeader] {
         let count = try length(&fields)
         try fields.requireElements(count, minimumSize: 2)
+        headerBytes = keyBytes + fields.remaining + 4 * count
+        if headerBytes > maximumHeaderBytes {
+            try fields.skip(fields.remaining)
+            return []
+        }
         var headers: [RecordHeader] = []
         if !skipsHeaders { headers.reserveCapacity(count) }
         for _ in 0..<count {

@@ -46,9 +46,10 @@ struct AdminGuard {
     }
 
     /// Whether the content of messages needs no token. A proxy on this machine does not make its callers local.
+    /// A token for figures limits its request all the same, so that an operator can try it out.
     private func showsMessages(to request: HTTPRequest, isLocal: Bool) -> Bool {
         let isProxied = ["forwarded", "x-forwarded-for", "via"].contains { request.header($0) != nil }
-        return hasOpenReads && hasOpenClients && isLocal && !isProxied
+        return hasOpenReads && hasOpenClients && isLocal && !isProxied && scope(of: request) != .read
     }
 
     private static func bearer(of request: HTTPRequest) -> String? {

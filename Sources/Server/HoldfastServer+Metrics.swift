@@ -61,6 +61,9 @@ extension HoldfastServer {
         page.histogram(
             "holdfast_loop_turn_seconds", "duration of one turn of the event loop", loop.turnNanoseconds.snapshot(),
             .seconds)
+        page.gauge(
+            "holdfast_loop_longest_turn_microseconds", "longest turn of the event loop since the start",
+            loop.turnNanoseconds.snapshot().quantile(perMille: 1000) / 1000)
         page.gauge("holdfast_start_time_seconds", "start of the process, since 1970", api.started.wall / 1000)
         page.gauge("holdfast_resident_bytes", "resident memory", ProcessMetrics.residentBytes ?? 0)
         page.gauge("holdfast_open_descriptors", "open file descriptors", ProcessMetrics.openDescriptors ?? 0)

@@ -102,6 +102,27 @@ extension HoldfastServer {
         }
     }
 
+    func log(_ notice: QueueNotice) {
+        let (name, host) = (notice.name?.name.escaped ?? "(others)", notice.name?.host.escaped ?? "")
+        switch notice.kind {
+        case .dropped(.unroutable):
+            logger.warning(
+                "messages have reached no queue, and are dropped",
+                ["exchange": name, "vhost": host, "count": notice.count])
+        case .dropped(let reason):
+            // Many applications purge and delete queues as a matter of course.
+            logger.log(
+                reason == .purged || reason == .deleted ? .info : .warning, "messages dropped",
+                ["queue": name, "vhost": host, "reason": reason.rawValue, "count": notice.count])
+        case .diverted(let target, let problem):
+            logger.warning(
+                "dead letters set aside",
+                ["queue": name, "vhost": host, "to": target.escaped, "reason": problem.rawValue, "count": notice.count])
+        case .alarm(let alarm):
+            logger.warning("a queue needs attention", ["queue": name, "vhost": host, "reason": "it " + alarm.text])
+        }
+    }
+
     /// Calls `done` with the sums of all queues; with nil if this node does not lead. Waiting requests share one count.
     func countQueues(_ done: @escaping (QueueTotals?) -> Void) {
         guard let desk = node.replica.desk else { return done(nil) }
@@ -124,7 +145,8 @@ extension HoldfastServer {
         let first = desk.reports(host: nil, from: "", limit: Self.queuesInStatus)
         return .object(
             [("count", .integer(Int64(totals.queues)))] + totals.figures
-                + [("first", .array(first.map { .object($0.members) }))])
+                + [("first", .array(first.map { .object($0.members) })), ("alarms", desk.alarmsDocument.jsonValue)]
+                + [("expiryHeld", .bool(node.replica.broker.hold != nil))])
     }
 
     /// Adds the metrics of the queues, on the leader only. Sums cover all queues; only the first have their own series.
@@ -133,6 +155,7 @@ extension HoldfastServer {
         page.gauge("holdfast_queues", "queues in all virtual hosts", totals.queues)
         let isHeld = node.replica.broker.hold != nil
         page.gauge("holdfast_expiry_held", "1 while the queues of a restored backup do not expire", isHeld ? 1 : 0)
+        page.gauge("holdfast_queues_with_alarm", "queues that need attention", desk.alarms(limit: 0).count)
         page.add(queues: [("", totals)], prefix: "holdfast_queues")
         // Exclusive queues have random names and short lives. Each would leave its series in Prometheus.
         let reports = desk.reports(host: nil, from: "", limit: configuration.queuesInMetrics, withExclusive: false)
@@ -156,7 +179,8 @@ extension MetricsPage {
             }
         }
         gauges("ready", "messages that wait for a consumer") { $0.ready }
-        gauges("unacked", "messages that consumers hold") { $0.unacked }
+        gauges("unacked", "messages that consumers hold, or that wait to become dead letters") { $0.unacked }
+        gauges("dead_letters_waiting", "messages that wait to become dead letters") { $0.deadLettersWaiting }
         gauges("consumers", "subscribed consumers") { $0.consumers }
         gauges("oldest_unacked_seconds", "age of the oldest message that is not acked") {
             Int(clamping: ($0.oldestMilliseconds ?? 0) / 1000)
@@ -166,7 +190,16 @@ extension MetricsPage {
         counters("acked", "messages acked under this leader") { $0.acked }
         counters("redelivered", "deliveries with the flag redelivered") { $0.redelivered }
         counters("dead_lettered", "messages moved as dead letters") { $0.deadLettered }
-        counters("dropped", "messages dropped by a rule of their queue") { $0.dropped }
+        counters("dropped", "messages gone without an ack, for any reason") { $0.dropped }
+        for queue in queues {
+            // The sums have all reasons from the start, so that an alert sees the first drop.
+            let drops = queue.figures.counters.drops
+            for reason in DropReason.allCases where queue.labels.isEmpty || drops[reason] != nil {
+                counter(
+                    "\(prefix)_drops_total", "messages gone without an ack, by reason", drops[reason] ?? 0,
+                    labels: (queue.labels.isEmpty ? "" : queue.labels + ",") + "reason=\"\(reason.rawValue)\"")
+            }
+        }
     }
 }
 

@@ -110,6 +110,7 @@ package final class HoldfastServer {
             self.node.endTurn()
             self.gateways.endTurn()
             self.clientListeners?.memory.proceed()
+            if self.node.renewBudget().isCutShort { self.loop.soon {} }
         }
         logger.info("serving", [
             "kafka": configuration.doors[0].listen, "peers": configuration.peerListen,
@@ -391,6 +392,7 @@ extension HoldfastServer {
         case .foreignerRefused(let peer):
             logger.error("peer belongs to another cluster with this id, such as an earlier restore", ["peer": peer])
         case .awaitingMembership: logger.warning("not a member yet: add this node with 'holdfast cluster add'")
+        case .queues(let notice): log(notice)
         case .knownWithOtherData:
             logger.error(
                 "the cluster knows this node's id with another data directory; remove that member first: "

@@ -13,6 +13,7 @@ extension QueueName {
 protocol QueueFigures {
     var ready: Int { get }
     var unacked: Int { get }
+    var deadLettersWaiting: Int { get }
     var consumers: Int { get }
     var counters: QueueCounters { get }
     var publishedPerSecond: Int { get }
@@ -23,7 +24,8 @@ protocol QueueFigures {
 extension QueueFigures {
     var figures: [(String, JSONValue)] {
         let levels = [
-            ("ready", ready), ("unacked", unacked), ("consumers", consumers),
+            ("ready", ready), ("unacked", unacked), ("deadLettersWaiting", deadLettersWaiting),
+            ("consumers", consumers),
             ("publishedPerSecond", publishedPerSecond), ("deliveredPerSecond", deliveredPerSecond),
         ]
         let counts = [
@@ -32,7 +34,13 @@ extension QueueFigures {
             ("dropped", counters.dropped),
         ]
         return levels.map { ($0.0, .integer(Int64($0.1))) } + counts.map { ($0.0, .integer(Int64(clamping: $0.1))) }
-            + [("oldestMilliseconds", oldestMilliseconds.map { .integer($0) } ?? .null)]
+            + [("drops", counters.drops.json), ("oldestMilliseconds", oldestMilliseconds.map { .integer($0) } ?? .null)]
+    }
+}
+
+extension [DropReason: UInt64] {
+    var json: JSONValue {
+        .object(DropReason.allCases.compactMap { reason in self[reason].map { (reason.rawValue, $0.jsonValue) } })
     }
 }
 
@@ -46,6 +54,7 @@ extension QueueReport: QueueFigures {
             ("topic", isExclusive ? .null : .string(declaration.name.topicName)),
             ("durable", .bool(declaration.isDurable)), ("autoDelete", .bool(declaration.isAutoDelete)),
             ("exclusive", .bool(isExclusive)), ("arguments", arguments.json),
+            ("alarm", alarm.map { .string("This queue \($0.text). \($0.advice)") } ?? .null),
         ] + figures
     }
 
@@ -56,6 +65,20 @@ extension QueueReport: QueueFigures {
             $0.value.table == nil && $0.value.array == nil
         }
         return Document(members(with: arguments))
+    }
+}
+
+extension QueueDesk {
+    /// Alarms of the first queues for the overview, and the number of the other queues that have one.
+    var alarmsDocument: Document {
+        let (count, some) = alarms(limit: 10)
+        let rows = some.map { queue, alarm -> Document in
+            let host = queue.host == "/" ? "" : " in vhost '\(queue.host.escaped)'"
+            let code = if case .failingMessage = alarm { "message-keeps-failing" } else { "dead-letters-wait" }
+            let text = "Queue '\(queue.name.escaped)'\(host) \(alarm.text)."
+            return ["code": code, "text": text, "advice": alarm.advice]
+        }
+        return ["first": rows, "others": count - some.count]
     }
 }
 

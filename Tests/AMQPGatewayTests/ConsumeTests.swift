@@ -123,7 +123,7 @@ struct ConsumeTests {
     }
 
     @Test func unackedDeliveriesBehaveLikeAPlainList() {
-        let receipt = Receipt(queue: 1, message: .init(offset: 0, size: 0, priority: 0), failures: 0)
+        let receipt = Receipt(queue: 1, message: .init(offset: 0, size: 0, priority: 0), attempts: .init())
         var random = SplitMix64(seed: 1)
         var (unacked, plain, last) = (UnackedDeliveries(), [UInt64](), UInt64(0))
         for _ in 0..<3000 {

@@ -82,6 +82,6 @@ struct ChangesTests {
         low.merge(high)
         #expect(low.contains(key(limit)) && low.contains(key(limit * 9)))
         high.merge(.all)
-        #expect(high == .all && high.contains(key(limit * 9)))
+        #expect(high.parts == BrokerChanges.all.parts && high.contains(key(limit * 9)))
     }
 }

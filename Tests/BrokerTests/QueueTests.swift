@@ -64,7 +64,7 @@ struct QueueTests {
                 twin.remove(offset)
             }
             #expect(ranges.ranges.flatMap { $0 } == twin.sorted() && ranges.count == Int64(twin.count))
-            #expect(ranges.ranges.isAscending { $0.upperBound < $1.lowerBound })
+            #expect(Array(ranges.ranges).isAscending { $0.upperBound < $1.lowerBound })
         }
     }
 
@@ -86,13 +86,13 @@ struct QueueTests {
         leader.deliver([(queue, 4), (queue, 6)])
         try leader.settle(queue, 1..<3, 5..<6, 9..<50)
         #expect(leader.logStart(queue) == 0)
-        #expect(leader.broker.queue(ofTopic: queue)?.settled.ranges == [1..<3, 5..<6, 9..<10])
+        #expect(leader.broker.queue(ofTopic: queue).map { Array($0.settled.ranges) } == [1..<3, 5..<6, 9..<10])
         try leader.settle(queue, 0..<1)
         #expect(leader.logStart(queue) == 3)
         try leader.run(.records(.delete(PartitionKey(queue: queue), before: 5)))
         #expect(leader.logStart(queue) == 6)
         let restored = try Broker(snapshot: .joined(leader.broker.encodeSnapshot()))
-        #expect(restored.queue(ofTopic: queue)?.settled.ranges == [9..<10])
+        #expect(restored.queue(ofTopic: queue).map { Array($0.settled.ranges) } == [9..<10])
         #expect(restored.digest() == leader.broker.digest())
     }
 
@@ -180,7 +180,7 @@ struct QueueTests {
         while let offset = dispatch.nextToNote { dispatch.note(messages[Int(offset)]) }
         _ = dispatch.give(messages[1])
         #expect(dispatch.noted == (4, 40))
-        dispatch.putBack(messages[1], failures: 0)
+        dispatch.putBack(messages[1])
         var order: [String] = []
         while let offset = dispatch.next {
             order.append("\(offset)" + (dispatch.give(messages[Int(offset)]).isRedelivered ? " again" : ""))

@@ -7,7 +7,7 @@ import Testing
 
 struct RoutingTests {
     private var leader = Leader()
-    private var router = Router()
+    private var router = Router(maximumSteps: 250_000)
 
     private static func name(_ name: ByteString) -> QueueName { QueueName(host: "/", name: name) }
 
@@ -37,33 +37,82 @@ struct RoutingTests {
         return (part == words.first || part == "*" && !words.isEmpty) && matches(pattern.dropFirst(), words.dropFirst())
     }
 
-    @Test func topicPatternsAgreeWithTheirDefinition() {
-        var random = SplitMix64(seed: 2)
-        var matched = 0
-        for _ in 0..<5_000 {
-            let pattern = (0..<random.below(6)).map { _ in ["a", "b", "*", "#", "#a"][random.below(5)] }
-            let words = (0..<random.below(6)).map { _ in ["a", "b", "#"][random.below(3)] }
-            let key = ByteString(pattern.joined(separator: "."))
-            let binding = Binding(key: key, destination: .queue(0), arguments: [:])
-            let isMatch = binding.matches(topic: ByteString(words.joined(separator: ".")))
-            #expect(isMatch == matches(pattern[...], words[...]), "\(pattern) \(words)")
-            if isMatch { matched += 1 }
+    /// Binds the queues 0, 1, … to a standard exchange, as if they were exclusive.
+    private mutating func bindAll(_ exchange: ByteString, _ bindings: [(key: String, arguments: FieldTable)]) throws {
+        let source = try #require(leader.broker.routing[Self.name(exchange)])
+        for (number, (key, arguments)) in bindings.enumerated() {
+            let binding = Binding(key: ByteString(key), destination: .queue(QueueID(number)), arguments: arguments)
+            router.bind(source, binding, payer: "")
         }
-        #expect(matched > 500)
     }
 
-    @Test func headersAreMatchedAsXMatchSays() {
-        func modes(_ headers: FieldTable) -> [Bool] {
-            ["all", "any", "all-with-x", "any-with-x"].map {
-                let mode = FieldValue.text(ByteString($0))
-                let arguments: FieldTable = ["x-match": mode, "a": .int32(1), "b": .void, "x-c": .text("c")]
-                return Binding(key: "", destination: .queue(0), arguments: arguments).matches(headers)
-            }
+    private mutating func route(_ exchange: ByteString, key: String, headers: FieldTable?) throws -> Router.Targets {
+        let table = leader.broker.routing
+        let source = try #require(table[Self.name(exchange)])
+        return router.route(from: source, keys: [ByteString(key)], headers: headers, table)
+    }
+
+    @Test mutating func topicPatternsAgreeWithTheirDefinition() throws {
+        var random = SplitMix64(seed: 2)
+        func words(_ choices: [String]) -> [String] {
+            let words = (0..<random.below(6)).map { _ in choices[random.below(choices.count)] }
+            return words == [""] ? [] : words
         }
-        #expect(modes(["a": .int64(1), "b": .text("any value")]) == [true, true, false, true])
-        #expect(modes(["a": .int32(1), "b": .void, "x-c": .text("c")]) == [true, true, true, true])
-        #expect(modes(["a": .int32(2), "b": .bool(false)]) == [false, true, false, true])
-        #expect(modes(["x-c": .text("c")]) == [false, false, false, true])
+        let patterns = (0..<400).map { _ in words(["a", "b", "*", "#", "#a", "", "a-"]) }
+        try bindAll("amq.topic", patterns.map { ($0.joined(separator: "."), [:]) })
+        for _ in 0..<200 {
+            let key = words(["a", "b", "#", "*", "", "a-"])
+            let expected = patterns.indices.filter { matches(patterns[$0][...], key[...]) }.map { QueueID($0) }
+            let found = try route("amq.topic", key: key.joined(separator: "."), headers: nil).queues
+            #expect(found == expected, "\(key)")
+        }
+    }
+
+    @Test mutating func headersAreMatchedAsXMatchSays() throws {
+        let modes: [ByteString] = ["all", "any", "all-with-x", "any-with-x"]
+        let tables = modes.map { ["x-match": .text($0), "a": .int32(1), "b": .void, "x-c": .text("c")] as FieldTable }
+        try bindAll("amq.match", tables.map { ("", $0) })
+        let cases: [(FieldTable, [QueueID])] = [
+            (["a": .int64(1), "b": .text("any value")], [0, 1, 3]),
+            (["a": .int32(1), "b": .void, "x-c": .text("c")], [0, 1, 2, 3]),
+            (["a": .int32(2), "b": .bool(false)], [1, 3]), (["x-c": .text("c")], [3]), ([:], []),
+        ]
+        for (headers, expected) in cases {
+            let found = try route("amq.match", key: "", headers: headers).queues
+            #expect(found == expected)
+        }
+    }
+
+    @Test mutating func theIndexOfHeadersFindsWhatTryingEachBindingFinds() throws {
+        var random = SplitMix64(seed: 3)
+        func table(_ count: Int) -> FieldTable {
+            let values: [FieldValue] = [
+                .void, .int8(1), .int64(1), .text("1"), .bool(true), .double(bits: 1), .array([]),
+            ]
+            var table = FieldTable()
+            for _ in 0..<random.below(count) { table[ByteString("h\(random.below(14))")] = values[random.below(7)] }
+            return table
+        }
+        let bindings = (0..<300).map { number -> (String, FieldTable) in
+            var arguments = table(number % 10 == 0 ? 30 : 4)
+            arguments["x-match"] = .text(number % 2 == 0 ? "any" : "all")
+            return ("", arguments)
+        }
+        try bindAll("amq.match", bindings)
+        for _ in 0..<100 {
+            let headers = table(10)
+            let expected = bindings.indices.filter { HeadersRule(bindings[$0].1).matches(MessageHeaders(headers)) }
+            let found = try route("amq.match", key: "", headers: headers).queues
+            #expect(found == expected.map { QueueID($0) })
+        }
+    }
+
+    @Test mutating func theCostOfRoutingDoesNotGrowWithTheBindings() throws {
+        try bindAll("amq.topic", (0..<3_000).map { ("*.\($0).#", [:]) })
+        try bindAll("amq.match", (0..<3_000).map { ("", ["kind": .text("order"), "shop": .int32(Int32($0))]) })
+        let byKey = try route("amq.topic", key: "order.77.new", headers: nil)
+        let byHeaders = try route("amq.match", key: "", headers: ["kind": .text("order"), "shop": .int32(77)])
+        #expect(byKey.queues == [77] && byKey.steps < 300 && byHeaders.queues == [77] && byHeaders.steps < 300)
     }
 
     @Test mutating func eachQueueGetsOneCopyThoughExchangesFormACycle() throws {
@@ -85,13 +134,29 @@ struct RoutingTests {
     @Test mutating func routingByManyKeysAndBindingsIsGivenUp() throws {
         let topic = try #require(leader.broker.routing[Self.name("amq.topic")])
         for id in 0..<3_000 as Range<QueueID> {
-            router.bind(topic.declaration.name, Binding(key: "k", destination: .queue(id), arguments: [:]))
+            router.bind(topic, Binding(key: "k", destination: .queue(id), arguments: [:]), payer: "")
         }
-        for count in [100, 1_000] {
+        for count in [10, 1_000] {
             let keys = [ByteString](repeating: "k", count: count)
             let targets = router.route(from: topic, keys: keys, headers: nil, leader.broker.routing)
-            #expect(targets.isGivenUp == (count > 100))
+            #expect(targets.isGivenUp == (count > 10))
         }
+    }
+
+    @Test mutating func manyBindingsEndAtOnceAndAreFreedInSteps() throws {
+        let queue = QueueID(try leader.declare("q"))
+        try declare("e", .direct)
+        for key in 0..<100 { try bind("e", ByteString("\(key)"), to: .queue(queue)) }
+        try leader.run(.routing(.delete(Self.name("e"), ifUnused: false)))
+        try declare("e", .direct)
+        try bind("e", "99", to: .queue(queue))
+        #expect(try route("e", "98").isEmpty && route("e", "99") == [queue])
+        try leader.run(.topics(.delete(UInt32(queue))))
+        #expect(try route("e", "99").isEmpty && leader.broker.routing.bindings.count > 50)
+        var swept = leader.broker
+        swept.sweepBindings(limit: 1_000)
+        #expect(swept.routing.bindings.count == 0 && swept.digest() == leader.broker.digest())
+        #expect(try leader.run(.routing(.delete(Self.name("e"), ifUnused: true))) == .done)
     }
 
     @Test mutating func bindingsEndWithTheirDestination() throws {
@@ -101,11 +166,12 @@ struct RoutingTests {
         try bind("amq.topic", "#", to: .exchange("e"))
         #expect(try route("amq.topic", "a.b") == [QueueID(queue)])
         let restored = try Broker(snapshot: .joined(leader.broker.encodeSnapshot()))
-        #expect(restored.routing.exchanges == leader.broker.routing.exchanges && restored.routing.bindingCount == 2)
+        #expect(restored.digest() == leader.broker.digest() && restored.routing.bindings.count == 2)
+        #expect(restored.routing.usage.total == leader.broker.routing.usage.total)
         try leader.run(.topics(.delete(queue)))
         #expect(try route("amq.topic", "a.b").isEmpty, "the remembered result is forgotten")
         try leader.run(.routing(.delete(Self.name("e"), ifUnused: false)))
-        #expect(leader.broker.routing.bindingCount == 0)
+        #expect(leader.broker.routing.bindings.count == 0)
         #expect(try bind("amq.topic", "", to: .queue(QueueID(queue))) == .refused(.unknownTopic))
         #expect(try bind("e", "", to: .exchange("amq.topic")) == .refused(.unknownExchange))
     }

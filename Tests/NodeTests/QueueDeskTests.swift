@@ -78,9 +78,9 @@ import Testing
         #expect(waiting.bodies == ["a", "b"])
     }
 
-    @Test func aPoisonMessageEndsInItsShelterAndCanBeRedriven() throws {
+    @Test func aPoisonMessageEndsInItsOwnQueueAndCanBeRedriven() throws {
         let rig = try QueueRig()
-        try rig.declare("q")
+        try rig.declare("q", ["x-queue-type": .text("quorum")])
         try rig.publish(["poison"], to: "q")
         try rig.settle([try rig.get("q")], .requeue)
         var failures: [Int] = []
@@ -140,23 +140,6 @@ import Testing
         #expect(try rig.drain("dlq.q") == ["a"] && rig.drain("q").isEmpty)
     }
 
-    @Test(arguments: [false, true]) func aDeadLetterIsNotMultipliedWhileDisksAreLow(isLow: Bool) throws {
-        let rig = try QueueRig(count: 1) { $0.minimumFreeBytes = 1 << 20 }
-        try rig.declare("q", ["x-dead-letter-exchange": .text("amq.fanout")])
-        for name in ["one", "two"] as [ByteString] {
-            try rig.declare(name)
-            let binding = BindingRequest(
-                source: rig.name("amq.fanout"), target: .queue, destination: name, key: "", arguments: [:])
-            try rig.ask { $0.bind(binding, by: 0, $1) }
-        }
-        try rig.publish(["a"], to: "q")
-        let disk = rig.cluster.member(1).disk
-        disk.capacity = disk.usedBytes + (isLow ? 1 << 19 : 1 << 22)
-        rig.cluster.run(milliseconds: 1_000)
-        try rig.settle([try rig.get("q")], .reject)
-        #expect(try rig.drain("one") + rig.drain("two") == (isLow ? [] : ["a", "a"]) && rig.exists("dlq.q") == isLow)
-    }
-
     @Test(arguments: ["x-max-length", "x-max-length-bytes"]) func limitsDropTheHeadOrRefuse(limit: ByteString) throws {
         let rig = try QueueRig()
         try rig.declare("dead")
@@ -205,18 +188,6 @@ import Testing
         #expect(try !rig.exists("interrupted") && rig.exists("never"))
     }
 
-    @Test func exclusiveQueuesStayInBoundedMemoryAndEndWithTheirClient() throws {
-        let rig = try QueueRig { $0.exclusiveQueueBytes = 1_000 }
-        let (client, before) = (try rig.desk.newClient(), try rig.replica.appliedIndex)
-        try rig.declare("mine", exclusiveTo: client)
-        #expect(try rig.publish(["a", "b", "c"], to: "mine") == [true, true, false])
-        #expect(throws: QueueRefusal.self) { try rig.declare("mine", exclusiveTo: try rig.desk.newClient()) }
-        #expect(try rig.get("mine", acknowledges: false)?.message.body.text == "a")
-        #expect(try rig.publish(["d"], to: "mine") == [true])
-        try rig.desk.leave(client)
-        #expect(try !rig.exists("mine") && rig.desk.exclusiveBytes == 0 && rig.replica.appliedIndex == before)
-    }
-
     @Test func heldMessagesDoNotKeepTheSegmentsOfLaterOnes() throws {
         let rig = try QueueRig {
             ($0.rewriteCheckMilliseconds, $0.cacheBytes, $0.snapshotIntervalBytes) = (200, 0, 128 << 10)
@@ -235,15 +206,16 @@ import Testing
         #expect(try rig.drain("q") == [0, 150, 300].map { "\($0)" + padding })
     }
 
-    @Test func aKafkaBatchThatDoesNotDecodeIsDeliveredWhole() throws {
+    @Test func aKafkaBatchThatDoesNotDecodeIsKeptWhole() throws {
         let rig = try QueueRig()
         try rig.declare("q")
         let key = PartitionKey(queue: try #require(try rig.replica.broker.topicNumber(named: "q")))
         for batch in [ByteSlice.batch(["x", "y"], attributes: 1), .batch(["next"])] {
             _ = try rig.replica.admit(batch, to: key)
         }
-        let unreadable = try #require(try rig.get("q", acknowledges: false)).message
+        #expect(try rig.drain("q") == ["next"])
+        let unreadable = try #require(try rig.get("dlq.q", acknowledges: false)).message
         #expect(try MessageProperties(unreadable.properties).headers?["x-unreadable-batch"] != nil)
-        #expect(try RecordBatch.framedHeader(unreadable.body).recordCount == 2 && rig.drain("q") == ["next"])
+        #expect(try RecordBatch.framedHeader(unreadable.body).recordCount == 2)
     }
 }

@@ -19,6 +19,7 @@ final class QueueRig {
         init(room: Int) { self.room = room }
 
         var hasRoom: Bool { room > 0 }
+        var credit: Int { room }
         var bodies: [String] { got.map(\.message.body.text) }
 
         func give(_ handout: Handout) {
@@ -58,16 +59,51 @@ final class QueueRig {
 
     func declare(
         _ queue: ByteString, _ arguments: FieldTable = [:], autoDelete: Bool = false,
-        exclusiveTo client: QueueClient = 0
+        exclusiveTo client: QueueClient = 0, owner: ByteString = ""
     ) throws {
         let declaration = QueueDeclaration(
-            name: name(queue), isDurable: true, isAutoDelete: autoDelete, arguments: arguments)
+            name: name(queue), isDurable: true, isAutoDelete: autoDelete, arguments: arguments, owner: owner)
         _ = try ask { $0.declare(declaration, isExclusive: client != 0, by: client, $1) }
     }
 
-    func route(_ body: String, to queue: ByteString, _ properties: MessageProperties = .init()) throws -> Publication {
+    func bind(
+        _ queue: ByteString, to exchange: ByteString, key: ByteString = "", _ arguments: FieldTable = [:]
+    ) throws {
+        let binding = BindingRequest(
+            source: name(exchange), target: .queue, destination: queue, key: key, arguments: arguments)
+        try ask { $0.bind(binding, by: 0, $1) }
+    }
+
+    func publish(_ body: String, to queue: ByteString, headers: FieldTable?) throws {
+        var properties = MessageProperties()
+        properties.headers = headers
+        #expect(try desk.publish(try route(body, to: queue, properties)))
+        cluster.settle()
+    }
+
+    /// Stores a Kafka client's record, without the checks of the gateway.
+    func produce(_ value: String, to queue: String, headers: [(name: String, value: ByteSlice)]) throws {
+        var builder = RecordBatchBuilder()
+        let headers = headers.map { RecordHeader(name: $0.name, value: $0.value) }
+        builder.append(key: nil, value: ByteSlice(utf8: value), headers: headers, timestamp: 0)
+        let key = PartitionKey(queue: try #require(try replica.broker.topicNumber(named: queue)))
+        _ = try replica.admit(builder.finish(), to: key)
+        cluster.settle()
+    }
+
+    /// The header `hf.amqp`, as a Kafka client could write it.
+    func envelope(_ describe: (inout MessageProperties) -> Void = { _ in }) -> (name: String, value: ByteSlice) {
+        var properties = MessageProperties()
+        describe(&properties)
+        let message = QueueMessage(exchange: "forged", routingKey: "", properties: properties.encode(), body: .empty)
+        return (QueueMessage.envelopeHeader, message.envelope)
+    }
+
+    func route(
+        _ body: String, to queue: ByteString, by exchange: ByteString = "", _ properties: MessageProperties = .init()
+    ) throws -> Publication {
         let message = QueueMessage(
-            exchange: "", routingKey: queue, properties: properties.encode(), body: ByteSlice(utf8: body))
+            exchange: exchange, routingKey: queue, properties: properties.encode(), body: ByteSlice(utf8: body))
         return try desk.route(message, properties, host: "/")
     }
 
@@ -92,7 +128,9 @@ final class QueueRig {
     }
 
     func get(_ queue: ByteString, acknowledges: Bool = true) throws -> Handout? {
-        try ask { $0.get(name(queue), acknowledges: acknowledges, by: 0, $1) }?.handout
+        var options = ConsumerOptions()
+        options.acknowledges = acknowledges
+        return try ask { $0.get(name(queue), options, by: 0, $1) }?.handout
     }
 
     /// Takes all ready messages for good, and returns their bodies.
@@ -109,12 +147,23 @@ final class QueueRig {
 
     func exists(_ queue: ByteString) throws -> Bool { try desk.report(of: name(queue)) != nil }
 
+    func report(_ queue: ByteString) throws -> QueueReport { try #require(try desk.report(of: name(queue))) }
+
     /// Stops the leader, waits for another one, and starts the old one again.
     func changeLeader() throws {
         let old = try #require(cluster.leader)
         cluster.crash(old, losesPower: false)
         try awaitLeader()
         try cluster.start(old)
+    }
+}
+
+extension Handout {
+    var headers: FieldTable? { get throws { try MessageProperties(message.properties).headers } }
+
+    /// Reason why the message is in `dlq.<queue>`.
+    var problem: DeadLetterProblem? {
+        get throws { try headers?["x-dlq-reason"]?.text.flatMap { DeadLetterProblem(rawValue: $0.description) } }
     }
 }
 

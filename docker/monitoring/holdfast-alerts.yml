@@ -162,6 +162,21 @@ groups:
           summary: "Queue {{ $labels.queue }} in {{ $labels.vhost }} makes dead letters"
           description: "Its messages are rejected, expire or exceed a limit of the queue."
 
+      - alert: HoldfastQueueNeedsAttention
+        expr: max by (job) (holdfast_queues_with_alarm) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A queue has a message that keeps failing, or dead letters that cannot leave"
+          description: "The overview of the page names the queue and the reason."
+
+      - alert: HoldfastMessagesDropped
+        expr: sum by (job, reason) (increase(holdfast_queues_drops_total{reason!~"purged|deleted"}[15m])) > 0
+        labels: {severity: info}
+        annotations:
+          summary: "Messages are dropped with the reason {{ $labels.reason }}"
+          description: "The leader's log and 'holdfast queue list' name the queues."
+
   - name: holdfast-spools
     rules:
       - alert: HoldfastSpoolDown

@@ -26,6 +26,7 @@ extension Channel {
         var wishes = ConsumerOptions()
         wishes.isExclusive = options.contains(.exclusive)
         wishes.acknowledges = !options.contains(.noAck)
+        wishes.maximumPropertyBytes = session.maximumPropertyBytes
         if let value = arguments["x-priority"] {
             guard let priority = value.integer else {
                 throw AMQPError(.preconditionFailed, "invalid arg 'x-priority' for queue '\(queue.name)'")
@@ -64,8 +65,10 @@ extension Channel {
     func get(_ name: ByteString, acknowledges: Bool) throws(AMQPError) {
         let queue = try queueToConsume(name)
         try session.hold(0)
+        var wishes = ConsumerOptions()
+        (wishes.acknowledges, wishes.maximumPropertyBytes) = (acknowledges, session.maximumPropertyBytes)
         ask(
-            { desk.get(queue, acknowledges: acknowledges, by: client, $0) },
+            { desk.get(queue, wishes, by: client, $0) },
             undo: { [desk] in if let receipt = $0?.handout.receipt { desk.settle(receipt, .requeue) } }
         ) { [self] found in
             guard let (handout, ready) = found else { return send(.getEmpty) }
@@ -101,7 +104,8 @@ extension Channel {
     func sendContent(_ message: QueueMessage, failures: Int) {
         gateway.metrics.delivered += 1
         gateway.metrics.deliveredBytes += UInt64(message.body.count)
-        let properties = failures > 0 ? Self.counting(failures, in: message.properties) : message.properties
+        var properties = failures > 0 ? Self.counting(failures, in: message.properties) : message.properties
+        if properties.count > session.maximumPropertyBytes { properties = message.properties }
         session.output.content(properties: properties, body: message.body, channel: number)
     }
 

@@ -68,7 +68,7 @@ extension Channel {
         let declaration = ExchangeDeclaration(
             name: named(name), type: type, isDurable: options.contains(.durable),
             isAutoDelete: options.contains(.autoDelete), isInternal: options.contains(.isInternal),
-            arguments: arguments)
+            arguments: arguments, owner: owner)
         ask({ desk.declare(declaration, $0) }, done)
     }
 
@@ -92,7 +92,7 @@ extension Channel {
         try requireDeadLetterRights(name, arguments)
         let declaration = QueueDeclaration(
             name: named(name), isDurable: options.contains(.durable), isAutoDelete: options.contains(.autoDelete),
-            arguments: arguments)
+            arguments: arguments, owner: owner)
         // An exclusive queue may be made after its connection has left the desk. Leaving again deletes it.
         ask(
             { desk.declare(declaration, isExclusive: options.contains(.exclusive), by: client, $0) },
@@ -136,7 +136,8 @@ extension Channel {
         if !session.link.rights.allow(.create, .topic, named(name).topicName) { try require(.describe, kind, name) }
     }
 
-    /// Without these rights, a client could write to any queue by letting its own messages expire.
+    /// Without these rights, a client could write to any queue by letting its own messages expire. The desk refuses an
+    /// argument with two values, and checks each use of the default exchange again.
     private func requireDeadLetterRights(_ name: ByteString, _ arguments: FieldTable) throws(AMQPError) {
         guard let exchange = arguments["x-dead-letter-exchange"]?.text else { return }
         try require(.read, .queue, name)

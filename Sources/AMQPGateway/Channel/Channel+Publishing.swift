@@ -93,6 +93,9 @@ extension Channel {
             guard let replyKey else { throw AMQPError(.preconditionFailed, "fast reply consumer does not exist") }
             properties.replyTo = replyKey
             message.properties = properties.encode()
+            guard message.properties.count <= session.maximumPropertyBytes else {
+                throw AMQPError(.preconditionFailed, "the properties do not fit into a frame with the reply address")
+            }
         }
         gateway.metrics.published += 1
         gateway.metrics.publishedBytes += UInt64(body.count)
@@ -125,7 +128,10 @@ extension Channel {
         guard message.exchange.isEmpty else { return try require(.write, .exchange, message.exchange) }
         try require(.write, .queue, message.routingKey)
         for field in properties.headers?.fields ?? [] where field.name == "CC" || field.name == "BCC" {
-            for key in field.value.array?.compactMap(\.text) ?? [] { try require(.write, .queue, key) }
+            // Longer keys name no queue.
+            for key in field.value.array?.compactMap(\.text) ?? [] where key.count <= 255 {
+                try require(.write, .queue, key)
+            }
         }
     }
 
@@ -136,7 +142,13 @@ extension Channel {
         if gateway.settings.isSpool { return try publication(of: message, isMandatory ? .mandatory : .publish) }
         if Self.isReply(message) { return nil }
         do {
-            let publication = try desk.route(message, properties, host: host)
+            let isLimited = !session.link.rights.areUnlimited || session.link.hasProduceQuota
+            let publication = try desk.route(message, properties, host: host, by: isLimited ? self : nil)
+            if publication.queues.count > 1, session.link.hasProduceQuota {
+                // The quota is for the bytes that are stored. The first copy is charged already.
+                _ = session.link.chargeProduce(publication.byteCount - publication.size, isAnswered: false)
+                session.intake.framesUntilCheck = 0
+            }
             return publication.queues.isEmpty ? nil : publication
         } catch {
             throw AMQPError(error)
@@ -147,7 +159,11 @@ extension Channel {
     func replyOrReturn(_ message: QueueMessage, isMandatory: Bool) {
         if Self.isReply(message), let consumer = replyConsumer(message.routingKey) { return consumer.reply(message) }
         gateway.metrics.unroutable += 1
-        guard isMandatory else { return }
+        guard isMandatory else {
+            let isReply = Self.isReply(message)
+            let name = named(isReply ? Self.replyQueue : message.exchange)
+            return desk.countDrop(isReply ? .replyLost : .unroutable, at: name)
+        }
         let code = ReplyCode.noRoute
         let text = ByteString(code.name)
         send(.returned(code: code.rawValue, text: text, exchange: message.exchange, key: message.routingKey))
@@ -169,5 +185,13 @@ extension Channel {
             guard isStored, state != .closed else { return }
             for answer in answers { send(answer) }
         }
+    }
+}
+
+extension Channel: Publisher {
+    var payer: ByteString? { session.link.hasProduceQuota ? owner : nil }
+
+    func mayWrite(to queue: QueueName) -> Bool {
+        session.link.rights.areUnlimited || session.link.rights.allow(.write, .topic, queue.topicName)
     }
 }

@@ -52,7 +52,11 @@ extension Channel {
         // Twice the limit leaves room for the records' own bytes. The desk checks the exact size of the entry.
         var room = 2 * gateway.settings.maximumTransactionBytes
         var isUnrouted = [Bool](repeating: false, count: open.publishes.count)
+        let budget = desk.requestSteps + desk.maximumTransactionSteps
         for (position, var publish) in open.publishes.enumerated() {
+            guard desk.requestSteps <= budget else {
+                throw AMQPError(.preconditionFailed, "the messages of this transaction are too costly to route")
+            }
             var properties = try Self.decode(publish.message.properties)
             if position == isUnrouted.count - 1 {
                 Outbox.fillOutcome(isUnrouted.dropLast(), in: &publish.message, &properties)

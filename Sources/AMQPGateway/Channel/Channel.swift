@@ -53,6 +53,8 @@ final class Channel {
     }
 
     var gateway: AMQPGateway { session.gateway }
+    /// User who owns what this channel declares.
+    var owner: ByteString { ByteString(session.link.client.user) }
     var takesLoneAcks: Bool { state == .open && transaction == nil && incoming == nil }
 
     func send(_ method: AMQPMethod) { session.send(method, on: number) }

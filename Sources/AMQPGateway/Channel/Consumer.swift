@@ -7,8 +7,8 @@ import Records
 
 /// One subscription of a channel, to a queue or to direct replies.
 final class Consumer: QueueConsumer {
-    /// Memory that a consumer is taken to use, in bytes.
-    static let cost = 512
+    /// Memory that a consumer counts as, in bytes. It is rounded up, because all of a connection end in one turn.
+    static let cost = 2_048
     /// Limit for unacked deliveries if the client has set none.
     private static let largestPrefetch = Int(UInt16.max)
 
@@ -45,6 +45,13 @@ final class Consumer: QueueConsumer {
         return false
     }
 
+    var credit: Int {
+        if channel.session.link.isMuted { return 0 }
+        guard acknowledges else { return Self.largestPrefetch }
+        let own = (channel.consumerPrefetch == 0 ? Self.largestPrefetch : channel.consumerPrefetch) - prefetched
+        return max(channel.sharedPrefetch == 0 ? own : min(own, channel.sharedPrefetch - channel.prefetched), 0)
+    }
+
     /// Called for each consumer that is taken from `AMQPSession.starved`.
     func wake() {
         isStarved = false
@@ -60,7 +67,9 @@ final class Consumer: QueueConsumer {
     /// Delivers a direct reply. Replies are not stored, so one is lost if the client has too much to read already.
     func reply(_ message: QueueMessage) {
         let session = channel.session
-        guard session.unsentBytes < session.link.hub.settings.maximumQueuedBytes else { return }
+        guard session.unsentBytes < session.link.hub.settings.maximumQueuedBytes,
+            message.properties.count <= session.maximumPropertyBytes
+        else { return channel.desk.countDrop(.replyLost, at: channel.named(Channel.replyQueue)) }
         announce(message, channel.record(nil, for: self), isRedelivered: false)
         channel.sendContent(message, failures: 0)
     }

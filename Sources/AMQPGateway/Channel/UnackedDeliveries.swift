@@ -2,8 +2,9 @@ import Bytes
 import Node
 
 struct UnackedDelivery {
-    /// Memory that a delivery is taken to use, in bytes.
-    static var cost: Int { MemoryLayout<Self>.stride + 8 }
+    /// Memory that a delivery counts as, in bytes. It is rounded up, because all deliveries of a connection return
+    /// in one turn of the event loop.
+    static var cost: Int { 512 }
 
     let tag: UInt64
     let receipt: Receipt

@@ -48,8 +48,6 @@ extension AMQPSession {
     private static let blockedBytes = 1 << 20
     /// Memory that each connection may hold, whatever the others hold, in bytes.
     private static let smallHolding = 256 << 10
-    /// Time after which other clients get their turn. Routing by many bindings can make a few frames expensive.
-    private static let sliceNanoseconds: UInt64 = 20_000_000
 
     /// Handles the frames that have arrived, as far as it can.
     func proceed() {
@@ -82,30 +80,31 @@ extension AMQPSession {
 
     private func handleFrames() {
         intake.framesUntilCheck = 0
-        var start: UInt64?
+        var reading = link.hub.stopwatch?()
+        defer { gateway.chargeTime(since: &reading) }
         if intake.isBlocked, !gateway.replica.isIntakeStopped { setBlocked(false) }
         while phase != .closed, link.isOpen, !intake.isWaiting, !intake.isStalled {
+            if phase == .open, !gateway.hasBudget {
+                guard input.bufferedBytes + intake.deferredBytes > 0 else { return }
+                intake.isStalled = true
+                return gateway.markAwaitingBudget(self)
+            }
             if intake.framesUntilCheck == 0 {
-                if mustPause(since: &start) { return stall() }
+                if mustPause { return stall() }
+                gateway.chargeTime(since: &reading)
                 intake.framesUntilCheck = 64
             }
             intake.framesUntilCheck -= 1
             guard let frame = nextFrame() else { return }
+            // Large properties take long to decode.
+            if frame.kind == .header, frame.payload.count > 1024 { intake.framesUntilCheck = 0 }
             do { try handle(frame) } catch { fail(error) }
         }
     }
 
-    /// `start` is the stopwatch's reading at the first call.
-    private func mustPause(since start: inout UInt64?) -> Bool {
+    private var mustPause: Bool {
         guard phase == .open, input.bufferedBytes + intake.deferredBytes > 0 else { return false }
-        if gateway.replica.isHandingOver || unsentBytes > link.hub.settings.maximumQueuedBytes { return true }
-        guard let now = link.hub.stopwatch?() else { return false }
-        if let start, now - start > Self.sliceNanoseconds {
-            link.hub.requestTurn?()
-            return true
-        }
-        start = start ?? now
-        return false
+        return gateway.replica.isHandingOver || link.isMuted || unsentBytes > link.hub.settings.maximumQueuedBytes
     }
 
     private func nextFrame() -> AMQPFrame? {

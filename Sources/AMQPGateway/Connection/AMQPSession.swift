@@ -94,6 +94,9 @@ final class AMQPSession: ClientSession {
         link.markDirty()
     }
 
+    /// Maximum size of a message's properties, in bytes. They must fit into one frame.
+    var maximumPropertyBytes: Int { output.maximumFrame - AMQPFrame.overhead - ContentHeader.fixedSize }
+
     /// Bytes that wait for the socket.
     var unsentBytes: Int { output.count + link.queuedBytes }
 

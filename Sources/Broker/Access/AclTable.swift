@@ -58,32 +58,33 @@ extension AclTable {
         case withoutACL
     }
 
-    /// Tells whether the rules allow an operation. One rule that denies wins over all rules that allow (KIP-11).
-    package func verdict(
-        _ operation: AclOperation, on type: AclResourceType, _ name: String, by principal: String, at host: String
-    ) -> Verdict {
-        var isMentioned = false
-        var isAllowed = false
-        for entry in entries(about: type, name) {
-            isMentioned = true
-            for rule in entry.rules where rule.concerns(principal, at: host) {
-                if !rule.isDenial {
-                    isAllowed = isAllowed || rule.operation.implies(operation)
-                } else if rule.denies(operation) {
-                    return .denied
+    /// All rules for one resource.
+    package struct Rules: Sendable {
+        let entries: [Entry]
+
+        /// Tells whether the rules allow an operation. One rule that denies wins over all rules that allow (KIP-11).
+        /// If `host` is nil, the user may be at any host that the rules allow.
+        package func verdict(_ operation: AclOperation, by principal: String, at host: String?) -> Verdict {
+            if denies(operation, by: principal, at: host ?? "") { return .denied }
+            let isAllowed = entries.contains { entry in
+                entry.rules.contains {
+                    !$0.isDenial && $0.operation.implies(operation) && $0.concerns(principal, at: host ?? $0.host)
                 }
             }
+            return isAllowed ? .allowed : entries.isEmpty ? .withoutACL : .denied
         }
-        return isAllowed ? .allowed : isMentioned ? .denied : .withoutACL
+
+        /// True if a rule denies the operation. Unlike in `verdict`, it is not enough that no rule allows it.
+        package func denies(_ operation: AclOperation, by principal: String, at host: String) -> Bool {
+            entries.contains { $0.rules.contains { $0.denies(operation) && $0.concerns(principal, at: host) } }
+        }
     }
 
-    /// True if a rule denies the operation. Unlike in `verdict`, it is not enough that no rule allows it.
-    package func denies(
+    /// Judges by the rules that cover `name` itself. Clients are judged by `Broker.rules(for:_:)`.
+    func verdict(
         _ operation: AclOperation, on type: AclResourceType, _ name: String, by principal: String, at host: String
-    ) -> Bool {
-        entries(about: type, name).contains { entry in
-            entry.rules.contains { $0.denies(operation) && $0.concerns(principal, at: host) }
-        }
+    ) -> Verdict {
+        Rules(entries: entries(about: type, name)).verdict(operation, by: principal, at: host)
     }
 
     /// True if the rules allow `principal` the operation for at least one resource of this type.
@@ -100,7 +101,7 @@ extension AclTable {
     }
 
     /// Finds the rules for the resource `name`. Rules for prefixes of names are few, so they are compared one by one.
-    private func entries(about type: AclResourceType, _ name: String) -> [Entry] {
+    func entries(about type: AclResourceType, _ name: String) -> [Entry] {
         var found: [Entry] = []
         for exact in name == AclResource.any ? [name] : [name, AclResource.any] {
             let resource = AclResource(type: type, name: exact)

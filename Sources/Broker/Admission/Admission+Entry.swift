@@ -33,7 +33,7 @@ extension Admission {
     ) {
         let base = tails[tail].endOffset
         if settings.usesLogAppendTime {
-            RecordBatch.stampAppendTime(clock, in: batch)
+            RecordBatch.stampAppendTime(clock, in: batch, isFromClient: settings.isQueue)
         } else if header.usesLogAppendTime {
             RecordBatch.clearAppendTime(in: batch)
         }

@@ -30,18 +30,21 @@ package struct ExchangeDeclaration: Equatable, Sendable {
     package var isAutoDelete: Bool
     /// An internal exchange takes messages only from other exchanges.
     package var isInternal: Bool
-    package var arguments: FieldTable
+    /// Exchange that gets the messages for which this one has no binding.
+    package private(set) var alternate: ByteString?
+    private var owned: OwnedArguments
 
     package init(
         name: QueueName, type: ExchangeType, isDurable: Bool, isAutoDelete: Bool, isInternal: Bool,
-        arguments: FieldTable
+        arguments: FieldTable, owner: ByteString = ""
     ) {
         self.name = name
         self.type = type
         self.isDurable = isDurable
         self.isAutoDelete = isAutoDelete
         self.isInternal = isInternal
-        self.arguments = arguments
+        alternate = arguments[Self.alternateArgument]?.text
+        owned = OwnedArguments(arguments, owner: owner)
     }
 
     /// Declaration of one of the `standard` exchanges; nil for other names.
@@ -50,8 +53,16 @@ package struct ExchangeDeclaration: Equatable, Sendable {
         self.init(name: name, type: type, isDurable: true, isAutoDelete: false, isInternal: false, arguments: [:])
     }
 
-    /// Exchange that gets the messages for which this one has no binding.
-    package var alternate: ByteString? { arguments.isEmpty ? nil : arguments[Self.alternateArgument]?.text }
+    /// Each access decodes the arguments.
+    package var arguments: FieldTable {
+        get { owned.packed.table }
+        set { (owned.packed, alternate) = (PackedTable(newValue), newValue[Self.alternateArgument]?.text) }
+    }
+
+    /// User who has declared the exchange; empty for the operator, and for a standard exchange.
+    package var owner: ByteString { owned.owner }
+    /// Memory that the exchange counts as, in bytes. It is rounded up, so that exchanges stay few enough to list.
+    package var memoryBytes: Int { 3_072 + owned.packed.byteCount + owner.count }
 
     package var fault: ArgumentFault? {
         do throws(ArgumentFault) {
@@ -63,19 +74,16 @@ package struct ExchangeDeclaration: Equatable, Sendable {
     }
 }
 
-package struct Exchange: Equatable, Sendable {
-    package let declaration: ExchangeDeclaration
-    package internal(set) var bindings = BindingList()
-}
-
 extension ExchangeDeclaration: Coded {
-    func encode(into writer: inout ByteWriter) {
-        writer.write(name, type, isDurable, isAutoDelete, isInternal, arguments)
-    }
+    func encode(into writer: inout ByteWriter) { writer.write(name, type, isDurable, isAutoDelete, isInternal, owned) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        self.init(
-            name: try reader.read(), type: try reader.read(), isDurable: try reader.read(),
-            isAutoDelete: try reader.read(), isInternal: try reader.read(), arguments: try reader.read())
+        name = try reader.read()
+        type = try reader.read()
+        isDurable = try reader.read()
+        isAutoDelete = try reader.read()
+        isInternal = try reader.read()
+        owned = try reader.read()
+        alternate = owned.packed.table[Self.alternateArgument]?.text
     }
 }

@@ -8,139 +8,148 @@ package struct Router: Sendable {
     package struct Targets: Sendable {
         /// Queues that bindings lead to, sorted, each only once.
         package var queues: [QueueID] = []
-        /// Whether the message has reached the default exchange. Its routing keys then name queues.
-        package var usesDefault = false
-        /// Whether routing was given up, because it needs more than `maximumSteps`. The other fields are then wrong.
-        package var isGivenUp: Bool { steps > Router.maximumSteps }
-        fileprivate var steps = 0
+        /// Owners of the exchanges that have passed the message to the default exchange, as their alternate exchange.
+        /// The routing keys then name queues.
+        package var ownersUsingDefault: [ByteString] = []
+        /// Cost of the routing. A step is about a tenth of a microsecond.
+        package var steps = 0
+        /// Whether routing needs too many steps. The lists are then incomplete.
+        package var isGivenUp = false
     }
 
-    /// Most bindings and keys that are looked at for one message. One routing key never needs so many.
-    package static let maximumSteps = 4 * RoutingTable.maximumBindings + RoutingTable.maximumExchanges
-    /// Most routing keys for which the result of a topic exchange is remembered, and most destinations in all of them.
+    /// Maximum number of routing keys whose result in a topic exchange is cached, and of destinations in all results.
     private static let maximumKeys = 10_000
-    private static let maximumDestinations = 1_000_000
+    private static let maximumDestinations = 250_000
 
     private struct Question: Hashable {
         let exchange: QueueName
         let key: ByteString
     }
 
-    private var transient: [QueueName: BindingList] = [:]
-    package private(set) var transientCount = 0
+    /// Bindings to exclusive queues.
+    package private(set) var transient = BindingIndex()
+    /// Queues that a command in the log is about to delete. They get no messages any more.
+    package var deleting: Set<QueueID> = []
+    private let maximumSteps: Int
     private var topicMatches: [Question: [Binding.Destination]] = [:]
-    private var rememberedDestinations = 0
+    private var cachedDestinations = 0
     /// Value of `RoutingTable.changedAt` for which `topicMatches` is right.
     private var changedAt: UInt64 = 0
 
-    package init() {}
+    /// `maximumSteps` limits the cost of one message.
+    package init(maximumSteps: Int) { self.maximumSteps = maximumSteps }
 
-    /// Bindings from `exchange` to exclusive queues.
-    package func transientBindings(of exchange: QueueName) -> [Binding] { transient[exchange]?.all ?? [] }
-
-    package mutating func bind(_ source: QueueName, _ binding: Binding) {
-        change(source) { $0.insert(binding) }
+    package mutating func bind(_ source: ExchangeDeclaration, _ binding: Binding, payer: ByteString) {
+        transient.insert(binding, from: source, payer: payer)
+        forgetMatches()
     }
 
     /// Returns false if there is no such binding.
     package mutating func unbind(_ source: QueueName, _ binding: Binding) -> Bool {
-        let before = transientCount
-        change(source) { $0.remove(binding) }
-        return transientCount < before
+        forgetMatches()
+        return transient.remove(binding, from: source)
     }
 
-    /// Removes the bindings from `source` to some exclusive queues, or to all of them if `queues` is nil.
-    package mutating func unbindAll(_ source: QueueName, to queues: Set<QueueID>?) {
-        change(source) { list in
-            if let queues { list.removeAll(toQueues: queues) } else { list = BindingList() }
-        }
-    }
-
-    private mutating func change(_ source: QueueName, _ body: (inout BindingList) -> Void) {
-        var list = transient.removeValue(forKey: source) ?? BindingList()
-        transientCount -= list.all.count
-        body(&list)
-        transientCount += list.all.count
-        if !list.all.isEmpty { transient[source] = list }
+    package mutating func remove(exchange: QueueName) {
+        transient.remove(exchange: exchange)
         forgetMatches()
     }
 
+    package mutating func remove(exclusiveQueue: QueueID) {
+        transient.remove(queue: exclusiveQueue)
+        transient.sweep(limit: 4)
+        forgetMatches()
+    }
+
+    /// Frees about `limit` bindings of removed queues and exchanges.
+    package mutating func sweep(limit: Int) { transient.sweep(limit: limit) }
+
     private mutating func forgetMatches() {
         topicMatches = [:]
-        rememberedDestinations = 0
+        cachedDestinations = 0
     }
 
     /// Follows bindings and alternate exchanges from `first`. Each exchange is visited once, so cycles end.
     package mutating func route(
-        from first: Exchange, keys: [ByteString], headers: FieldTable?, _ table: RoutingTable
+        from first: ExchangeDeclaration, keys: [ByteString], headers: FieldTable?, _ table: RoutingTable
     ) -> Targets {
         if changedAt != table.changedAt {
             changedAt = table.changedAt
             forgetMatches()
         }
-        let origin = first.declaration.name
         var targets = Targets()
+        var search = BindingSearch(maximumSteps: maximumSteps)
+        var prepared: MessageHeaders?
         var visited: Set<ByteString> = []
         var waiting: [ByteString] = []
-        var next: Exchange? = first
-        while let exchange = next, !targets.isGivenUp {
-            var found = destinations(of: exchange, keys, headers, steps: &targets.steps)
-            if found.isEmpty, let alternate = exchange.declaration.alternate { found = [.exchange(alternate)] }
-            for destination in found {
+        var next: ExchangeDeclaration? = first
+        while let exchange = next, !search.isGivenUp {
+            if exchange.type == .headers, prepared == nil {
+                prepared = MessageHeaders(headers)
+                search.steps += headers?.fields.count ?? 0
+            }
+            search.found.removeAll(keepingCapacity: true)
+            find(in: exchange, keys, prepared, table, &search)
+            if !deleting.isEmpty { search.found.removeAll(where: isDeleting) }
+            if search.found.isEmpty, let alternate = exchange.alternate { search.found.append(.exchange(alternate)) }
+            for destination in search.found {
                 switch destination {
                 case .queue(let id): targets.queues.append(id)
-                case .exchange(let name) where name.isEmpty: targets.usesDefault = true
-                case .exchange(let name): if name != origin.name, visited.insert(name).inserted { waiting.append(name) }
+                case .exchange(let name) where name.isEmpty: targets.ownersUsingDefault.append(exchange.owner)
+                case .exchange(let name):
+                    search.steps += 2 * BindingSearch.lookUpSteps
+                    if name != first.name.name, visited.insert(name).inserted { waiting.append(name) }
                 }
             }
             next = nil
-            while next == nil, let name = waiting.popLast() { next = table[origin.sibling(name)] }
+            while next == nil, let name = waiting.popLast() { next = table[first.name.sibling(name)] }
         }
-        targets.queues.sortUniquely()
+        (targets.steps, targets.isGivenUp) = (search.steps, search.isGivenUp)
+        if !search.isGivenUp { targets.queues.sortUniquely() }
         return targets
     }
 
-    private mutating func destinations(
-        of exchange: Exchange, _ keys: [ByteString], _ headers: FieldTable?, steps: inout Int
-    ) -> [Binding.Destination] {
-        let name = exchange.declaration.name
-        let exclusive = transient.isEmpty ? BindingList() : transient[name] ?? BindingList()
-        func choose(_ rule: (Binding) -> Bool) -> [Binding.Destination] {
-            steps += exchange.bindings.all.count + exclusive.all.count
-            var chosen: [Binding.Destination] = []
-            for binding in exchange.bindings.all where rule(binding) { chosen.append(binding.destination) }
-            for binding in exclusive.all where rule(binding) { chosen.append(binding.destination) }
-            return chosen
-        }
-        var found: [Binding.Destination] = []
-        switch exchange.declaration.type {
-        case .fanout: return choose { _ in true }
-        case .headers: return choose { $0.matches(headers) }
-        case .direct:
-            for key in keys where steps + found.count <= Self.maximumSteps {
-                for binding in exchange.bindings.with(key: key) { found.append(binding.destination) }
-                for binding in exclusive.with(key: key) { found.append(binding.destination) }
-            }
-        case .topic:
-            for key in keys where steps + found.count <= Self.maximumSteps {
-                found += remembered(Question(exchange: name, key: key)) { choose { $0.matches(topic: key) } }
-            }
-        }
-        steps += keys.count + found.count
-        return found
+    private func isDeleting(_ destination: Binding.Destination) -> Bool {
+        if case .queue(let id) = destination { deleting.contains(id) } else { false }
     }
 
-    private mutating func remembered(
-        _ question: Question, _ find: () -> [Binding.Destination]
-    ) -> [Binding.Destination] {
-        if let known = topicMatches[question] { return known }
-        if topicMatches.count >= Self.maximumKeys || rememberedDestinations > Self.maximumDestinations {
-            forgetMatches()
+    private mutating func find(
+        in exchange: ExchangeDeclaration, _ keys: [ByteString], _ headers: MessageHeaders?, _ table: RoutingTable,
+        _ search: inout BindingSearch
+    ) {
+        switch exchange.type {
+        case .fanout: withIndexes(of: exchange, table) { $0.findAll(from: $1, &search) }
+        case .headers: withIndexes(of: exchange, table) { $0.find(headers: headers ?? .init(nil), from: $1, &search) }
+        case .direct:
+            withIndexes(of: exchange, table) { for key in keys { $0.find(key: key, from: $1, &search) } }
+        case .topic:
+            for key in keys where !search.isGivenUp { find(topic: key, in: exchange, table, &search) }
         }
-        let found = find()
-        topicMatches[question] = found
-        rememberedDestinations += found.count
-        return found
+    }
+
+    /// Calls `body` for the bindings in the log, and for those to exclusive queues.
+    private func withIndexes(
+        of exchange: ExchangeDeclaration, _ table: RoutingTable, _ body: (BindingIndex, BindingIndex.Endpoint) -> Void
+    ) {
+        if let source = table.bindings.endpointOfExchange[exchange.name] { body(table.bindings, source) }
+        if let source = transient.endpointOfExchange[exchange.name] { body(transient, source) }
+    }
+
+    private mutating func find(
+        topic key: ByteString, in exchange: ExchangeDeclaration, _ table: RoutingTable, _ search: inout BindingSearch
+    ) {
+        let question = Question(exchange: exchange.name, key: key)
+        if let known = topicMatches[question] {
+            search.steps += 2 + known.count
+            return search.found += known
+        }
+        let before = search.found.count
+        search.steps += BindingSearch.lookUpSteps
+        withIndexes(of: exchange, table) { $0.find(topic: key, from: $1, &search) }
+        if search.isGivenUp { return }
+        if topicMatches.count >= Self.maximumKeys || cachedDestinations > Self.maximumDestinations { forgetMatches() }
+        topicMatches[question] = Array(search.found[before...])
+        cachedDestinations += search.found.count - before
     }
 }
 

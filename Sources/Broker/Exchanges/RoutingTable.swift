@@ -2,37 +2,48 @@ import Bytes
 
 /// Exchanges and their bindings. A standard exchange, such as `amq.topic`, is stored only from its first binding on.
 package struct RoutingTable: Sendable {
-    /// Limits for the whole cluster.
+    /// Limits for the whole cluster. The leader refuses earlier, by the memory that each user may have (`usage`).
     static let maximumExchanges = 100_000
-    package static let maximumBindings = 500_000
+    static let maximumBindings = 500_000
+    /// Number of ended bindings that each deletion frees at once. `Broker.sweepBindings` frees the others.
+    private static let sweptAtOnce = 8
 
     /// Sorted by name.
-    package private(set) var exchanges: [Exchange] = []
-    package private(set) var bindingCount = 0
+    private(set) var exchanges = ChunkedArray<ExchangeDeclaration>()
+    package private(set) var bindings = BindingIndex()
     /// Log index of the last change.
     private(set) var changedAt: UInt64 = 0
 
-    /// The exchange with this name; nil if there is none. Do not keep it: `apply` would have to copy it.
-    package subscript(name: QueueName) -> Exchange? {
-        place(of: name).map { exchanges[$0] } ?? ExchangeDeclaration(standard: name).map { Exchange(declaration: $0) }
+    /// Memory of exchanges and bindings, by the user who pays for it.
+    package var usage: SharedUsage<ByteString> { bindings.usage }
+
+    /// The exchange with this name; nil if there is none.
+    package subscript(name: QueueName) -> ExchangeDeclaration? { stored(name) ?? ExchangeDeclaration(standard: name) }
+
+    /// Stored exchanges of one virtual host, sorted by name.
+    package func exchanges(in host: ByteString) -> Slice<ChunkedArray<ExchangeDeclaration>> {
+        exchanges[exchanges.lowerBound { $0.name.host < host }..<exchanges.lowerBound { $0.name.host <= host }]
     }
 
-    /// Auto-delete exchanges that have a binding to `destination`, in the virtual host of `name`.
-    package func autoDeleteSources(of destination: Binding.Destination, near name: QueueName) -> [QueueName] {
-        exchanges[places(in: name.host)].compactMap {
-            $0.declaration.isAutoDelete && $0.bindings.leads(to: destination) ? $0.declaration.name : nil
+    private func place(of name: QueueName) -> ChunkedArray<ExchangeDeclaration>.Index {
+        exchanges.lowerBound { $0.name < name }
+    }
+
+    private func stored(_ name: QueueName) -> ExchangeDeclaration? {
+        exchanges.element(at: place(of: name)).flatMap { $0.name == name ? $0 : nil }
+    }
+
+    /// User who pays for the memory of a binding: the owner of its destination. For a destination without an owner, it
+    /// is the owner of the source. Nil if the source's virtual host has no such destination.
+    func payer(for binding: Binding, from source: QueueName, _ directory: TopicDirectory) -> ByteString? {
+        let owner: ByteString?
+        switch binding.destination {
+        case .exchange(let name): owner = self[source.sibling(name)]?.owner
+        case .queue(let id):
+            let queue = UInt32(exactly: id).flatMap(directory.slot).flatMap { directory.topics[$0].queue?.declaration }
+            owner = queue?.name.host == source.host ? queue?.owner : nil
         }
-    }
-
-    /// Positions in `exchanges` of the exchanges of a virtual host.
-    package func places(in host: ByteString) -> Range<Int> {
-        let start = exchanges.lowerBound { $0.declaration.name.host < host }
-        return start..<exchanges.lowerBound { $0.declaration.name.host <= host }
-    }
-
-    private func place(of name: QueueName) -> Int? {
-        let place = exchanges.lowerBound { $0.declaration.name < name }
-        return place < exchanges.count && exchanges[place].declaration.name == name ? place : nil
+        return owner?.isEmpty == true ? self[source]?.owner ?? "" : owner
     }
 
     mutating func apply(_ command: RoutingCommand, _ directory: TopicDirectory, index: UInt64) -> ApplyResult {
@@ -40,48 +51,46 @@ package struct RoutingTable: Sendable {
         switch command {
         case .declare(let declaration): return self[declaration.name] == nil ? add(declaration) : .done
         case .bind(let source, let binding): return bind(source, binding, directory)
-        case .unbind(let source, let binding):
-            if let place = place(of: source), exchanges[place].bindings.remove(binding) { bindingCount -= 1 }
+        case .unbind(let source, let binding): bindings.remove(binding, from: source)
         case .delete(let name, let ifUnused):
-            guard let place = place(of: name) else { return .done }
-            if ifUnused, !exchanges[place].bindings.all.isEmpty { return .refused(.exchangeInUse) }
-            bindingCount -= exchanges.remove(at: place).bindings.all.count
-            unbindAll(.exchange(name.name), in: name.host, index: index)
+            guard let exchange = stored(name) else { return .done }
+            if ifUnused, bindings.hasBindings(from: name) { return .refused(.exchangeInUse) }
+            exchanges.remove(at: place(of: name))
+            bindings.usage.add(-exchange.memoryBytes, to: exchange.owner)
+            bindings.remove(exchange: name)
+            sweep(limit: Self.sweptAtOnce)
         }
         return .done
     }
 
-    mutating func unbindAll(_ destination: Binding.Destination, in host: ByteString, index: UInt64) {
+    mutating func remove(queue: QueueID, index: UInt64) {
         changedAt = index
-        for place in places(in: host) where exchanges[place].bindings.leads(to: destination) {
-            bindingCount -= exchanges[place].bindings.removeAll(to: destination)
-        }
+        bindings.remove(queue: queue)
+        sweep(limit: Self.sweptAtOnce)
     }
+
+    mutating func sweep(limit: Int) { bindings.sweep(limit: limit) }
 
     private mutating func add(_ declaration: ExchangeDeclaration) -> ApplyResult {
         if exchanges.count >= Self.maximumExchanges {
             return .refused(.tooMany("exchanges", limit: Self.maximumExchanges))
         }
-        let place = exchanges.lowerBound { $0.declaration.name < declaration.name }
-        exchanges.insert(Exchange(declaration: declaration), at: place)
+        exchanges.insert(declaration, at: place(of: declaration.name))
+        bindings.usage.add(declaration.memoryBytes, to: declaration.owner)
         return .done
     }
 
     private mutating func bind(_ source: QueueName, _ binding: Binding, _ directory: TopicDirectory) -> ApplyResult {
-        switch binding.destination {
-        case .exchange(let name): if self[source.sibling(name)] == nil { return .refused(.unknownExchange) }
-        case .queue(let id):
-            let queue = UInt32(exactly: id).flatMap(directory.slot).flatMap { directory.topics[$0].queue }
-            if queue?.declaration.name.host != source.host { return .refused(.unknownTopic) }
+        guard let payer = payer(for: binding, from: source, directory) else {
+            if case .queue = binding.destination { return .refused(.unknownTopic) }
+            return .refused(.unknownExchange)
         }
-        if bindingCount >= Self.maximumBindings { return .refused(.tooMany("bindings", limit: Self.maximumBindings)) }
-        if place(of: source) == nil, let standard = ExchangeDeclaration(standard: source),
-            case .refused(let error) = add(standard)
-        {
-            return .refused(error)
-        }
-        guard let place = place(of: source) else { return .refused(.unknownExchange) }
-        if exchanges[place].bindings.insert(binding) { bindingCount += 1 }
+        // All nodes must give the same answer, so the count must be exact here.
+        if bindings.count >= Self.maximumBindings { sweep(limit: .max) }
+        if bindings.count >= Self.maximumBindings { return .refused(.tooMany("bindings", limit: Self.maximumBindings)) }
+        guard let exchange = self[source] else { return .refused(.unknownExchange) }
+        if stored(source) == nil, case .refused(let error) = add(exchange) { return .refused(error) }
+        bindings.insert(binding, from: exchange, payer: payer)
         return .done
     }
 }
@@ -90,20 +99,39 @@ extension RoutingTable {
     func encode(into snapshot: inout SnapshotWriter) {
         snapshot.writer.write(changedAt, UInt32(exchanges.count))
         for exchange in exchanges {
-            snapshot.writer.write(exchange.declaration)
-            snapshot.list(exchange.bindings.all)
+            snapshot.writer.write(exchange)
+            snapshot.list(bindings.bindings(from: exchange.name))
         }
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    init(from reader: inout ByteReader, _ directory: TopicDirectory) throws(DecodeError) {
         changedAt = try reader.read()
+        var lists: [[Binding]] = []
         for _ in 0..<(try reader.uint32()) {
-            var exchange = Exchange(declaration: try reader.read())
-            for binding in try reader.read() as [Binding] where exchange.bindings.insert(binding) { bindingCount += 1 }
-            exchanges.append(exchange)
+            let exchange: ExchangeDeclaration = try reader.read()
+            guard exchanges.last.map({ $0.name < exchange.name }) ?? true, add(exchange) == .done else {
+                throw .badValue("order of exchanges", 0)
+            }
+            lists.append(try reader.read())
         }
-        guard exchanges.isAscending({ $0.declaration.name < $1.declaration.name }) else {
-            throw .badValue("order of exchanges", 0)
+        // A binding may lead to a later exchange, whose owner pays for it.
+        for (exchange, list) in zip(exchanges, lists) {
+            for binding in list {
+                let payer = payer(for: binding, from: exchange.name, directory)
+                bindings.insert(binding, from: exchange, payer: payer ?? "")
+            }
         }
+    }
+}
+
+extension Broker {
+    /// User who pays for the memory of a binding; nil if its destination is missing.
+    package func payer(for binding: Binding, from source: QueueName) -> ByteString? {
+        routing.payer(for: binding, from: source, directory)
+    }
+
+    /// Frees about `limit` bindings of deleted queues and exchanges. This changes no answer and no snapshot.
+    package mutating func sweepBindings(limit: Int) {
+        if routing.bindings.needsSweep { state.routing.sweep(limit: limit) }
     }
 }

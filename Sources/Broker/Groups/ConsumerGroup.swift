@@ -11,6 +11,8 @@ package struct ConsumerGroup: Equatable, Sendable, Named {
 
     package var name: String { generation.group }
     package var memberCount: Int { membership?.members.count ?? generation.members.count }
+    /// Members do not count: they end with their sessions.
+    var memoryBytes: Int { name.utf8.count + 512 }
 
     init(name: String, emptySince: Int64) {
         generation = GroupGeneration(group: name)

@@ -16,12 +16,17 @@ extension BrokerState {
         let known = committed.filter { directory.hasPartition($0.key) }
         if !known.isEmpty {
             let slot = offsets.slot(group) ?? offsets.insert(GroupOffsets(name: group, createdAt: clock))
-            for var offset in known {
-                offset.committedAt = clock
-                offsets[slot].offsets.put(offset)
-            }
+            offsets[slot].put(known, at: clock)
+            for offset in known { topicsWithOffsets.insert(offset.key.topic) }
         }
         return known.count == committed.count ? [] : committed.map(\.key).filter { !directory.hasPartition($0) }
+    }
+
+    mutating func forgetOffsets(ofTopic topic: UInt32) {
+        guard topicsWithOffsets.remove(topic) != nil else { return }
+        for slot in offsets.elements.indices where offsets.elements[slot].offsets.contains(topic: topic) {
+            offsets[slot].offsets.remove(topic: topic)
+        }
     }
 
     func hasGroup(_ name: String) -> Bool { groups.slot(name) != nil || offsets.slot(name) != nil }

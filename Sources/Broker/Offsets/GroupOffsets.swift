@@ -7,18 +7,27 @@ package struct GroupOffsets: Equatable, Sendable, Named {
     var createdAt: Int64
     package internal(set) var offsets: [CommittedOffset] = []
 
+    var memoryBytes: Int { offsets.reduce(name.utf8.count + 512) { $0 + 64 + $1.metadata.utf8.count } }
+
+    /// Commits offsets at `time`, in milliseconds since 1970.
+    mutating func put(_ committed: [CommittedOffset], at time: Int64) {
+        for var offset in committed {
+            offset.committedAt = time
+            offsets.put(offset)
+        }
+    }
+
+    /// Whether the offsets would take more memory after this commit.
+    func wouldGrow(by committed: [CommittedOffset]) -> Bool {
+        committed.contains { $0.metadata.utf8.count > offsets.offset(of: $0.key)?.metadata.utf8.count ?? -1 }
+    }
+
     /// Corrects times that a slow clock has set (`ClockCommand`): all times between `start` and `time` become `time`.
     mutating func raise(from start: Int64, to time: Int64) {
         if createdAt >= start { createdAt = max(createdAt, time) }
         for position in offsets.indices where offsets[position].committedAt >= start {
             offsets[position].committedAt = max(offsets[position].committedAt, time)
         }
-    }
-}
-
-extension NameTable<GroupOffsets> {
-    mutating func forget(topic: UInt32) {
-        for slot in elements.indices { self[slot].offsets.remove(topic: topic) }
     }
 }
 

@@ -1,3 +1,5 @@
+import Bytes
+
 extension PartitionKey {
     /// The only partition of the queue whose topic has this number.
     package init(queue: UInt32) { self.init(topic: queue, partition: 0) }
@@ -5,6 +7,8 @@ extension PartitionKey {
 
 extension Broker {
     package var queueCount: Int { directory.queueCount }
+    /// Memory of the queues, by the user who has declared them.
+    package var queueUsage: SharedUsage<ByteString> { directory.queueUsage }
     package var routing: RoutingTable { _read { yield state.routing } }
 
     /// State of the queue whose topic has this number; nil for other topics. Do not keep it: `apply` would copy it.

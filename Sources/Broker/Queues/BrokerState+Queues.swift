@@ -5,19 +5,17 @@ extension BrokerState {
             return directory.declare(declaration, id: id, index: appliedIndex)
         case .deliver(let delivery):
             let rejected = produce(delivery.table, &changes)
+            let refusing = Set(rejected.map(\.key.topic))
             for step in delivery.steps {
-                var settled = step.settled.ranges
-                for move in step.moves where move.targets.contains(where: { hasTaken($0, rejected) }) {
-                    settled += move.offsets.ranges
-                }
+                let done = step.moves.filter { $0.targets.contains { hasTaken($0, refusing) } }
                 changes.insert(PartitionKey(queue: step.queue))
-                directory.apply(step, settling: settled)
+                directory.apply(step, moved: done.map(\.offsets))
             }
             return .produced(rejected: rejected)
         }
     }
 
-    private func hasTaken(_ queue: UInt32, _ rejected: [RejectedItem]) -> Bool {
-        directory.slot(queue) != nil && !rejected.contains { $0.key.topic == queue }
+    private func hasTaken(_ queue: UInt32, _ refusing: Set<UInt32>) -> Bool {
+        directory.slot(queue) != nil && !refusing.contains(queue)
     }
 }

@@ -19,6 +19,15 @@ package struct Dispatch: Sendable {
         }
     }
 
+    /// How often clients have returned a message since this node began to lead.
+    package struct Attempts: Equatable, Sendable {
+        package var returns: Int32 = 0
+        /// Returns that count for the delivery limit.
+        package var failures: Int32 = 0
+
+        package init() {}
+    }
+
     /// Number of ready messages among which the highest priority goes first. It also bounds the gaps in
     /// `QueueState.settled` that priorities cause.
     package static let lookAhead: Int64 = 16_384
@@ -33,8 +42,8 @@ package struct Dispatch: Sendable {
     package private(set) var end: Int64 = 0
     /// Earlier leaders may have delivered the messages below this offset.
     private var flaggedBelow: Int64 = 0
-    /// Ready messages that clients have returned, by offset, with the number of their failed deliveries.
-    private var returned: [Int64: Int] = [:]
+    /// Ready messages that clients have returned, by offset.
+    private var returned: [Int64: Attempts] = [:]
 
     /// Committed value of `QueueState.handedOut`, and the value that was proposed last.
     private var handedOut = Int64.max
@@ -67,16 +76,18 @@ package struct Dispatch: Sendable {
         update(queue, partition)
     }
 
-    /// Takes over what was applied.
-    package mutating func update(_ queue: QueueState, _ partition: PartitionState) {
+    /// Takes over what was applied. Returns the number of ready messages that Kafka's DeleteRecords has removed.
+    @discardableResult package mutating func update(_ queue: QueueState, _ partition: PartitionState) -> Int64 {
         handedOut = queue.handedOut
         start = partition.logStartOffset
         extend(to: partition.lastStableOffset)
         // Only Kafka's DeleteRecords moves the log start past ready messages.
-        guard let first = ready.first, first < start else { return }
+        guard let first = ready.first, first < start else { return 0 }
+        let before = ready.count
         ready.remove(first..<start)
         for offset in returned.keys.sorted() where offset < start { returned[offset] = nil }
         (notedBelow, noted, urgent) = (0, (0, 0), [])
+        return before - ready.count
     }
 
     /// Makes all new messages below `offset` ready.
@@ -114,17 +125,17 @@ package struct Dispatch: Sendable {
     /// Whether a message may be given out. The next leader must know that it may have been.
     package func mayGive(_ offset: Int64) -> Bool { offset < handedOut }
 
-    /// Takes a ready message for a client. `failures` is the number of its failed deliveries.
-    package mutating func give(_ message: Summary) -> (isRedelivered: Bool, failures: Int) {
+    /// Takes a ready message for a client.
+    package mutating func give(_ message: Summary) -> (isRedelivered: Bool, attempts: Attempts) {
         guard mayGive(message.offset) else { fatalError("Dispatch: \(message) is not below \(handedOut)") }
-        let failures = take(message)
+        let attempts = take(message)
         givenBelow = max(givenBelow, message.offset + 1)
-        if failures == nil { givenSinceRaise += 1 }
-        return (failures != nil || message.offset < flaggedBelow, failures ?? 0)
+        if attempts == nil { givenSinceRaise += 1 }
+        return (attempts != nil || message.offset < flaggedBelow, attempts ?? Attempts())
     }
 
-    /// Takes a ready message. Returns the number of its failed deliveries; nil if no client has returned it.
-    @discardableResult package mutating func take(_ message: Summary) -> Int? {
+    /// Takes a ready message. The result is nil if no client has returned it.
+    @discardableResult package mutating func take(_ message: Summary) -> Attempts? {
         ready.remove(message.offset)
         if message.offset < notedBelow {
             noted = (noted.count - 1, noted.bytes - Int64(message.size))
@@ -144,11 +155,11 @@ package struct Dispatch: Sendable {
         return ready
     }
 
-    /// Makes a message ready again, at its old place, unless it was deleted meanwhile. `failures` is as for `take`.
-    package mutating func putBack(_ message: Summary, failures: Int?) {
+    /// Makes a message ready again, at its old place, unless it was deleted meanwhile.
+    package mutating func putBack(_ message: Summary, _ attempts: Attempts = Attempts()) {
         guard message.offset >= start else { return }
         ready.insert(message.offset..<message.offset + 1)
-        returned[message.offset] = failures
+        returned[message.offset] = attempts
         if message.offset < notedBelow { count(message) }
     }
 

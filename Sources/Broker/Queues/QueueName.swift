@@ -35,7 +35,10 @@ package struct QueueName: Hashable, Comparable, Sendable {
         }
     }
 
-    package static func < (left: Self, right: Self) -> Bool { (left.host, left.name) < (right.host, right.name) }
+    package static func < (left: Self, right: Self) -> Bool {
+        let order = left.host.compare(right.host)
+        return order == 0 ? left.name < right.name : order < 0
+    }
 }
 
 extension QueueName: Coded {

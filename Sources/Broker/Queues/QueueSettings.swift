@@ -21,7 +21,9 @@ package struct QueueSettings: Equatable, Sendable {
     package static let compared: [ByteString] = [
         "x-expires", "x-message-ttl", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-max-length",
         "x-max-length-bytes", "x-overflow", "x-max-priority", "x-single-active-consumer", "x-delivery-limit",
+        "x-dead-letter-strategy",
     ]
+    /// Delivery limit of a queue that is declared as `quorum`. Other queues have none unless they ask for one.
     package static let defaultDeliveryLimit: Int64 = 20
 
     package private(set) var messageLifetime: Int64?
@@ -35,16 +37,20 @@ package struct QueueSettings: Equatable, Sendable {
     package private(set) var maximumPriority: UInt8 = 0
     package private(set) var deadLetterExchange: ByteString?
     package private(set) var deadLetterKey: ByteString?
-    /// Number of failed deliveries after which a message is still delivered again. Negative: no limit. Nil: not set.
+    /// Whether a dead letter without a place waits, instead of being dropped (`x-dead-letter-strategy`).
+    package private(set) var isAtLeastOnce = false
+    /// Number of failed deliveries after which a message is still delivered again; nil for no limit.
     package private(set) var deliveryLimit: Int64?
     package private(set) var hasSingleActiveConsumer = false
     /// The first argument that is not valid. It has no effect.
     package private(set) var fault: ArgumentFault?
 
     package init(_ arguments: FieldTable) {
-        for field in arguments.fields {
+        // The queue type comes first, because it sets a default. Of repeated arguments only the first one counts.
+        for name in arguments.isEmpty ? [] : ["x-queue-type"] + Self.compared {
+            guard let value = arguments[name] else { continue }
             do throws(ArgumentFault) {
-                try set(field)
+                try set(FieldTable.Field(name: name, value: value))
             } catch {
                 fault = fault ?? error
             }
@@ -64,10 +70,15 @@ package struct QueueSettings: Equatable, Sendable {
         case "x-max-length": maximumLength = try field.integer(in: 0...Int64.max)
         case "x-max-length-bytes": maximumBytes = try field.integer(in: 0...Int64.max)
         case "x-max-priority": maximumPriority = UInt8(try field.integer(in: 0...255))
-        case "x-delivery-limit": deliveryLimit = try field.integer(in: -1...Int64.max)
+        case "x-delivery-limit":
+            let limit = try field.integer(in: -1...Int64.max)
+            deliveryLimit = limit < 0 ? nil : limit
+        case "x-dead-letter-strategy":
+            isAtLeastOnce = try field.word(of: ["at-most-once", "at-least-once"]) == "at-least-once"
         case "x-dead-letter-exchange": deadLetterExchange = try field.shortText()
         case "x-dead-letter-routing-key": deadLetterKey = try field.shortText()
-        case "x-queue-type": _ = try field.word(of: ["quorum", "classic"])
+        case "x-queue-type":
+            if try field.word(of: ["quorum", "classic"]) == "quorum" { deliveryLimit = Self.defaultDeliveryLimit }
         case "x-overflow":
             let words = [Overflow.dropHead, .reject, .rejectAndDeadLetter].map(\.rawValue)
             overflow = Overflow(rawValue: try field.word(of: words)) ?? overflow

@@ -7,15 +7,27 @@ package struct QueueDeclaration: Equatable, Sendable {
     /// Only compared when the queue is declared again: queues that are not durable are stored, too.
     package var isDurable: Bool
     package var isAutoDelete: Bool
-    /// `QueueSettings` reads these.
-    package var arguments: FieldTable
+    fileprivate var owned: OwnedArguments
 
-    package init(name: QueueName, isDurable: Bool, isAutoDelete: Bool, arguments: FieldTable) {
+    package init(name: QueueName, isDurable: Bool, isAutoDelete: Bool, arguments: FieldTable, owner: ByteString = "") {
         self.name = name
         self.isDurable = isDurable
         self.isAutoDelete = isAutoDelete
-        self.arguments = arguments
+        owned = OwnedArguments(arguments, owner: owner)
     }
+
+    /// `QueueSettings` reads these. Each access decodes them.
+    package var arguments: FieldTable {
+        get { owned.packed.table }
+        set { owned.packed = PackedTable(newValue) }
+    }
+
+    /// Size of the encoded arguments, in bytes.
+    package var argumentBytes: Int { owned.packed.byteCount }
+    /// User who has declared the queue; empty for the operator.
+    package var owner: ByteString { owned.owner }
+    /// Memory that the queue counts as, in bytes. This includes the leader's view of it, but not its messages.
+    package var memoryBytes: Int { 2_048 + 4 * (name.host.count + name.name.count) + argumentBytes + owner.count }
 }
 
 /// Replicated state of a queue. Its messages are the records of its topic, which has one partition. A message is
@@ -51,12 +63,13 @@ extension QueueState.Marks: Coded {
 }
 
 extension QueueDeclaration: Coded {
-    func encode(into writer: inout ByteWriter) { writer.write(name, isDurable, isAutoDelete, arguments) }
+    func encode(into writer: inout ByteWriter) { writer.write(name, isDurable, isAutoDelete, owned) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        self.init(
-            name: try reader.read(), isDurable: try reader.read(), isAutoDelete: try reader.read(),
-            arguments: try reader.read())
+        name = try reader.read()
+        isDurable = try reader.read()
+        isAutoDelete = try reader.read()
+        owned = try reader.read()
     }
 }
 

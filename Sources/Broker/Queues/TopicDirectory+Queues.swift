@@ -10,7 +10,11 @@ extension Topic {
         ConfigEntry(name: "retention.bytes", value: "-1"),
         ConfigEntry(name: "retention.ms", value: "-1"),
     ]
-    private static let queueSettings = TopicSettings(queueOverrides)
+    private static let queueSettings = {
+        var settings = TopicSettings(queueOverrides)
+        settings.isQueue = true
+        return settings
+    }()
 
     fileprivate init(
         _ queue: QueueState, number: UInt32, id: TopicID, recreatedAt: UInt64, _ partition: PartitionState
@@ -36,13 +40,16 @@ extension TopicDirectory {
         return .topicCreated(number: number)
     }
 
-    /// Does nothing if the queue was deleted meanwhile.
-    mutating func apply(_ step: Delivery.Step, settling ranges: [Range<Int64>]) {
+    /// `moved` has further offsets to settle. Does nothing if the queue was deleted meanwhile.
+    mutating func apply(_ step: Delivery.Step, moved: [OffsetRanges]) {
         guard let slot = slot(step.queue), let handedOut = topics[slot].queue?.handedOut else { return }
         topics[slot].queue?.handedOut = max(handedOut, step.handedOut)
         topics[slot].queue?.marks.formUnion(step.marks)
         let stored = topics[slot].partitions[0].logStartOffset..<topics[slot].partitions[0].endOffset
-        for range in ranges { topics[slot].queue?.settled.insert(range.clamped(to: stored)) }
+        for range in step.settled.ranges { topics[slot].queue?.settled.insert(range.clamped(to: stored)) }
+        for offsets in moved {
+            for range in offsets.ranges { topics[slot].queue?.settled.insert(range.clamped(to: stored)) }
+        }
         dropSettled(of: step.queue)
     }
 

@@ -11,12 +11,22 @@ extension TopicDirectory {
         }
     }
 
+    /// The answer that `apply` would give.
+    func preview(_ command: TopicCommand) -> ApplyResult {
+        switch command {
+        case .create(let name, let id, let partitionCount, let configs):
+            refusalToCreate(name, id, partitionCount, configs).map { .refused($0) } ?? .topicCreated(number: nextNumber)
+        case .addPartitions(let topic, let total): refusalToGrow(topic, total: total).map { .refused($0) } ?? .done
+        case .configure(let topic, let changes, _): refusalToConfigure(topic, changes).map { .refused($0) } ?? .done
+        case .delete(let topic): slot(topic) == nil ? .refused(.unknownTopic) : .done
+        }
+    }
+
     private mutating func create(
         _ name: String, _ id: TopicID, _ partitionCount: UInt32, _ configs: [ConfigEntry], index: UInt64,
         defaults: [ConfigEntry]
     ) -> ApplyResult {
-        if let refusal = refusalToCreate(name, id, partitionCount) { return .refused(refusal) }
-        if let refusal = configs.map(\.name).refusalOfDuplicates { return .refused(refusal) }
+        if let refusal = refusalToCreate(name, id, partitionCount, configs) { return .refused(refusal) }
         let overrides = configs.sorted { $0.name < $1.name }
         let topic = Topic(
             number: nextNumber, id: id, name: name, recreatedAt: hasDeparted(name) ? index : 0, overrides: overrides,
@@ -26,7 +36,9 @@ extension TopicDirectory {
         return .topicCreated(number: topic.number)
     }
 
-    private func refusalToCreate(_ name: String, _ id: TopicID, _ partitionCount: UInt32) -> BrokerError? {
+    private func refusalToCreate(
+        _ name: String, _ id: TopicID, _ partitionCount: UInt32, _ configs: [ConfigEntry]
+    ) -> BrokerError? {
         if let fault = TopicName.fault(of: name) { return .invalidTopicName(name, fault) }
         if number(named: name) != nil { return .topicExists(name: name) }
         if let slot = number(collidingWith: name).flatMap(slot) {
@@ -37,6 +49,7 @@ extension TopicDirectory {
             return .tooManyTopics(limit: limits.topics)
         }
         return refusalOfPartitions(total: partitionCount, added: partitionCount)
+            ?? configs.map(\.name).refusalOfDuplicates
     }
 
     private func refusalOfPartitions(total: UInt32, added: UInt32) -> BrokerError? {
@@ -56,27 +69,32 @@ extension TopicDirectory {
     }
 
     private mutating func addPartitions(_ topic: UInt32, total: UInt32) -> ApplyResult {
-        guard let slot = slot(topic) else { return .refused(.unknownTopic) }
-        if topics[slot].queue != nil { return .refused(.topicIsQueue) }
-        let current = topics[slot].partitions.count
-        if Int(total) <= current {
-            return .refused(.partitionCountNotLarger(current: current, requested: Int(total)))
-        }
-        let added = Int(total) - current
-        if let refusal = refusalOfPartitions(total: total, added: UInt32(added)) { return .refused(refusal) }
-        addPartitions(added, slot: slot)
+        if let refusal = refusalToGrow(topic, total: total) { return .refused(refusal) }
+        if let slot = slot(topic) { addPartitions(Int(total) - topics[slot].partitions.count, slot: slot) }
         return .done
+    }
+
+    private func refusalToGrow(_ topic: UInt32, total: UInt32) -> BrokerError? {
+        guard let slot = slot(topic) else { return .unknownTopic }
+        if topics[slot].queue != nil { return .topicIsQueue }
+        let current = topics[slot].partitions.count
+        if Int(total) <= current { return .partitionCountNotLarger(current: current, requested: Int(total)) }
+        return refusalOfPartitions(total: total, added: total - UInt32(current))
     }
 
     private mutating func configure(
         _ topic: UInt32, _ changes: [ConfigChange], replacesAll: Bool, defaults: [ConfigEntry]
     ) -> ApplyResult {
+        if let refusal = refusalToConfigure(topic, changes) { return .refused(refusal) }
         guard let slot = slot(topic) else { return .refused(.unknownTopic) }
-        if topics[slot].queue != nil { return .refused(.topicIsQueue) }
-        if let refusal = changes.map(\.name).refusalOfDuplicates { return .refused(refusal) }
         topics[slot].overrides = topics[slot].overrides.applying(changes, replacesAll: replacesAll)
         topics[slot].settings = TopicSettings(topics[slot].overrides, defaults: defaults)
         return .done
+    }
+
+    private func refusalToConfigure(_ topic: UInt32, _ changes: [ConfigChange]) -> BrokerError? {
+        guard let slot = slot(topic) else { return .unknownTopic }
+        return topics[slot].queue != nil ? .topicIsQueue : changes.map(\.name).refusalOfDuplicates
     }
 
     /// Calculates the settings of all topics again, because their defaults have changed.

@@ -31,6 +31,8 @@ struct TopicDirectory: Sendable {
     private(set) var numbersByName: [UInt32] = []
     private(set) var partitionTotal = 0
     private(set) var queueCount = 0
+    /// Memory of the queues, by the user who has declared them.
+    private(set) var queueUsage = SharedUsage<ByteString>()
     /// Deleted topics, in the order of their deletion.
     private(set) var departed: [Departed] = []
     /// For each name of a deleted topic, the log index of its last deletion.
@@ -66,18 +68,23 @@ struct TopicDirectory: Sendable {
         numbersByName.insert(topic.number, at: namePosition(of: topic.name))
         slots[topic.number] = topics.count
         numberOfName[topic.name] = topic.number
-        if topic.queue != nil { queueCount += 1 }
+        if let queue = topic.queue { count(queue.declaration, sign: 1) }
         if topic.queue == nil { numberOfMetricName[TopicName.metricName(of: topic.name)] = topic.number }
         numberOfID[topic.id] = topic.number
         partitionTotal += topic.partitions.count
         topics.append(topic)
     }
 
+    private mutating func count(_ queue: QueueDeclaration, sign: Int) {
+        queueCount += sign
+        queueUsage.add(sign * queue.memoryBytes, to: queue.owner)
+    }
+
     mutating func remove(slot: Int, at index: UInt64) {
         let topic = topics[slot]
         numbersByName.remove(at: namePosition(of: topic.name))
         numberOfName[topic.name] = nil
-        if topic.queue != nil { queueCount -= 1 }
+        if let queue = topic.queue { count(queue.declaration, sign: -1) }
         if topic.queue == nil { numberOfMetricName[TopicName.metricName(of: topic.name)] = nil }
         numberOfID[topic.id] = nil
         partitionTotal -= topic.partitions.count

@@ -1,5 +1,7 @@
 /// Values of all settings of a topic: its own, and defaults for the others.
 package struct TopicSettings: Hashable, Sendable {
+    /// Whether the topic stores the messages of a queue.
+    package internal(set) var isQueue = false
     package private(set) var maximumMessageBytes = 1_048_588
     package private(set) var usesLogAppendTime = false
     package private(set) var timestampAfterMaximum: Int64 = 3_600_000

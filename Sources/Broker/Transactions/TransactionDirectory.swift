@@ -6,6 +6,8 @@ struct TransactionDirectory: Sendable {
     private(set) var ongoing: [String] = []
     private var slotOfName: [String: Int] = [:]
     private var slotOfProducer: [Int64: Int] = [:]
+    /// Total size of the transactional ids, in bytes.
+    private(set) var nameBytes = 0
 
     func slot(named name: String) -> Int? { slotOfName[name] }
     func slot(producer id: Int64) -> Int? { slotOfProducer[id] }
@@ -56,6 +58,7 @@ struct TransactionDirectory: Sendable {
         slotOfName[transaction.name] = transactions.count
         slotOfProducer[transaction.producer.id] = transactions.count
         transactions.append(transaction)
+        nameBytes += transaction.name.utf8.count
         if transaction.isOngoing { list(transaction) }
     }
 
@@ -76,6 +79,7 @@ struct TransactionDirectory: Sendable {
     private mutating func remove(_ slot: Int) {
         slotOfName[transactions[slot].name] = nil
         slotOfProducer[transactions[slot].producer.id] = nil
+        nameBytes -= transactions[slot].name.utf8.count
         let last = transactions.removeLast()
         guard slot < transactions.count else { return }
         transactions[slot] = last

@@ -106,11 +106,13 @@ package struct ClusterStatus {
 
     /// The first queues, and the sums of all if there are more.
     private var queueTable: String {
-        guard case .object(let totals) = queues, let count = queues["count"]?.int, count > 0 else { return "" }
+        let concerns = QueueText.concerns(queues)
+        guard case .object(let totals) = queues, let count = queues["count"]?.int, count > 0 else { return concerns }
         let first = queues["first"]?.elements ?? []
-        guard count > first.count else { return "\n" + QueueText.table(ofQueues: first) }
+        guard count > first.count else { return "\n" + QueueText.table(ofQueues: first) + concerns }
         let sums = JSONValue.object([("name", .string("(all \(count))"))] + totals)
         return "\n" + QueueText.table(ofQueues: first + [sums]) + "'holdfast queue list' shows every queue\n"
+            + concerns
     }
 
     private var summary: String {

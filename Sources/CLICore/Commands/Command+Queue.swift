@@ -9,21 +9,23 @@ extension Command {
         flags: [Flag("vhost", "NAME", "only this virtual host [all]"), .json] + Flag.adminCluster,
         details: """
             READY        messages that wait for a consumer
-            UNACKED      messages that consumers hold
+            UNACKED      messages that consumers hold, or that wait to become dead letters
             IN/S, OUT/S  messages published and delivered per second
             REDELIVERED  deliveries with the flag 'redelivered', under the present leader
             DEAD         messages moved out as dead letters, under the present leader
+            DROPPED      messages gone without an ack, under the present leader; 'queue describe' says why
             OLDEST       age of the oldest message that is not acked
             """
     ) { arguments throws(CommandFailure) in
         var admin = try QueueAdmin(arguments)
         let queues = try admin.queues()
-        return try admin.print(.array(queues), or: QueueText.table(ofQueues: queues))
+        let alarms = QueueText.alarms(ofQueues: queues)
+        return try admin.print(.array(queues), or: QueueText.table(ofQueues: queues) + alarms)
     }
 
     static let queueDescribe = Command(
         "queue describe", "show a queue's messages, consumers, arguments and bindings", flags: [queueFlag] + queueFlags,
-        details: "The counts of published, delivered and acked messages begin anew when the leader changes."
+        details: "The counts of published, delivered, acked and dropped messages begin anew when the leader changes."
     ) { arguments throws(CommandFailure) in
         var admin = try QueueAdmin(arguments, about: "queue")
         let queue = try admin.getAll("/queue/describe")
@@ -41,7 +43,7 @@ extension Command {
 
     static let queuePurge = Command(
         "queue purge", "delete the ready messages of a queue", flags: [queueFlag] + queueFlags,
-        details: "Messages that consumers hold stay."
+        details: "Dead letters that have raised an alarm are deleted, too. Messages that consumers hold stay."
     ) { arguments throws(CommandFailure) in
         var admin = try QueueAdmin(arguments, about: "queue")
         let answer = try admin.post("/queue/purge")
@@ -70,7 +72,7 @@ extension Command {
         details: """
             NAME is the queue that holds the dead letters. Each message moves in one log entry, so it is never in both
             queues, and never in neither. The exit code is 1 if a message that should move stays, for example because
-            its queue is gone.
+            its queue is gone. A message that a client has published to NAME stays, whatever its header x-death says.
 
             Example: holdfast queue redrive dlq.jobs
             """
@@ -86,9 +88,11 @@ extension Command {
             guard let count = answer["moved"]?.int, count > 0 else { break }
             moved += count
         }
+        let isStuck = moved < wanted && left > 0
         let text = "moved \(messages(moved)); \(left) left in queue '\(try arguments.text("queue"))'\n"
+            + (isStuck ? "These are no dead letters of the broker, or their queue is full or deleted.\n" : "")
         _ = try admin.print(.object([("moved", .integer(moved)), ("left", .integer(left))]), or: text)
-        return moved < wanted && left > 0 ? 1 : 0
+        return isStuck ? 1 : 0
     }
 
     static let queueResumeExpiry = Command(

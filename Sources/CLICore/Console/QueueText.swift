@@ -6,10 +6,30 @@ enum QueueText {
         let columns = [
             ("QUEUE", "name"), ("VHOST", "vhost"), ("READY", "ready"), ("UNACKED", "unacked"),
             ("CONSUMERS", "consumers"), ("IN/S", "publishedPerSecond"), ("OUT/S", "deliveredPerSecond"),
-            ("REDELIVERED", "redelivered"), ("DEAD", "deadLettered"),
+            ("REDELIVERED", "redelivered"), ("DEAD", "deadLettered"), ("DROPPED", "dropped"),
         ]
         let rows = queues.map { queue in columns.map { cell(queue[$0.1]) } + [age(queue)] }
         return TextTable(rows: [columns.map(\.0) + ["OLDEST"]] + rows).text
+    }
+
+    /// One line for each of the queues that has an alarm.
+    static func alarms(ofQueues queues: [JSONValue]) -> String {
+        queues.compactMap { queue in queue["alarm"]?.text.map { "ALARM \(cell(queue["name"])): \($0.printable)\n" } }
+            .joined()
+    }
+
+    /// Lines about the drops and the alarms of all queues, from the member `queues` of `/status`.
+    static func concerns(_ totals: JSONValue) -> String {
+        let alarms = totals["alarms"]?["first"]?.elements ?? []
+        var lines = alarms.map { "ALARM: \(cell($0["text"])) \(cell($0["advice"]))" }
+        if let others = totals["alarms"]?["others"]?.int, others > 0 { lines.append("ALARM: \(others) more queues") }
+        if totals["expiryHeld"]?.flag == true {
+            lines.append("The queues of the restored backup do not expire until 'holdfast queue resume-expiry'.")
+        }
+        if let dropped = totals["dropped"]?.int, dropped > 0 {
+            lines.append("messages dropped under this leader: \(dropped)" + reasons(totals["drops"]))
+        }
+        return lines.map { $0 + "\n" }.joined()
     }
 
     static func table(ofExchanges exchanges: [JSONValue]) -> String {
@@ -20,14 +40,20 @@ enum QueueText {
     static func page(ofQueue queue: JSONValue) -> String {
         let figures = [
             ["ready", cell(queue["ready"])], ["unacked", cell(queue["unacked"])],
-            ["consumers", cell(queue["consumers"])], ["oldest unacked", age(queue)],
+            ["consumers", cell(queue["consumers"])], ["oldest message", age(queue)],
             ["published", "\(cell(queue["published"])) (\(cell(queue["publishedPerSecond"]))/s)"],
             ["delivered", "\(cell(queue["delivered"])) (\(cell(queue["deliveredPerSecond"]))/s)"],
             ["acked", cell(queue["acked"])], ["redelivered", cell(queue["redelivered"])],
-            ["dead letters", cell(queue["deadLettered"])], ["dropped", cell(queue["dropped"])],
-            ["Kafka topic", cell(queue["topic"])],
+            ["dead letters", cell(queue["deadLettered"])], ["dead letters waiting", cell(queue["deadLettersWaiting"])],
+            ["dropped", cell(queue["dropped"]) + reasons(queue["drops"])], ["Kafka topic", cell(queue["topic"])],
         ]
-        return title("queue", queue) + "\n" + TextTable(rows: figures).text + argumentsAndBindings(of: queue)
+        let alarm = queue["alarm"]?.text.map { "ALARM: \($0.printable)\n" } ?? ""
+        return title("queue", queue) + alarm + "\n" + TextTable(rows: figures).text + argumentsAndBindings(of: queue)
+    }
+
+    private static func reasons(_ drops: JSONValue?) -> String {
+        guard case .object(let counts)? = drops, !counts.isEmpty else { return "" }
+        return " (" + counts.map { "\($0.0.printable) \(cell($0.1))" }.joined(separator: ", ") + ")"
     }
 
     static func page(ofExchange exchange: JSONValue) -> String {

@@ -12,6 +12,7 @@ const MOST_BYTES = 256 * 1024;
 const FORMATS = { json: "JSON", text: "Text", hex: "Hex" };
 const REASONS = {
   rejected: "A consumer rejected it", expired: "It expired", maxlen: "It was dropped to make room",
+  undeliverable: "No consumer could receive it",
   delivery_limit: "It was delivered too often",
 };
 

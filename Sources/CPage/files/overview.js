@@ -64,7 +64,8 @@ function verdict(overview, concerns) {
   const headline = isAboutNodes ? summary
     : `${capital(summary.replace(/^Everything is all right: /, ""))} `
       + `${plural(concerns.length, "backlog needs", "backlogs need")} attention.`;
-  const alarm = ({ level, code, node, text, advice }) => h("li", { key: `${code} ${node}`, class: TONES[level] },
+  const alarm = ({ level, code, node, text, advice }) =>
+    h("li", { key: `${code} ${node} ${text}`, class: TONES[level] },
     h("strong", summary.startsWith(text) ? "What to do" : text), h("p", withCommands(advice)));
   const concern = ({ label, address, text }) =>
     h("li.warning", { key: address }, h("a.state", { href: address }, h("span.dot"), label), h("p", text));

@@ -8,7 +8,7 @@ import { age, brief, bytes, count, plural, printable, rate } from "./format.js";
 import { messagesPanel } from "./messages.js";
 import {
   amount, badge, button, card, counter, empty, facts, figures, flow, heading, listing, loaded, menu, muted,
-  pageOfRows, parent, state, table, tabs,
+  notice, pageOfRows, parent, state, table, tabs,
 } from "./parts.js";
 import { queueLink, route } from "./route.js";
 
@@ -18,6 +18,17 @@ const rateOf = (answer, queue, name) => counter(`queue ${queueKey(queue)} ${name
 
 // A queue is worth a look if messages have waited this long, nobody consumes, and more arrive.
 const LONG_WAIT_MILLISECONDS = 30_000;
+
+const DROP_REASONS = {
+  rejected: "Rejected by a consumer", expired: "Expired", maxlen: "Over the length limit",
+  no_route: "Dead letter without a route", target_full: "Dead letter for a full queue",
+  cycle: "Dead letter in a cycle", purged: "Purged", deleted: "Deleted with the queue",
+  unroutable: "Published to no queue", reply_lost: "Direct reply without a receiver",
+};
+
+const dropsCard = (drops = {}) => Object.keys(drops).length > 0 && card(
+  "Dropped messages", muted("since the last change of leader"),
+  facts(Object.entries(drops).map(([reason, number]) => [DROP_REASONS[reason] ?? reason, count(number)])));
 
 /** The queue that gets the dead letters of `queue`, if its arguments name one. */
 function deadLetterQueue({ vhost, arguments: rules }) {
@@ -31,7 +42,7 @@ const feederOf = (answer, queue) =>
 
 const badges = (queue) => [
   queue.vhost !== "/" && badge(`in ${printable(queue.vhost)}`, "blue"), queue.exclusive && badge("exclusive"),
-  queue.autoDelete && badge("auto-delete"),
+  queue.autoDelete && badge("auto-delete"), queue.alarm && badge("alarm", "warning"),
 ];
 
 const fillsUp = (answer, queue) => rateOf(answer, queue, "published").mean > 0 && queue.consumers === 0
@@ -52,7 +63,8 @@ export function queueColumns(answer) {
     (fillsUp(answer, queue) ? state(0, "warning") : amount(answer.fromLeader ? queue.consumers : null));
   const flowOf = (name, tone) => (queue) => flow(rateOf(answer, queue, name), tone);
   const name = (queue) => [h("a", { href: queueLink(queue) }, printable(queue.name)), badges(queue),
-    feederOf(answer, queue) && h("span.wide-only", badge("dead letters", "critical"))];
+    (feederOf(answer, queue) || /^dlq\d*\./.test(queue.name))
+      && h("span.wide-only", badge("dead letters", "critical"))];
   return {
     name: { title: "Queue", look: "name", cell: name },
     ready: {
@@ -60,6 +72,7 @@ export function queueColumns(answer) {
       cell: (queue) => h("span.measure", amount(queue.ready), bar(queue.ready / Math.max(most, 100), toneOf(queue))),
     },
     unacked: { title: "Unacked", look: "number", wide: true, cell: (queue) => amount(queue.unacked) },
+    dropped: { title: "Dropped", look: "number", wide: true, cell: (queue) => amount(queue.dropped) },
     oldest: { title: "Oldest", look: "number", cell: (queue) => amount(queue.oldestMilliseconds, age) },
     consumers: { title: "Consumers", look: "number", cell: consumers },
     published: { title: "In", look: "number flow", wide: true, cell: flowOf("published", "blue") },
@@ -80,6 +93,7 @@ export function queuesView() {
         columns: [{ ...name, sort: "name" }, { ...ready, sort: "messages" }, ...Object.values(others)],
       });
     }),
+    dropsCard(answer.data?.drops),
   ];
 }
 
@@ -100,8 +114,10 @@ export function queueView() {
       const messages = () => (queue.topic ? messagesPanel(source)
         : h("div.card", empty("An exclusive queue shows its messages only to its own connection")));
       return [
+        queue.alarm && notice("warning", "This queue needs attention", queue.alarm),
         figures(["Ready", count(queue.ready)], ["Unacked", count(queue.unacked)],
           ["Oldest", age(queue.oldestMilliseconds)], ["Size", bytes(queue.bytes)],
+          ...(queue.dropped > 0 ? [["Dropped", count(queue.dropped)]] : []),
           ...lines.slice(0, 2).map(({ label, series, tone }) => [label, flow(series, tone)])),
         tabs(
           { id: "messages", label: "Messages", content: messages },
@@ -138,6 +154,7 @@ function traffic(queue, waiting, lines) {
     h("h2", "Messages since the last change of leader"),
     figures(["In", amount(queue.published)], ["Out", amount(queue.delivered)], ["Acked", amount(queue.acked)],
       ["Redelivered", amount(queue.redelivered)], ["Dead letters", dead], ["Dropped", amount(queue.dropped)]),
+    dropsCard(queue.drops),
   ];
 }
 

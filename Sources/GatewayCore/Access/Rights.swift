@@ -29,12 +29,8 @@ package final class Rights {
 
     package func allow(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
         if areUnlimited { return true }
-        return answer(Question(operation: operation, type: type, name: name, isAboutDenial: false)) { table in
-            switch table.verdict(operation, on: type, name, by: client.principal, at: client.host) {
-            case .allowed: true
-            case .denied: false
-            case .withoutACL: hub.settings.access.allowsWithoutACL
-            }
+        return answer(Question(operation: operation, type: type, name: name, isAboutDenial: false)) {
+            hub.allows($0.verdict(operation, by: client.principal, at: client.host))
         }
     }
 
@@ -42,18 +38,23 @@ package final class Rights {
     private func deny(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
         if areUnlimited { return false }
         return answer(Question(operation: operation, type: type, name: name, isAboutDenial: true)) {
-            $0.denies(operation, on: type, name, by: client.principal, at: client.host)
+            $0.denies(operation, by: client.principal, at: client.host)
         }
     }
 
-    private func answer(_ question: Question, _ judge: (AclTable) -> Bool) -> Bool {
+    private func answer(_ question: Question, _ judge: (AclTable.Rules) -> Bool) -> Bool {
+        // The rules for `dlq.<queue>` also depend on the queues that exist, so these answers are not cached.
+        // Long names are not cached either: they would fill the memory.
+        if question.name.utf8.count > 256 || question.type == .topic && hub.broker.mayBeDeadLetterQueue(question.name) {
+            return judge(hub.broker.rules(for: question.type, question.name))
+        }
         let table = hub.broker.acls
         if table.changedAt != changedAt || known.count >= Self.maximumKnown {
             known = [:]
             changedAt = table.changedAt
         }
         if let answer = known[question] { return answer }
-        let answer = judge(table)
+        let answer = judge(hub.broker.rules(for: question.type, question.name))
         known[question] = answer
         return answer
     }

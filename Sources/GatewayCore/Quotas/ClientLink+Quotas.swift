@@ -44,6 +44,7 @@ extension ClientLink {
         return max(throttle(bucket.charge(Double(bytes), now: hub.now)), isAnswered ? chargeTime() : 0)
     }
 
+    package var hasProduceQuota: Bool { usage.produce != nil }
     package var hasFetchQuota: Bool { usage.fetch != nil }
 
     /// Charges the `bytes` of the records in a response. Returns the milliseconds that the client should wait.

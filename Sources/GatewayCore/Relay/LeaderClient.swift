@@ -22,7 +22,7 @@ final class LeaderClient: ClientInput, RelayEnd {
     private let listener: ClientListener
     private let user: String?
     private let host: String
-    /// Nil when the client is gone.
+    /// Nil when the client is gone, or when a link on this node has taken the connection over.
     private var connection: (any ClientConnection)?
     private var state = State.waiting
     /// Bytes that the client has sent before a leader served it.
@@ -54,7 +54,7 @@ final class LeaderClient: ClientInput, RelayEnd {
         guard let connection else { return end() }
         setReading(true)
         let link = relay.hub.open(connection, by: listener, of: gateway, user: user)
-        state = .local(link)
+        (state, self.connection) = (.local(link), nil)
         for bytes in takeEarly() { link.receive(bytes) }
     }
 

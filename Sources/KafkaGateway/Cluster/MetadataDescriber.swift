@@ -35,11 +35,7 @@ struct MetadataDescriber {
 
     private func topics(_ errors: [String: KafkaErrorCode], _ isCertain: Bool) -> [MetadataResponse.Topic] {
         let replicas = Replicas(gateway)
-        guard let requested = request.topics else {
-            return gateway.broker.topics.filter { rights.allow(.describe, .topic, $0.name) }.map {
-                describe($0, replicas)
-            }
-        }
+        guard let requested = request.topics else { return allTopics(replicas) }
         // Describe each topic once, as Kafka does. A request that repeats a large topic would cost too much.
         var named: Set<String> = []
         var identified: Set<TopicID> = []
@@ -54,6 +50,22 @@ struct MetadataDescriber {
                 guard identified.insert(id).inserted else { continue }
                 topics.append(describe(id, isCertain ? .unknownTopicId : .leaderNotAvailable, replicas))
             }
+        }
+        return topics
+    }
+
+    /// There may be 100,000 topics. So those with the same number of partitions share one list of them.
+    private func allTopics(_ replicas: Replicas) -> [MetadataResponse.Topic] {
+        let (broker, rights) = (gateway.broker, rights)
+        var lists: [Int: [MetadataResponse.Partition]] = [:]
+        var topics: [MetadataResponse.Topic] = []
+        topics.reserveCapacity(broker.topicNumbers.count)
+        for number in broker.topicNumbers {
+            guard let name = broker.name(ofTopic: number), rights.allow(.describe, .topic, name),
+                let id = broker.topicID(ofTopic: number), let count = broker.partitionCount(ofTopic: number)
+            else { continue }
+            if lists[count] == nil { lists[count] = partitions(count, replicas) }
+            topics.append(describe(name, id, lists[count] ?? []))
         }
         return topics
     }
@@ -78,17 +90,25 @@ struct MetadataDescriber {
     }
 
     private func describe(_ topic: Topic, _ replicas: Replicas) -> MetadataResponse.Topic {
-        let partitions = (0..<Int32(clamping: topic.partitions.count)).map { index in
+        describe(topic.name, topic.id, partitions(topic.partitions.count, replicas))
+    }
+
+    private func partitions(_ count: Int, _ replicas: Replicas) -> [MetadataResponse.Partition] {
+        (0..<Int32(clamping: count)).map { index in
             MetadataResponse.Partition(
                 errorCode: replicas.leader < 0 ? .leaderNotAvailable : .none, partitionIndex: index,
                 leaderId: replicas.leader, leaderEpoch: replicas.leaderEpoch, replicaNodes: replicas.all,
                 isrNodes: replicas.inSync, offlineReplicas: replicas.offline)
         }
-        return .init(
-            name: topic.name, topicId: KafkaUUID(topic.id), isInternal: topic.name == OffsetsPublisher.topic,
-            partitions: partitions,
+    }
+
+    private func describe(
+        _ name: String, _ id: TopicID, _ partitions: [MetadataResponse.Partition]
+    ) -> MetadataResponse.Topic {
+        .init(
+            name: name, topicId: KafkaUUID(id), isInternal: name == OffsetsPublisher.topic, partitions: partitions,
             topicAuthorizedOperations: request.includeTopicAuthorizedOperations
-                ? rights.topicOperations(topic.name) : Int32.min)
+                ? rights.topicOperations(name) : Int32.min)
     }
 }
 

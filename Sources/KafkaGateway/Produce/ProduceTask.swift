@@ -112,7 +112,7 @@ struct ProduceTask {
             gate.copies = max(gate.copies, copies)
         }
         if gate.isLeaderEnough { gate.isLeaderEnough = Self.isLeaderEnough(for: records, settings) }
-        if settings.compacts, let refusal = session.keyCheck?.refusals[position] {
+        if settings.compacts || settings.isQueue, let refusal = session.recordCheck?.refusals[position] {
             return .refused(session.failure(partition, refusal))
         }
         // A batch that is already applied may still lack copies, or wait in a spool.

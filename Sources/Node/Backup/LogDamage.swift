@@ -16,11 +16,12 @@ package struct LogDamage {
     /// Report for the operator; empty without damage.
     package var lines: [String] {
         if isEmpty { return [] }
-        let heading = "damaged: " + Self.words(entries.ranges, "entry", "entries")
+        let heading = "damaged: " + Self.words(Array(entries.ranges), "entry", "entries")
         if isHarmless { return [heading + "; nothing in there is needed any more"] }
         if unknown.isEmpty { return [heading] + losses }
+        let named = Self.words(Array(unknown.ranges), "entry", "entries")
         return [heading] + losses + [
-            "lost: the unknown contents of \(Self.words(unknown.ranges, "entry", "entries")). These may be the last "
+            "lost: the unknown contents of \(named). These may be the last "
                 + "records of a partition, acks, offsets of groups, settings, rights, or the end of a transaction. If "
                 + "a topic was created there, the next new topic may have its records"
         ]

@@ -1,10 +1,14 @@
 import Broker
+import Bytes
 
 /// Aborts transactions that exceed their timeout, and fences their producers: requests with the old epoch are refused.
 /// After a change of leader, the whole timeout begins again.
 struct TransactionTimeouts {
     /// If a transaction is still open this many nanoseconds after its abort was proposed, the abort is proposed again.
     private static let retryNanoseconds: UInt64 = 10_000_000_000
+    /// Maximum numbers of transactions that one call of `due` looks at, and that it aborts.
+    private static let looksAtOnce = 1_000
+    private static let abortsAtOnce = 100
 
     private struct Watch {
         /// Log index of the entry that began the transaction.
@@ -13,27 +17,33 @@ struct TransactionTimeouts {
         var deadline: UInt64
     }
 
-    /// Open transactions by transactional id.
+    /// Open transactions by transactional id: those that the current pass has seen, and those of the last pass.
     private var watches: [String: Watch] = [:]
+    private var earlier: [String: Watch] = [:]
+    /// Last transactional id that the current pass has seen.
+    private var cursor: String?
 
+    /// Goes on with a pass over all open transactions.
     mutating func due(_ replica: Replica, now: UInt64) -> [TransactionEnd] {
-        let broker = replica.broker
-        var watched: [String: Watch] = [:]
+        let names = replica.broker.ongoingTransactions
+        let start = cursor.map { cursor in names.lowerBound { $0 <= cursor } } ?? 0
         var due: [TransactionEnd] = []
-        for name in broker.ongoingTransactions {
-            guard let open = broker.transaction(named: name) else { continue }
+        for (number, name) in names[start...].enumerated() {
+            guard number < Self.looksAtOnce, due.count < Self.abortsAtOnce else { return due }
+            cursor = name
+            guard let open = replica.broker.transaction(named: name) else { continue }
             let timeout = UInt64(max(open.timeoutMilliseconds, 0)) * 1_000_000
-            let known = watches[name].flatMap { $0.startIndex == open.startIndex ? $0 : nil }
+            let known = earlier.removeValue(forKey: name).flatMap { $0.startIndex == open.startIndex ? $0 : nil }
             var watch = known ?? Watch(startIndex: open.startIndex, deadline: now + timeout)
-            if watch.deadline <= now {
+            if watch.deadline <= now, !replica.isCongested {
                 watch.deadline = now + Self.retryNanoseconds
                 if replica.admission?.isEnding(open.producer.id) == false {
                     due.append(TransactionEnd(name: open.name, producer: open.producer, commits: false, next: .fence))
                 }
             }
-            watched[name] = watch
+            watches[name] = watch
         }
-        watches = watched
+        (earlier, watches, cursor) = (watches, [:], nil)
         return due
     }
 }

@@ -2,62 +2,74 @@ import Bytes
 
 /// Consumers of one queue. Those with the same priority take turns.
 struct ConsumerRing {
-    struct Member {
-        let consumer: any QueueConsumer
+    final class Member {
+        /// Nil after the consumer has left.
+        fileprivate(set) var consumer: (any QueueConsumer)?
         let options: ConsumerOptions
+
+        init(consumer: any QueueConsumer, options: ConsumerOptions) {
+            self.consumer = consumer
+            self.options = options
+        }
     }
 
     /// Consumers with one priority, oldest first, and the position of the one whose turn it is.
     private struct Level {
+        let priority: Int64
         var members: [Member]
         var turn = 0
     }
 
-    /// Highest priority first.
+    /// Highest priority first. Members that have left stay until they are the majority, so that leaving is cheap.
     private var levels: [Level] = []
+    private var leftCount = 0
+    private var memberOfConsumer: [ObjectIdentifier: Member] = [:]
     /// Whether only one consumer gets messages, until it leaves (`x-single-active-consumer`).
     private let hasSingleActive: Bool
     private var active: Member?
-    private(set) var count = 0
+    private(set) var hasExclusive = false
 
     init(hasSingleActive: Bool) { self.hasSingleActive = hasSingleActive }
 
-    var all: [any QueueConsumer] { levels.flatMap { $0.members.map(\.consumer) } }
-    var hasExclusive: Bool { levels.first?.members[0].options.isExclusive ?? false }
+    var count: Int { memberOfConsumer.count }
+    var all: [any QueueConsumer] { levels.flatMap { $0.members.compactMap(\.consumer) } }
 
-    mutating func add(_ member: Member) {
-        count += 1
-        if hasSingleActive, active == nil { active = member }
-        let priority = member.options.priority
-        let place = levels.lowerBound { $0.members[0].options.priority > priority }
-        if place < levels.count, levels[place].members[0].options.priority == priority {
+    mutating func add(_ consumer: any QueueConsumer, _ options: ConsumerOptions) {
+        let member = Member(consumer: consumer, options: options)
+        memberOfConsumer[ObjectIdentifier(consumer)] = member
+        hasExclusive = options.isExclusive
+        if hasSingleActive, count == 1 { active = member }
+        let place = levels.lowerBound { $0.priority > options.priority }
+        if place < levels.count, levels[place].priority == options.priority {
             levels[place].members.append(member)
         } else {
-            levels.insert(Level(members: [member]), at: place)
+            levels.insert(Level(priority: options.priority, members: [member]), at: place)
         }
     }
 
     /// Returns false if the queue does not have this consumer.
     mutating func remove(_ consumer: any QueueConsumer) -> Bool {
-        for level in levels.indices {
-            guard let place = levels[level].members.firstIndex(where: { $0.consumer === consumer }) else { continue }
-            count -= 1
-            levels[level].members.remove(at: place)
-            if levels[level].members.isEmpty { levels.remove(at: level) }
-            if active?.consumer === consumer { active = levels.first?.members[0] }
-            return true
-        }
-        return false
+        guard let member = memberOfConsumer.removeValue(forKey: ObjectIdentifier(consumer)) else { return false }
+        member.consumer = nil
+        leftCount += 1
+        hasExclusive = false
+        guard leftCount > count else { return true }
+        for level in levels.indices { levels[level].members.removeAll { $0.consumer == nil } }
+        levels.removeAll { $0.members.isEmpty }
+        leftCount = 0
+        return true
     }
 
-    /// The consumer for the next message; nil if none has room. It stays the same until `advance` is called.
-    mutating func next() -> Member? {
-        if hasSingleActive { return active?.consumer.hasRoom == true ? active : nil }
+    /// The consumer for the next message; nil if none has room. It stays the same until `advance` is called. Each
+    /// consumer that is asked adds one to `steps`.
+    mutating func next(steps: inout Int) -> Member? {
+        if hasSingleActive { return activeMember(steps: &steps).flatMap { $0.consumer?.hasRoom == true ? $0 : nil } }
         for level in levels.indices {
             let size = levels[level].members.count
             for step in 0..<size {
                 let place = (levels[level].turn + step) % size
-                guard levels[level].members[place].consumer.hasRoom else { continue }
+                steps += 1
+                guard levels[level].members[place].consumer?.hasRoom == true else { continue }
                 levels[level].turn = place
                 return levels[level].members[place]
             }
@@ -67,6 +79,28 @@ struct ConsumerRing {
 
     /// Ends the turn of a consumer that has got a message.
     mutating func advance(after member: Member) {
-        levels[levels.lowerBound { $0.members[0].options.priority > member.options.priority }].turn += 1
+        levels[levels.lowerBound { $0.priority > member.options.priority }].turn += 1
+    }
+
+    /// Number of messages that the consumers wait for, but at most `wanted`. `steps` is as for `next`.
+    mutating func credit(upTo wanted: Int64, steps: inout Int) -> Int64 {
+        if hasSingleActive { return min(Int64(activeMember(steps: &steps)?.consumer?.credit ?? 0), wanted) }
+        var sum: Int64 = 0
+        for level in levels {
+            for member in level.members {
+                steps += 1
+                sum += min(Int64(member.consumer?.credit ?? 0), wanted - sum)
+                if sum == wanted { return sum }
+            }
+        }
+        return sum
+    }
+
+    /// If the active consumer has left, the oldest one with the highest priority takes its place.
+    private mutating func activeMember(steps: inout Int) -> Member? {
+        guard active?.consumer == nil else { return active }
+        steps += leftCount
+        active = levels.lazy.flatMap(\.members).first { $0.consumer != nil }
+        return active
     }
 }

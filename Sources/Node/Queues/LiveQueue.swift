@@ -7,7 +7,7 @@ final class LiveQueue {
     enum Request {
         /// The client wants the counts, without expired messages and those over the length limit.
         case count(QueueAnswer<QueueCounts>)
-        case get(acknowledges: Bool, QueueAnswer<(handout: Handout, ready: Int)?>)
+        case get(ConsumerOptions, QueueAnswer<(handout: Handout, ready: Int)?>)
         case redrive(Redrive)
 
         /// Ends the request without a result.
@@ -24,7 +24,7 @@ final class LiveQueue {
     struct Expiry {
         let offset: Int64
         let timestamp: Int64
-        var lifetime: Int64
+        let lifetime: Int64
     }
 
     /// First id of the queues that are not in the log.
@@ -40,16 +40,29 @@ final class LiveQueue {
     var reader = QueueReader()
     var consumers: ConsumerRing
     var requests = Deque<Request>()
-    /// Messages that will become dead letters when they are read.
-    var dying = Deque<(offset: Int64, reason: DeathReason)>()
+    /// Messages that will become dead letters; see `backlog(for:)`.
+    var backlogs: [DeadLetterBacklog] = []
+    /// Ready messages that consumers were waiting for when they arrived. They neither expire nor count for a length
+    /// limit. The promise ends at `promisedUntil` (monotonic nanoseconds), if no consumer has room then.
+    var promised = OffsetRanges()
+    var promisedUntil: UInt64 = 0
+    /// Offset of a message that consumers keep returning.
+    var failing: Int64?
+    var alarm: QueueAlarm?
+    /// User whose rights and quota count for the dead letters: the last one who has declared the queue.
+    var user: ByteString
     /// Number of messages that clients hold.
     var held = 0
+    /// Returned messages for which a turn had no budget left. They count as held until they are ready again.
+    var returning = Deque<(receipt: Receipt, verdict: Verdict)>()
+    /// Number of messages that an open Kafka transaction holds back: its own, and all later ones.
+    var unstable: Int64 = 0
     /// Published messages that are not applied yet, and the size of their bodies in bytes.
     var arriving: (count: Int64, bytes: Int64) = (0, 0)
     /// `QueueState.marks`, with those that are not applied yet.
     var marks: QueueState.Marks = []
-    /// Exchanges that an exclusive queue was bound to.
-    var sources: Set<QueueName> = []
+    /// Memory of an exclusive queue and its messages, in bytes.
+    var memoryBytes = 0
 
     /// The oldest ready message, and when it expires; nil for never. This saves reading it again.
     var head: (offset: Int64, expiry: Expiry?)?
@@ -66,10 +79,12 @@ final class LiveQueue {
     var openPart: Int?
     /// Tick in which the desk looks at this queue again; nil if it has no timer.
     var timer: Int?
-    /// Whether the queue is in the desk's lists `due`, `hungry`, `movers` and `readers`.
+    /// Whether a majority has confirmed this leader since the queue began to wait for that.
+    var isConfirmed = false
+    /// Whether the queue is in the desk's lists `due`, `hungry`, `blocked` and `readers`.
     var isDue = false
     var isHungry = false
-    var awaitsMoves = false
+    var isBlocked = false
     var isAmongReaders = false
     var isGone = false
 
@@ -81,6 +96,7 @@ final class LiveQueue {
         settings = QueueSettings(declaration.arguments)
         consumers = ConsumerRing(hasSingleActive: settings.hasSingleActiveConsumer)
         usedAt = now
+        user = declaration.owner
     }
 
     var name: QueueName { declaration.name }
@@ -88,6 +104,15 @@ final class LiveQueue {
     var key: PartitionKey? { owner == nil ? PartitionKey(queue: UInt32(id)) : nil }
     var counts: QueueCounts { QueueCounts(ready: Int(dispatch.ready.count), consumers: consumers.count) }
     var mayExpire: Bool { settings.messageLifetime != nil || marks.contains(.hasExpiry) }
+
+    /// Number of messages that wait to become dead letters.
+    var deadLetterCount: Int64 { backlogs.reduce(0) { $0 + $1.count } }
+
+    func backlog(for reason: DeathReason) -> DeadLetterBacklog {
+        if let found = backlogs.first(where: { $0.isForLimits == reason.isLimit }) { return found }
+        backlogs.append(DeadLetterBacklog(isForLimits: reason.isLimit))
+        return backlogs[backlogs.count - 1]
+    }
 
     /// Whether the queue can have work without any client: messages may expire or be dropped, or it may be deleted.
     var needsWatching: Bool {

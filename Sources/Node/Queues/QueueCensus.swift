@@ -1,4 +1,5 @@
 import Broker
+import Bytes
 
 /// Adds up the figures of all queues in steps, so that 100,000 queues do not hold up the event loop.
 ///
@@ -8,24 +9,28 @@ package struct QueueCensus {
     private let desk: QueueDesk
     private let used: [QueueID: LiveQueue]
     private var topics: ArraySlice<UInt32>
-    private var exclusive: ArraySlice<LiveQueue>
+    private var exclusive: Slice<ChunkedArray<(topic: String, queue: LiveQueue)>>
     private var totals: QueueTotals
 
     package init(_ desk: QueueDesk) {
         self.desk = desk
         used = desk.queues
         topics = desk.replica.broker.queueCount > 0 ? desk.replica.broker.topicNumbers[...] : []
-        exclusive = ArraySlice(desk.exclusiveQueues.values.flatMap(\.values))
-        totals = QueueTotals(counters: desk.deletedCounters)
+        exclusive = desk.exclusive.byName[...]
+        totals = QueueTotals(counters: desk.otherCounters)
     }
 
     /// Looks at up to `limit` topics and as many exclusive queues. Returns the sums when none is left.
     package mutating func proceed(limit: Int) -> QueueTotals? {
-        for number in topics.prefix(limit) {
-            if let queue = used[QueueID(number)] ?? desk.restored(number) { add(queue) }
+        var left = limit
+        while left > 0, let number = topics.popFirst() {
+            left -= 1
+            guard let queue = used[QueueID(number)] ?? desk.restored(number) else { continue }
+            // Large arguments take as long to decode as several queues.
+            left -= queue.declaration.argumentBytes / 128
+            add(queue)
         }
-        for queue in exclusive.prefix(limit) { add(queue) }
-        topics = topics.dropFirst(limit)
+        for (_, queue) in exclusive.prefix(limit) { add(queue) }
         exclusive = exclusive.dropFirst(limit)
         return topics.isEmpty && exclusive.isEmpty ? totals : nil
     }
@@ -35,6 +40,7 @@ package struct QueueCensus {
         totals.queues += 1
         totals.ready += report.ready
         totals.unacked += report.unacked
+        totals.deadLettersWaiting += report.deadLettersWaiting
         totals.consumers += report.consumers
         totals.counters += report.counters
         totals.publishedPerSecond += report.publishedPerSecond

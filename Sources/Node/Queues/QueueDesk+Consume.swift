@@ -1,7 +1,7 @@
 import Broker
 
 extension QueueDesk {
-    /// Most consumers of one queue. Cancelling one, and finding one with room, may look at all of them.
+    /// Maximum number of consumers of one queue. Finding one with room may look at all of them.
     private static let maximumConsumers = 10_000
 
     /// Subscribes a consumer. `answer` is called before the consumer gets its first message.
@@ -17,7 +17,7 @@ extension QueueDesk {
             guard queue.consumers.count < Self.maximumConsumers else {
                 throw QueueRefusal(.conflict, "\(name.words("queue")) has \(Self.maximumConsumers) consumers already")
             }
-            queue.consumers.add(.init(consumer: consumer, options: options))
+            queue.consumers.add(consumer, options)
             if queue.declaration.isAutoDelete { desk.add(.wasConsumed, to: queue) }
             // Otherwise the first message would wait for a second commit, and arrive after its confirm.
             desk.reserveDeliveries(of: queue)
@@ -34,6 +34,7 @@ extension QueueDesk {
     package func cancel(_ consumer: any QueueConsumer, of id: QueueID) {
         guard let queue = queues[id], queue.consumers.remove(consumer) else { return }
         queue.usedAt = now
+        work.charge(Steps.message)
         markDue(queue)
         deleteIfUnused(queue)
     }
@@ -45,13 +46,13 @@ extension QueueDesk {
 
     /// Takes one message. The answer is nil if none is ready; otherwise it also tells how many are left.
     package func get(
-        _ name: QueueName, acknowledges: Bool, by client: QueueClient,
+        _ name: QueueName, _ options: ConsumerOptions, by client: QueueClient,
         _ answer: @escaping QueueAnswer<(handout: Handout, ready: Int)?>
     ) {
         perform(on: [name], answer) { desk throws(QueueRefusal) in
             let queue = try desk.existing(queue: name, for: client)
             if queue.consumers.hasExclusive { throw Self.inExclusiveUse(name) }
-            desk.request(.get(acknowledges: acknowledges, answer), of: queue)
+            desk.request(.get(options, answer), of: queue)
         }
     }
 
@@ -62,38 +63,60 @@ extension QueueDesk {
     }
 
     package func settle(_ receipt: Receipt, _ verdict: Verdict) {
+        if work.isSpent, verdict == .requeue || verdict == .fail, let queue = queues[receipt.queue] {
+            queue.returning.append((receipt, verdict))
+            return markDue(queue)
+        }
         makeRoom(for: OpenDelivery.settleBytes)
         carryOut(verdict, receipt)
+    }
+
+    /// Makes returned messages ready. Returns false if some are left for a later turn.
+    func takeBackReturned(to queue: LiveQueue) -> Bool {
+        while let (receipt, verdict) = queue.returning.popFirst() {
+            carryOut(verdict, receipt)
+            if work.isSpent { break }
+        }
+        return queue.returning.isEmpty
     }
 
     func carryOut(_ verdict: Verdict, _ receipt: Receipt) {
         guard let queue = queues[receipt.queue] else { return }
         queue.held -= 1
         markDue(queue)
+        work.charge(Steps.message)
         let offset = receipt.offset
+        var attempts = receipt.attempts
         switch verdict {
         case .ack:
             queue.traffic.counters.acked += 1
-            remove(offset..<offset + 1, from: queue)
-        case .reject: kill(offset, of: queue, .rejected)
-        case .requeue: queue.dispatch.putBack(receipt.message, failures: receipt.failures)
+            return remove(offset..<offset + 1, from: queue)
+        case .reject: return kill(receipt.message, of: queue, .rejected)
+        case .requeue: break
         case .fail:
-            // Exclusive queues end with their client, so they need no limit unless they ask for one.
-            let limit = queue.settings.deliveryLimit ?? (queue.owner == nil ? QueueSettings.defaultDeliveryLimit : -1)
-            if limit >= 0, receipt.failures >= limit { return kill(offset, of: queue, .deliveryLimit) }
-            queue.dispatch.putBack(receipt.message, failures: receipt.failures + 1)
+            if attempts.failures >= queue.settings.deliveryLimit ?? .max {
+                return kill(receipt.message, of: queue, .deliveryLimit)
+            }
+            if attempts.failures < .max { attempts.failures += 1 }
         }
+        if attempts.returns < .max { attempts.returns += 1 }
+        if attempts.returns > QueueSettings.defaultDeliveryLimit { queue.failing = queue.failing ?? offset }
+        queue.dispatch.putBack(receipt.message, attempts)
     }
 
     /// Takes a ready message for a client.
     func handOut(_ stored: StoredMessage, of queue: LiveQueue, acknowledges: Bool) -> Handout {
         let summary = queue.summary(of: stored)
-        let (isRedelivered, failures) = queue.dispatch.give(summary)
+        let (isRedelivered, attempts) = queue.dispatch.give(summary)
+        if !queue.promised.isEmpty { queue.promised.remove(stored.offset) }
         queue.traffic.onDelivered(isRedelivered: isRedelivered, now: now)
+        // The session adds a header to a message that has failed.
+        let size = stored.message.properties.count
+        work.charge(Steps.copying(size) + (attempts.failures > 0 ? Steps.decoding(bytes: size) : 0))
         if acknowledges { queue.held += 1 } else { remove(stored.offset..<stored.offset + 1, from: queue) }
         return Handout(
             message: stored.message,
-            receipt: acknowledges ? Receipt(queue: queue.id, message: summary, failures: failures) : nil,
-            isRedelivered: isRedelivered, failures: failures)
+            receipt: acknowledges ? Receipt(queue: queue.id, message: summary, attempts: attempts) : nil,
+            isRedelivered: isRedelivered, failures: Int(attempts.failures))
     }
 }

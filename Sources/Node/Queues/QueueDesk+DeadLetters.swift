@@ -2,126 +2,204 @@ import Broker
 import Bytes
 import Records
 
-/// Progress of `QueueDesk.redrive`.
-final class Redrive {
-    /// Number of messages that may still move, and offset of the next one to look at.
-    var left: Int
-    var next: Int64 = 0
-    /// Offset at which the run ends. Messages that die again while it runs are not moved again.
-    let end: Int64
-    var moved = 0
-    let answer: QueueAnswer<(moved: Int, left: Int)>
-
-    init(limit: Int, end: Int64, _ answer: @escaping QueueAnswer<(moved: Int, left: Int)>) {
-        left = limit
-        self.end = end
-        self.answer = answer
-    }
-}
-
 /// Moves messages from one queue to others. The copies and the settling of the original are in one log entry.
 extension QueueDesk {
+    /// Maximum number of queues in which a message may die in a row, without a consumer that rejects it.
+    private static let maximumDeaths = 100
+
+    private enum Decision {
+        /// The problem is nil unless the message goes to `dlq.<queue>`.
+        case store(DeadLetter, in: [LiveQueue], DeadLetterProblem?)
+        case drop(DropReason)
+        case wait(DeadLetterProblem)
+    }
+
     /// Makes a dead letter of a message that is neither ready nor held any more.
-    func kill(_ offset: Int64, of queue: LiveQueue, _ reason: DeathReason) {
-        if queue.settings.deadLetterExchange != nil || reason == .deliveryLimit {
-            return queue.dying.append((offset, reason))
-        }
-        queue.traffic.counters.dropped += 1
-        remove(offset..<offset + 1, from: queue)
-    }
-
-    /// Lets the queues that had to stop moving dead letters go on, one after the other, before all others.
-    ///
-    /// The limit is for all queues together, because dead letters can multiply: eleven full queues that pass theirs to
-    /// each other make 40 million of one message.
-    func resumeMoves() {
-        while movesLeft > 0, !movers.isEmpty {
-            let queue = movers.removeFirst()
-            queue.awaitsMoves = false
-            guard isOpen, !queue.isGone else { continue }
-            moveDying(of: queue)
-            markDue(queue)
-        }
-    }
-
-    func moveDying(of queue: LiveQueue) {
-        while let (offset, reason) = queue.dying.first {
-            if replica.isCongested { return schedule(queue, afterMilliseconds: 0) }
-            guard movesLeft > 0 else {
-                if !queue.awaitsMoves { movers.append(queue) }
-                return queue.awaitsMoves = true
+    func kill(_ message: Dispatch.Summary, of queue: LiveQueue, _ reason: DeathReason) {
+        if queue.failing == message.offset { queue.failing = nil }
+        let drop: DropReason? =
+            switch reason {
+            case .rejected: .rejected
+            case .expired: .expired
+            case .maximumLength: .maximumLength
+            case .deliveryLimit, .undeliverable: nil
             }
-            switch lookUp(offset, in: queue) {
-            case .pending: return
-            case .gap: break
-            case .message(let stored):
-                guard let publication = route(dead: stored.message, of: queue, reason) else {
-                    return schedule(queue, afterMilliseconds: Self.retryMilliseconds)
-                }
-                if publication.queues.isEmpty { queue.traffic.counters.dropped += 1 }
-                if !publication.queues.isEmpty { queue.traffic.counters.deadLettered += 1 }
-                move(stored, of: queue, as: publication, reason)
-            }
-            queue.dying.removeFirst()
+        guard let drop, queue.settings.deadLetterExchange == nil else {
+            return queue.backlog(for: reason).append(message.offset, bytes: Int(message.size), reason)
         }
+        countDrop(drop, in: queue)
+        remove(message.offset..<message.offset + 1, from: queue)
     }
 
-    /// Dead-letters a message that a full queue has refused. Its publisher is told, so the dead letter is only a copy.
-    func deadLetter(refused message: QueueMessage, by queue: LiveQueue) {
-        guard queue.settings.deadLetterExchange != nil,
-            let publication = route(dead: message, of: queue, .maximumLength),
-            open.byteCount + publication.byteCount <= replica.settings.maximumQueueEntryBytes
-        else { return }
-        queue.traffic.counters.deadLettered += 1
-        store(publication)
+    func moveDeadLetters(of queue: LiveQueue) {
+        guard !queue.backlogs.isEmpty else { return }
+        for backlog in queue.backlogs { while moveFirst(of: backlog, queue) {} }
+        queue.backlogs.removeAll { $0.count == 0 }
     }
 
-    /// Finds the queues for a dead letter. None means that it is dropped; nil, that its queue must be made first.
-    private func route(dead message: QueueMessage, of queue: LiveQueue, _ reason: DeathReason) -> Publication? {
-        var letter = DeadLetter(message)
+    /// Returns false if there is nothing to do now.
+    private func moveFirst(of backlog: DeadLetterBacklog, _ queue: LiveQueue) -> Bool {
+        guard let (offset, reason) = backlog.first else { return false }
+        guard backlog.retryAt <= now else {
+            schedule(queue, afterMilliseconds: (backlog.retryAt - now) / 1_000_000)
+            return false
+        }
+        guard mayWrite(for: queue) else { return false }
+        switch lookUp(offset, in: queue) {
+        case .pending: return false
+        case .gap: backlog.removeFirst(bytes: 0)
+        case .message(let stored):
+            let letter = DeadLetter(stored.message, history: stored.history)
+            switch decide(letter, of: queue, reason, isConverted: !stored.isUnreadable) {
+            case .wait(let problem):
+                backlog.pause(for: problem, now: now)
+                return true
+            case .drop(let drop):
+                countDrop(drop, in: queue)
+                remove(offset..<offset + 1, from: queue)
+            case .store(let letter, let targets, let problem):
+                move(stored, of: queue, as: accept(letter, of: queue, for: targets, problem), reason)
+            }
+            backlog.removeFirst(bytes: stored.message.body.count)
+        }
+        return true
+    }
+
+    /// Dead-letters a message that a full queue has refused. Its publisher is told, so the dead letter is only a copy,
+    /// and is left out if it would have to wait.
+    func deadLetter(refused publication: Publication, by queue: LiveQueue) {
+        guard queue.settings.deadLetterExchange != nil else { return }
+        let letter = DeadLetter(publication.message, history: publication.history)
+        guard !work.isSpent || publication.queues.count == 1,
+            case .store(let letter, let targets, nil) = decide(letter, of: queue, .maximumLength, isConverted: true),
+            open.byteCount + targets.count * letter.publication(to: []).size <= replica.settings.maximumQueueEntryBytes
+        else { return countDrop(.maximumLength, in: queue) }
+        store(accept(letter, of: queue, for: targets, nil))
+    }
+
+    // MARK: Deciding
+
+    /// Decides where a message goes. It changes nothing, but may begin to create `dlq.<queue>`.
+    private func decide(
+        _ original: DeadLetter, of queue: LiveQueue, _ reason: DeathReason, isConverted: Bool
+    ) -> Decision {
+        var letter = original
         letter.die(in: queue, reason, time: replica.clock.wallMilliseconds)
-        var routed: [QueueID] = []
-        if let name = queue.settings.deadLetterExchange {
-            let exchange = replica.broker.routing[queue.name.sibling(name)]
-            if exchange != nil || name.isEmpty {
-                routed = targets(
-                    of: exchange, keys: letter.keys, headers: letter.properties.headers, host: queue.name.host) ?? []
+        work.charge(Steps.command + 3 * Steps.coding(letter.properties, bytes: letter.message.properties.count))
+        if let key = queue.settings.deadLetterKey {
+            letter.history.keysAreDenied = !mayWrite(queue.user, to: queue.name.sibling(key))
+        }
+        var (targets, problem) = ([LiveQueue](), isConverted ? DeadLetterProblem.headersTooLarge : .unreadable)
+        if reason != .undeliverable, letter.hasAllHeaders { (targets, problem) = route(letter, of: queue, reason) }
+        guard targets.isEmpty else { return admit(letter, of: queue, to: targets, nil) }
+        if reason.isLimit {
+            switch (problem, queue.settings.isAtLeastOnce) {
+            case (.missingExchange, true), (.noRoute, true), (.targetFull, true): return .wait(problem)
+            // A missing exchange is probably a mistake, so expired messages are kept. A length limit bounds the disk.
+            case (.missingExchange, false) where reason == .maximumLength, (.noRoute, false): return .drop(.noRoute)
+            case (.targetFull, false): return .drop(.targetFull)
+            case (.cycle, false): return .drop(.cycle)
+            default: break
             }
         }
-        movesLeft -= max(routed.count, 1)
-        var publication = Publication(letter.message, letter.properties, to: [])
-        let circle = letter.circle
-        let open = routed.compactMap(self.queue).filter { !circle.contains($0.name.name) }
-        if open.isEmpty, !routed.isEmpty, reason != .deliveryLimit { return publication }
-        // A dead letter exceeds length limits rather than being lost. Only the limit for memory holds.
-        let hasMemory = exclusiveBytes + letter.message.memoryBytes * open.count <= replica.settings.exclusiveQueueBytes
-        publication.queues = open.filter { $0.owner == nil || hasMemory }.map(\.id)
-        // While disks are low, a dead letter must not become several.
-        let limit = replica.isIntakeStopped ? publication.size : replica.settings.maximumQueueEntryBytes
-        if publication.queues.isEmpty || publication.byteCount > limit {
-            guard let shelter = shelter(for: queue) else { return nil }
-            publication.queues = [shelter.id]
+        letter.explain(problem)
+        guard let fallback = deadLetterQueue(for: queue), hasRoom(in: fallback, for: letter.message) else {
+            return .wait(replica.isIntakeStopped ? .lowDisk : .noDeadLetterQueue)
         }
+        return admit(letter, of: queue, to: [fallback], problem)
+    }
+
+    /// Finds the queues that take a dead letter. The problem has a meaning only if there are none.
+    private func route(
+        _ letter: DeadLetter, of queue: LiveQueue, _ reason: DeathReason
+    ) -> ([LiveQueue], DeadLetterProblem) {
+        guard let name = queue.settings.deadLetterExchange else { return ([], .noExchange) }
+        let exchange = replica.broker.routing[queue.name.sibling(name)]
+        guard exchange != nil || name.isEmpty else { return ([], .missingExchange) }
+        if let exchange, replica.queuePolicy?.isDenied(queue.user, exchange: exchange.name) == true {
+            return ([], .denied)
+        }
+        let (keys, headers) = (letter.keys + letter.history.hiddenKeys, letter.properties.headers)
+        let found = targets(of: exchange, keys: keys, headers: headers, host: queue.name.host) {
+            !letter.history.keysAreDenied && mayWrite(queue.user, to: $0)
+        }
+        guard let found, letter.history.visited.count <= Self.maximumDeaths else { return ([], .tooCostly) }
+        if found.queues.isEmpty { return ([], found.isDenied ? .denied : .noRoute) }
+        // All dead letters that come from one message have the limits of one publish. Eleven full queues that pass
+        // theirs to each other would otherwise make 40 million.
+        let visited = Set(letter.history.visited)
+        let unvisited = found.queues.compactMap(self.queue).filter { !visited.contains($0.name.name) }
+        let copies = Int(letter.history.copies) * unvisited.count
+        let fitting = replica.settings.maximumQueueEntryBytes / letter.publication(to: []).size
+        if unvisited.count > 1, copies > min(replica.settings.maximumQueuesPerMessage, fitting) {
+            return ([], .tooCostly)
+        }
+        if fitting == 0 { return ([], .tooCostly) }
+        if unvisited.isEmpty { return ([], .cycle) }
+        let takers = unvisited.filter { hasRoom(in: $0, for: letter.message) }
+        let needsAll = reason.isLimit && queue.settings.isAtLeastOnce
+        return (needsAll && takers.count < unvisited.count ? [] : takers, .targetFull)
+    }
+
+    /// Makes the checks that a client's publish must pass: size, disks and quota.
+    private func admit(
+        _ letter: DeadLetter, of queue: LiveQueue, to targets: [LiveQueue], _ problem: DeadLetterProblem?
+    ) -> Decision {
+        if targets.contains(where: { $0.owner == nil }) {
+            if letter.publication(to: []).size > replica.settings.maximumQueueEntryBytes { return .wait(.tooLarge) }
+            if replica.isIntakeStopped { return .wait(.lowDisk) }
+        }
+        if charge(bytes: 0, for: letter, of: queue) > 0 { return .wait(.overQuota) }
+        return .store(letter, in: targets, problem)
+    }
+
+    /// Counts and charges a dead letter that is about to be stored.
+    private func accept(
+        _ letter: DeadLetter, of queue: LiveQueue, for targets: [LiveQueue], _ problem: DeadLetterProblem?
+    ) -> Publication {
+        var letter = letter
+        letter.history.copies *= UInt32(targets.count)
+        let publication = letter.publication(to: targets.map(\.id))
+        _ = charge(bytes: publication.byteCount, for: letter, of: queue)
+        queue.traffic.counters.deadLettered += 1
+        if let problem { notices.add(.diverted(to: targets[0].name.name, problem), of: queue.name, count: 1) }
         return publication
     }
 
+    /// Charges the publisher's quota, or else that of the queue's user. Returns the time to wait, in milliseconds.
+    private func charge(bytes: Int, for letter: DeadLetter, of queue: LiveQueue) -> Int {
+        let user = letter.history.payer.isEmpty ? queue.user : letter.history.payer
+        return user.isEmpty ? 0 : replica.queuePolicy?.chargeProduce(bytes, to: user) ?? 0
+    }
+
     /// The queue `dlq.<queue>`, for dead letters that have no other place. If it is missing, its declaration begins.
-    private func shelter(for queue: LiveQueue) -> LiveQueue? {
-        let name = queue.name.sibling(ByteString(Array(("dlq.".utf8 + queue.name.name.bytes).prefix(255))))
-        if changing.contains(name) { return nil }
-        if let found = self.queue(named: name) { return found.owner == nil && found !== queue ? found : nil }
-        // If a Kafka topic has this name, the dead letters wait in their queue until it is deleted.
-        guard replica.broker.topicNumber(named: name.topicName) == nil else { return nil }
-        let declaration = QueueDeclaration(name: name, isDurable: true, isAutoDelete: false, arguments: [:])
-        create(declaration) { [self] result in
-            if case .success = result { markDue(queue) }
+    private func deadLetterQueue(for queue: LiveQueue) -> LiveQueue? {
+        for attempt in DeadLetterQueue.attempts {
+            work.charge(Steps.request)
+            let declaration = DeadLetterQueue.declaration(for: queue.declaration, attempt: attempt)
+            let name = declaration.name
+            if changing.contains(name) { return nil }
+            if let found = self.queue(named: name) {
+                if found.owner == nil { return found }
+            } else if replica.broker.topicNumber(named: name.topicName) == nil {
+                guard !replica.isIntakeStopped, hasRoom(for: declaration) else { return nil }
+                ownCommands += 1
+                create(declaration) { [self] result in
+                    ownCommands -= 1
+                    guard case .success = result else { return }
+                    for backlog in queue.backlogs { backlog.retryAt = 0 }
+                    markDue(queue)
+                }
+                return nil
+            }
         }
         return nil
     }
 
-    private func move(
-        _ stored: StoredMessage, of queue: LiveQueue, as publication: Publication, _ reason: DeathReason?
-    ) {
+    // MARK: Moving
+
+    /// Stores the copies of a message, and settles the original. `reason` is nil for a redrive.
+    func move(_ stored: StoredMessage, of queue: LiveQueue, as publication: Publication, _ reason: DeathReason?) {
         let offset = stored.offset
         makeRoom(for: publication.byteCount)
         store(publication)
@@ -137,45 +215,5 @@ extension QueueDesk {
         let last = open.parts[place].step.moves.count - 1
         open.parts[place].step.moves[last].offsets.insert(offset..<offset + 1)
         open.parts[place].moved.append((queue.summary(of: stored), reason))
-    }
-
-    // MARK: Redrive
-
-    /// Moves at most `limit` ready dead letters back to the queues in which they died last. Messages stay where they
-    /// are if they name no such queue, or if it is deleted or full. The answer comes when the moves are committed.
-    package func redrive(_ name: QueueName, limit: Int, _ answer: @escaping QueueAnswer<(moved: Int, left: Int)>) {
-        perform(on: [name], answer) { desk throws(QueueRefusal) in
-            let queue = try desk.existing(queue: name, for: 0)
-            desk.request(.redrive(Redrive(limit: limit, end: queue.dispatch.end, answer)), of: queue)
-        }
-    }
-
-    /// Looks at the next message of a redrive. Returns false if the redrive must wait.
-    func advance(_ redrive: Redrive, of queue: LiveQueue) -> Bool {
-        guard redrive.left > 0, let offset = queue.dispatch.ready.first(from: redrive.next), offset < redrive.end else {
-            queue.requests.removeFirst()
-            whenStored { redrive.answer($0 ? .success((redrive.moved, queue.counts.ready)) : .failure(.notLeading)) }
-            return true
-        }
-        if replica.isCongested {
-            schedule(queue, afterMilliseconds: 0)
-            return false
-        }
-        switch lookUp(offset, in: queue) {
-        case .pending: return false
-        case .gap(let offsets): skip(offsets, of: queue)
-        case .message(let stored):
-            redrive.next = offset + 1
-            var letter = DeadLetter(stored.message)
-            guard let target = letter.revive().flatMap({ self.queue(named: queue.name.sibling($0)) }),
-                target !== queue, target.owner == nil,
-                hasRoom(in: target, for: 1, bytes: stored.message.body.count, memory: 0)
-            else { return true }
-            queue.dispatch.take(queue.summary(of: stored))
-            move(stored, of: queue, as: Publication(letter.message, letter.properties, to: [target.id]), nil)
-            redrive.left -= 1
-            redrive.moved += 1
-        }
-        return true
     }
 }

@@ -4,7 +4,7 @@ import Records
 
 /// Declares and deletes exchanges and bindings.
 extension QueueDesk {
-    func existing(exchange name: QueueName) throws(QueueRefusal) -> Exchange {
+    func existing(exchange name: QueueName) throws(QueueRefusal) -> ExchangeDeclaration {
         if name.name.isEmpty { throw .defaultExchange }
         guard let exchange = replica.broker.routing[name] else { throw QueueRefusal(missing: "exchange", name) }
         return exchange
@@ -15,12 +15,14 @@ extension QueueDesk {
         let name = new.name
         perform(on: [name], answer) { desk throws(QueueRefusal) in
             if name.name.isEmpty { throw .defaultExchange }
-            try Self.requireSmall(new.arguments)
+            var new = new
+            new.arguments = try desk.checked(new.arguments, of: "exchange", name)
             if let fault = new.fault { throw QueueRefusal(fault, of: "exchange", name) }
-            guard let old = desk.replica.broker.routing[name]?.declaration else {
+            guard let old = desk.replica.broker.routing[name] else {
                 if name.name.hasPrefix("amq.") {
                     throw QueueRefusal(.forbidden, "exchange name '\(name.name)' contains reserved prefix 'amq.*'")
                 }
+                try desk.requireRoom(new.memoryBytes, in: desk.replica.broker.routing.usage, for: new.owner)
                 return desk.propose(.routing(.declare(new)), changing: name, answer)
             }
             let check = Equivalence(kind: "exchange", name: name)
@@ -48,34 +50,43 @@ extension QueueDesk {
             if name.name.hasPrefix("amq.") {
                 throw QueueRefusal(.forbidden, "deletion of system \(name.words("exchange")) not allowed")
             }
-            guard let exchange = desk.replica.broker.routing[name] else { return answer(.success(())) }
-            if ifUnused, desk.isBound(exchange) { throw QueueRefusal(.conflict, "\(name.words("exchange")) in use") }
+            guard desk.replica.broker.routing[name] != nil else { return answer(.success(())) }
+            if ifUnused, desk.isBound(name) { throw QueueRefusal(.conflict, "\(name.words("exchange")) in use") }
             desk.deleteExchange(name, ifUnused: ifUnused, answer)
         }
     }
 
-    private func isBound(_ exchange: Exchange) -> Bool {
-        !exchange.bindings.all.isEmpty || !router.transientBindings(of: exchange.declaration.name).isEmpty
+    private func requireRoom(
+        _ bytes: Int, in usage: SharedUsage<ByteString>, for user: ByteString
+    ) throws(QueueRefusal) {
+        guard bytes > usage.room(for: user, limit: replica.settings.routingStateBytes) else { return }
+        throw QueueRefusal(usedUp: "exchanges and bindings", by: user)
+    }
+
+    var hasUnsweptBindings: Bool { replica.broker.routing.bindings.needsSweep || router.transient.needsSweep }
+
+    private func isBound(_ name: QueueName) -> Bool {
+        if hasUnsweptBindings { work.charge(replica.broker.routing.bindings.count + router.transient.count) }
+        return replica.broker.routing.bindings.hasBindings(from: name) || router.transient.hasBindings(from: name)
     }
 
     private func deleteExchange(_ name: QueueName, ifUnused: Bool, _ answer: @escaping QueueAnswer<Void>) {
-        let sources = replica.broker.routing.autoDeleteSources(of: .exchange(name.name), near: name)
+        let sources = replica.broker.routing.bindings.autoDeleteSources(of: .exchange(name.name), near: name)
         propose(.routing(.delete(name, ifUnused: ifUnused)), changing: name) { [self] result in
             if case .success = result {
-                router.unbindAll(name, to: nil)
-                deleteUnbound(sources)
+                router.remove(exchange: name)
+                agenda.add(unbound: sources)
             }
             answer(result)
         }
     }
 
-    /// Deletes those of `names` that are auto-delete exchanges without bindings. Each must have just lost a binding.
-    func deleteUnbound(_ names: [QueueName]) {
-        for name in names where !changing.contains(name) {
-            guard let exchange = replica.broker.routing[name], exchange.declaration.isAutoDelete, !isBound(exchange)
-            else { continue }
-            deleteExchange(name, ifUnused: true) { _ in }
-        }
+    /// Deletes an auto-delete exchange that has no bindings. It must have just lost one.
+    func deleteIfUnbound(_ name: QueueName) {
+        guard !changing.contains(name), replica.broker.routing[name]?.isAutoDelete == true else { return }
+        if isBound(name) { return }
+        ownCommands += 1
+        deleteExchange(name, ifUnused: true) { [self] _ in ownCommands -= 1 }
     }
 
     // MARK: Bindings
@@ -83,20 +94,24 @@ extension QueueDesk {
     package func bind(_ request: BindingRequest, by client: QueueClient, _ answer: @escaping QueueAnswer<Void>) {
         let source = request.source
         perform(on: [source, source.sibling(request.destination)], answer) { desk throws(QueueRefusal) in
-            try Self.requireSmall(request.arguments)
             let exchange = try desk.existing(exchange: source)
             let (binding, exclusive) = try desk.binding(for: request, by: client)
-            if exchange.declaration.type == .headers, let fault = binding.headersFault {
+            if exchange.type == .headers, let fault = binding.headersFault {
                 throw QueueRefusal(fault, of: "exchange", source)
             }
-            if exchange.bindings.contains(binding) { return answer(.success(())) }
-            guard let exclusive else { return desk.propose(.routing(.bind(source: source, binding)), answer) }
-            guard desk.router.transientCount < RoutingTable.maximumBindings else {
-                throw QueueRefusal(.conflict, "the limit of \(RoutingTable.maximumBindings) bindings is reached")
+            if desk.replica.broker.routing.bindings.contains(binding, from: source)
+                || desk.router.transient.contains(binding, from: source)
+            {
+                return answer(.success(()))
             }
-            desk.router.bind(source, binding)
-            exclusive.sources.insert(source)
-            answer(.success(()))
+            if let user = exclusive?.declaration.owner {
+                try desk.requireRoom(binding.memoryBytes, in: desk.router.transient.usage, for: user)
+                desk.router.bind(exchange, binding, payer: user)
+                return answer(.success(()))
+            }
+            let payer = desk.replica.broker.payer(for: binding, from: source) ?? ""
+            try desk.requireRoom(binding.memoryBytes, in: desk.replica.broker.routing.usage, for: payer)
+            desk.propose(.routing(.bind(source: source, binding)), answer)
         }
     }
 
@@ -108,14 +123,14 @@ extension QueueDesk {
             answer(.success(()))
         }
         perform(on: [source, source.sibling(request.destination)], unbound) { desk throws(QueueRefusal) in
-            let exchange = try desk.existing(exchange: source)
+            _ = try desk.existing(exchange: source)
             let (binding, exclusive) = try desk.binding(for: request, by: client)
-            guard exchange.bindings.contains(binding) else {
-                if exclusive != nil, desk.router.unbind(source, binding) { desk.deleteUnbound([source]) }
+            guard desk.replica.broker.routing.bindings.contains(binding, from: source) else {
+                if exclusive != nil, desk.router.unbind(source, binding) { desk.agenda.add(unbound: [source]) }
                 return answer(.success(()))
             }
             desk.propose(.routing(.unbind(source: source, binding))) { result in
-                desk.deleteUnbound([source])
+                desk.agenda.add(unbound: [source])
                 answer(result)
             }
         }
@@ -126,12 +141,13 @@ extension QueueDesk {
         for request: BindingRequest, by client: QueueClient
     ) throws(QueueRefusal) -> (Binding, exclusive: LiveQueue?) {
         let name = request.source.sibling(request.destination)
+        let arguments = try checked(request.arguments, of: "exchange", request.source)
         guard request.target == .queue else {
             _ = try existing(exchange: name)
-            return (Binding(key: request.key, destination: .exchange(name.name), arguments: request.arguments), nil)
+            return (Binding(key: request.key, destination: .exchange(name.name), arguments: arguments), nil)
         }
         let queue = try existing(queue: name, for: client)
-        let binding = Binding(key: request.key, destination: .queue(queue.id), arguments: request.arguments)
+        let binding = Binding(key: request.key, destination: .queue(queue.id), arguments: arguments)
         return (binding, queue.owner == nil ? nil : queue)
     }
 }

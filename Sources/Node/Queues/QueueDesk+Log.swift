@@ -22,6 +22,7 @@ extension QueueDesk: ProposalWaiter {
         whenStored { [self] _ in
             guard isOpen else { return answer(.failure(.notLeading)) }
             if names.contains(where: changing.contains) { return perform(on: names, answer, body) }
+            work.charge(Steps.request)
             do throws(QueueRefusal) {
                 try body(self)
             } catch {
@@ -34,6 +35,7 @@ extension QueueDesk: ProposalWaiter {
     func propose(_ command: Command, changing name: QueueName? = nil, _ answer: @escaping QueueAnswer<Void>) {
         guard isOpen else { return answer(.failure(.notLeading)) }
         closeEntry()
+        work.charge(Steps.command)
         if let name { changing.insert(name) }
         let done = { [self] (result: ApplyResult?) in
             if let name { changing.remove(name) }
@@ -67,8 +69,8 @@ extension QueueDesk: ProposalWaiter {
                 guard case .accepted = outcome else { fatalError("QueueDesk: \(outcome) for \(command)") }
             }
         }
-        guard isOpen, let round = commits.beginBarrier(forDeliveries: !hungry.isEmpty) else { return }
-        replica.readBarrier { [weak self] in self?.commits.endBarrier(round, hasSucceeded: $0) }
+        guard isOpen, let round = commits.beginBarrier(forDeliveries: !agenda.hungry.isEmpty) else { return }
+        replica.readBarrier { [self] in if isOpen { commits.endBarrier(round, hasSucceeded: $0) } }
     }
 
     package func proposalEnded(ticket: UInt64, _ outcome: ProposalOutcome) {
@@ -84,27 +86,34 @@ extension QueueDesk: ProposalWaiter {
             // A message whose targets were deleted meanwhile is not settled. It is routed again.
             for (message, reason) in part.moved where message.offset >= start && !settled.contains(message.offset) {
                 guard let reason else {
-                    queue.dispatch.putBack(message, failures: 0)
+                    queue.dispatch.putBack(message)
                     continue
                 }
-                queue.dying.append((message.offset, reason))
+                queue.backlog(for: reason).append(message.offset, bytes: Int(message.size), reason)
             }
         }
     }
 
     func answerWaits() {
-        while isOpen, let answer = commits.takeAnswer() { answer() }
+        while isOpen, !work.isSpent, let answer = commits.takeAnswer() {
+            work.charge(Steps.message)
+            answer()
+        }
     }
 
     // MARK: Steps
 
     /// Removes messages from their queue for good.
     func remove(_ offsets: Range<Int64>, from queue: LiveQueue) {
+        if let failing = queue.failing, offsets.contains(failing) { queue.failing = nil }
         guard queue.owner == nil else {
-            for offset in offsets {
-                exclusiveBytes -= queue.reader.own.removeValue(forKey: offset)?.message.memoryBytes ?? 0
+            var bytes = 0
+            for offset in offsets { bytes += queue.reader.own.removeValue(forKey: offset)?.memoryBytes ?? 0 }
+            work.charge(offsets.count)
+            while queue.reader.ownStart < queue.dispatch.end, queue.reader.own[queue.reader.ownStart] == nil {
+                queue.reader.ownStart += 1
             }
-            return
+            return exclusive.charge(-bytes, to: queue)
         }
         let place = open.place(of: queue)
         let before = open.parts[place].step.settled.ranges.count

@@ -9,33 +9,61 @@ extension QueueDesk {
     }
 
     /// Finds the queues for a message that a client publishes. `properties` are those of the message, decoded.
+    /// `publisher` is nil if the client has all rights and no quota.
     package func route(
-        _ message: QueueMessage, _ properties: MessageProperties, host: ByteString
+        _ message: QueueMessage, _ properties: MessageProperties, host: ByteString, by publisher: (any Publisher)? = nil
     ) throws(QueueRefusal) -> Publication {
         guard isOpen else { throw .notLeading }
         if let expiration = properties.expiration, properties.lifetime == nil {
             throw QueueRefusal(.conflict, "invalid expiration '\(expiration)': expected a number of milliseconds")
         }
-        var (message, keys) = (message, [message.routingKey])
-        if let headers = properties.headers {
-            keys += try Self.keys(in: "CC", of: headers) + Self.keys(in: "BCC", of: headers)
-            if headers["BCC"] != nil {
+        var (message, headers) = (message, properties.headers)
+        var (keys, hiddenKeys) = ([message.routingKey], [ByteString]())
+        work.charge(Steps.message + Steps.coding(properties, bytes: message.properties.count))
+        if let given = headers {
+            hiddenKeys = try Self.keys(in: "BCC", of: given)
+            keys += try Self.keys(in: "CC", of: given) + hiddenKeys
+            if given["BCC"] != nil {
                 var visible = properties
                 visible.headers?["BCC"] = nil
-                message.properties = visible.encode()
+                (message.properties, headers) = (visible.encode(), visible.headers)
             }
         }
         let name = QueueName(host: host, name: message.exchange)
         let exchange = name.name.isEmpty ? nil : try existing(exchange: name)
-        if exchange?.declaration.isInternal == true {
+        if exchange?.isInternal == true {
             throw QueueRefusal(.forbidden, "cannot publish to internal \(name.words("exchange"))")
         }
-        guard let queues = targets(of: exchange, keys: keys, headers: properties.headers, host: host) else {
-            throw QueueRefusal(.conflict, "the keys in CC and BCC meet more than \(Router.maximumSteps) bindings")
+        let found = targets(of: exchange, keys: keys, headers: headers, host: host) {
+            publisher?.mayWrite(to: $0) ?? true
         }
-        let publication = Publication(message, properties, to: queues)
+        guard let found else {
+            let limit = replica.settings.maximumQueuesPerMessage
+            throw QueueRefusal(
+                .conflict, "the message is too costly to route: it meets too many bindings, or over \(limit) queues")
+        }
+        var publication = Publication(message, properties, to: found.queues)
+        publication.history = history(of: publisher, keys, hidden: hiddenKeys, host: host, for: found.queues)
         try requireFitting(publication.byteCount, "the copies of this message")
         return publication
+    }
+
+    /// Records what the dead letters of a message need to know. Nil if there is nothing to record.
+    private func history(
+        of publisher: (any Publisher)?, _ keys: [ByteString], hidden: [ByteString], host: ByteString,
+        for targets: [QueueID]
+    ) -> ByteSlice? {
+        guard publisher != nil || targets.count > 1 || !hidden.isEmpty else { return nil }
+        let copies = targets.count { queue($0)?.settings.deadLetterExchange != nil }
+        guard copies > 0 else { return nil }
+        var history = MessageHistory()
+        (history.copies, history.hiddenKeys) = (UInt32(copies), hidden)
+        if let publisher {
+            work.charge(Steps.request * keys.count)
+            history.payer = publisher.payer ?? ""
+            history.keysAreDenied = !keys.allSatisfy { publisher.mayWrite(to: QueueName(host: host, name: $0)) }
+        }
+        return history == MessageHistory() ? nil : history.encode()
     }
 
     /// Addresses a message to one queue, without routing it. Its properties have no effect there, and its record gets
@@ -58,17 +86,33 @@ extension QueueDesk {
         return list.compactMap(\.text).filter { $0.count <= 255 }
     }
 
-    /// Queues that `exchange` leads to. Nil stands for the default exchange. The result is nil if it takes too long.
-    func targets(of exchange: Exchange?, keys: [ByteString], headers: FieldTable?, host: ByteString) -> [QueueID]? {
+    /// Queues that `exchange` leads to. Nil stands for the default exchange. The result is nil if that is too costly.
+    ///
+    /// The default exchange leads to every queue. So it needs the right to write to the queue: for the sender, which
+    /// `isAllowed` checks, and for the owner of each exchange that has it as its alternate exchange. `isDenied` tells
+    /// whether a queue was left out for that reason.
+    func targets(
+        of exchange: ExchangeDeclaration?, keys: [ByteString], headers: FieldTable?, host: ByteString,
+        isAllowed: (QueueName) -> Bool
+    ) -> (queues: [QueueID], isDenied: Bool)? {
         let found = exchange.map { router.route(from: $0, keys: keys, headers: headers, replica.broker.routing) }
+        var (queues, steps, isDenied) = (found?.queues ?? [], found?.steps ?? 0, false)
+        defer { work.charge(steps) }
         if found?.isGivenUp == true { return nil }
-        var queues = found?.queues ?? []
-        guard found?.usesDefault ?? true else { return queues }
-        for key in keys {
-            if let id = queue(named: QueueName(host: host, name: key))?.id { queues.append(id) }
+        let owners = found.map { $0.ownersUsingDefault.isEmpty ? [] : Set($0.ownersUsingDefault).sorted() }
+        if owners?.isEmpty != true {
+            for key in keys {
+                steps += Steps.message + Steps.request * (owners?.count ?? 0)
+                if steps > replica.settings.maximumRoutingSteps { return nil }
+                let name = QueueName(host: host, name: key)
+                guard let id = queue(named: name)?.id, router.deleting.isEmpty || !router.deleting.contains(id)
+                else { continue }
+                let isOpen = isAllowed(name) && owners?.contains { mayWrite($0, to: name) } ?? true
+                if isOpen { queues.append(id) } else { isDenied = true }
+            }
+            queues.sortUniquely()
         }
-        queues.sortUniquely()
-        return queues
+        return queues.count > replica.settings.maximumQueuesPerMessage ? nil : (queues, isDenied)
     }
 
     private func requireFitting(_ bytes: Int, _ subject: String) throws(QueueRefusal) {
@@ -80,21 +124,34 @@ extension QueueDesk {
     package func publish(_ publication: Publication) -> Bool {
         guard isOpen else { return false }
         makeRoom(for: publication.byteCount)
-        let message = publication.message
-        var isTaken = true
+        var full: [LiveQueue] = []
         var headers: [RecordHeader] = []
         for id in publication.queues {
             guard let queue = queue(id) else { continue }
-            if hasRoom(in: queue, for: 1, bytes: message.body.count, memory: message.memoryBytes) {
+            if hasRoom(in: queue, for: publication.message) {
                 store(publication, &headers, in: queue)
             } else {
-                isTaken = false
-                guard queue.settings.overflow == .rejectAndDeadLetter else { continue }
-                deadLetter(refused: message, by: queue)
+                full.append(queue)
             }
         }
-        return isTaken
+        // The dead letters come last, because they get only the room that is left in the entry.
+        for queue in full where queue.settings.overflow == .rejectAndDeadLetter {
+            deadLetter(refused: publication, by: queue)
+        }
+        return full.isEmpty
     }
+
+    /// Whether a queue takes a batch from a Kafka producer. The last batch that it takes may exceed its length limit.
+    func takesRecords(at key: PartitionKey) -> Bool {
+        guard let queue = queue(QueueID(key.topic)), let applied = replica.broker.partition(key)?.endOffset
+        else { return true }
+        let proposed = (replica.admission?.endOffset(of: key, replica.broker) ?? applied) - applied
+        return hasRoom(in: queue, for: 1 + Int(max(proposed - queue.arriving.count, 0)), bytes: 1, memory: 0)
+    }
+
+    /// Steps that the requests of clients have taken in this turn, and the maximum for routing one transaction.
+    package var requestSteps: Int { work.steps(of: .requests) }
+    package var maximumTransactionSteps: Int { 4 * replica.settings.maximumRoutingSteps }
 
     /// Carries out a transaction in one log entry, or throws and changes nothing. Rejected messages become dead letters
     /// in a later entry, because they must be read first.
@@ -102,32 +159,61 @@ extension QueueDesk {
         guard isOpen else { throw .notLeading }
         let bytes = publications.reduce(verdicts.count * OpenDelivery.settleBytes) { $0 + $1.byteCount }
         try requireFitting(bytes, "the messages of this transaction")
+        let limit = replica.settings.maximumQueuesPerMessage
+        guard publications.reduce(0, { $0 + $1.queues.count }) <= 5 * limit else {
+            throw QueueRefusal(.conflict, "a transaction may add at most \(5 * limit) messages to queues")
+        }
         var added: [QueueID: (count: Int, bytes: Int)] = [:]
         var memory = 0
         for publication in publications {
-            for case let queue? in publication.queues.map(queue) {
-                let before = added[queue.id] ?? (0, 0)
-                let sum = (count: before.count + 1, bytes: before.bytes + publication.message.body.count)
-                added[queue.id] = sum
-                if queue.owner != nil { memory += publication.message.memoryBytes }
-                guard hasRoom(in: queue, for: sum.count, bytes: sum.bytes, memory: memory) else {
-                    throw QueueRefusal(.conflict, "\(queue.name.words("queue")) is full; nothing was committed")
-                }
+            for id in publication.queues {
+                let before = added[id] ?? (0, 0)
+                added[id] = (before.count + 1, before.bytes + publication.message.body.count)
+                if id >= LiveQueue.firstExclusiveID { memory += publication.message.memoryBytes }
             }
+        }
+        guard added.count <= limit / 2 else {
+            throw QueueRefusal(.conflict, "a transaction may publish to at most \(limit / 2) queues")
+        }
+        for (id, sum) in added.sorted(by: { $0.key < $1.key }) {
+            guard let queue = queue(id), !hasRoom(in: queue, for: sum.count, bytes: sum.bytes, memory: memory)
+            else { continue }
+            throw QueueRefusal(.conflict, "\(queue.name.words("queue")) is full; nothing was committed")
         }
         makeRoom(for: bytes)
         for publication in publications { store(publication) }
         for (receipt, verdict) in verdicts { carryOut(verdict, receipt) }
     }
 
+    func hasRoom(in queue: LiveQueue, for message: QueueMessage) -> Bool {
+        hasRoom(in: queue, for: 1, bytes: message.body.count, memory: message.memoryBytes)
+    }
+
     /// Whether a queue takes `count` more messages, with `bytes` in their bodies and `memory` bytes in all.
-    func hasRoom(in queue: LiveQueue, for count: Int, bytes: Int, memory: Int) -> Bool {
-        if queue.owner != nil, exclusiveBytes + memory > replica.settings.exclusiveQueueBytes { return false }
+    private func hasRoom(in queue: LiveQueue, for count: Int, bytes: Int, memory: Int) -> Bool {
+        if let client = queue.owner {
+            let limit = replica.settings.exclusiveQueueBytes
+            if memory > exclusive.room(for: client, of: queue.declaration.owner, limit: limit) { return false }
+        }
         guard queue.settings.overflow != .dropHead, queue.settings.hasLengthLimit else { return true }
+        work.charge(Steps.queue)
         refresh(queue)
         survey(queue)
-        let arriving = queue.arriving
-        return !queue.exceedsLimit(adding: arriving.count + Int64(count), bytes: arriving.bytes + Int64(bytes))
+        var more = (count: queue.arriving.count + Int64(count), bytes: queue.arriving.bytes + Int64(bytes))
+        more.count += queue.unstable
+        // Dead letters that cannot leave count, too. Otherwise the limit would not bound the queue.
+        var stuck: (count: Int64, bytes: Int64) = (0, 0)
+        if queue.settings.isAtLeastOnce, let backlog = queue.backlogs.first(where: \.isForLimits) {
+            stuck = (backlog.count, backlog.bytes)
+        }
+        if !queue.exceedsLimit(adding: more.count + stuck.count, bytes: more.bytes + stuck.bytes) { return true }
+        // Messages that consumers are waiting for do not count. Their sizes are taken to be the average.
+        let (ready, all) = (queue.dispatch.ready.count, queue.dispatch.ready.count + more.count)
+        let awaited = credit(of: queue, upTo: all)
+        if awaited == all { return true }
+        more.bytes -= (queue.dispatch.noted.bytes + more.bytes) / all * awaited
+        more.count = all - awaited - ready
+        return !queue.exceedsLimit(adding: more.count + stuck.count, bytes: more.bytes + stuck.bytes)
     }
 
     /// Adds a message to all its queues, whatever their limits are.
@@ -139,10 +225,14 @@ extension QueueDesk {
     /// `headers` are those of the record. They are made for the first copy, and used again for the others.
     private func store(_ publication: Publication, _ headers: inout [RecordHeader], in queue: LiveQueue) {
         queue.traffic.onPublished(now: now)
+        work.charge(Steps.message + Steps.copying(publication.size) + (queue.openPart == nil ? 2 * Steps.queue : 0))
         if publication.lifetime != nil { add(.hasExpiry, to: queue) }
         guard queue.owner == nil else { return storeInMemory(publication, in: queue) }
         if headers.isEmpty {
             headers = [RecordHeader(name: QueueMessage.envelopeHeader, value: publication.message.envelope)]
+            if let history = publication.history {
+                headers.append(RecordHeader(name: QueueMessage.historyHeader, value: history))
+            }
         }
         let timestamp = open.timestamp ?? arrivalTime
         open.timestamp = timestamp
@@ -156,10 +246,11 @@ extension QueueDesk {
         (message.properties, message.body) = (message.properties.detached(), message.body.detached())
         let stored = StoredMessage(
             offset: queue.dispatch.end, timestamp: arrivalTime, lifetime: publication.lifetime,
-            priority: publication.priority, message: message)
+            priority: publication.priority, message: message, history: publication.history)
         queue.reader.own[stored.offset] = stored
-        exclusiveBytes += message.memoryBytes
+        exclusive.charge(stored.memoryBytes, to: queue)
         queue.dispatch.extend(to: stored.offset + 1)
+        promise(from: stored.offset, in: queue)
         markDue(queue)
     }
 
@@ -173,5 +264,9 @@ extension QueueDesk {
 
 extension QueueMessage {
     /// Approximate memory for a message of an exclusive queue, in bytes.
-    var memoryBytes: Int { body.count + properties.count + exchange.count + routingKey.count + 384 }
+    var memoryBytes: Int { body.count + properties.count + exchange.count + routingKey.count + 512 }
+}
+
+extension StoredMessage {
+    var memoryBytes: Int { message.memoryBytes + (history?.count ?? 0) }
 }

@@ -4,9 +4,10 @@ import Records
 
 /// Declares, purges and deletes queues.
 extension QueueDesk {
-    /// Largest arguments of a queue, an exchange or a binding, in bytes. They stay in memory on every node.
+    /// Maximum size of the arguments of a queue, an exchange or a binding, in bytes.
     private static let maximumArgumentBytes = 4_096
-    private static let maximumExclusiveQueues = 100_000
+    /// Time for which a deleted exclusive queue may still move its dead letters.
+    private static let endingNanoseconds: UInt64 = 60_000_000_000
 
     /// Makes the queue, or checks that the existing one is the same. An exclusive queue is only in this node's memory.
     package func declare(
@@ -15,28 +16,47 @@ extension QueueDesk {
     ) {
         let name = declaration.name
         perform(on: [name], answer) { desk throws(QueueRefusal) in
-            try Self.requireSmall(declaration.arguments)
-            if let fault = QueueSettings(declaration.arguments).fault { throw QueueRefusal(fault, of: "queue", name) }
+            var declaration = declaration
+            let arguments = try desk.checked(declaration.arguments, of: "queue", name)
+            if let fault = QueueSettings(arguments).fault { throw QueueRefusal(fault, of: "queue", name) }
+            declaration.arguments = arguments
             if desk.queue(named: name) != nil {
                 let queue = try desk.existing(queue: name, for: client)
                 try Self.require(declaration, isExclusive: isExclusive, isEquivalentTo: queue)
+                if !declaration.owner.isEmpty { queue.user = declaration.owner }
                 return desk.request(.count(answer), of: queue)
             }
             if desk.replica.broker.topicNumber(named: name.topicName) != nil {
                 throw QueueRefusal(.conflict, "a Kafka topic has the name of \(name.words("queue")); delete it first")
             }
             let empty = QueueCounts(ready: 0, consumers: 0)
-            guard isExclusive else { return desk.create(declaration) { answer($0.map { empty }) } }
-            try desk.createExclusive(declaration, for: client)
-            answer(.success(empty))
+            if isExclusive {
+                try desk.createExclusive(declaration, for: client)
+                return answer(.success(empty))
+            }
+            guard desk.hasRoom(for: declaration) else { throw QueueRefusal(usedUp: "queues", by: declaration.owner) }
+            desk.create(declaration) { answer($0.map { empty }) }
         }
     }
 
-    static func requireSmall(_ arguments: FieldTable) throws(QueueRefusal) {
-        var writer = ByteWriter()
-        arguments.encode(into: &writer)
-        guard writer.count > maximumArgumentBytes else { return }
-        throw QueueRefusal(.conflict, "the arguments take \(writer.count) bytes, more than \(maximumArgumentBytes)")
+    /// Checks the size of a client's arguments, and returns them with each name once. `kind` is "queue" or "exchange".
+    func checked(_ arguments: FieldTable, of kind: String, _ name: QueueName) throws(QueueRefusal) -> FieldTable {
+        let size = 4 + PackedTable(arguments).byteCount
+        // The arguments are decoded and encoded several times on their way into the log and out of it.
+        work.charge(4 * Steps.decoding(bytes: size))
+        guard size <= Self.maximumArgumentBytes else {
+            throw QueueRefusal(.conflict, "the arguments take \(size) bytes, more than \(Self.maximumArgumentBytes)")
+        }
+        do {
+            return try arguments.withoutRepetitions()
+        } catch {
+            throw QueueRefusal(error, of: kind, name)
+        }
+    }
+
+    /// Whether the owner's share of the memory for queues has room for one more.
+    func hasRoom(for queue: QueueDeclaration) -> Bool {
+        queue.memoryBytes <= replica.broker.queueUsage.room(for: queue.owner, limit: replica.settings.queueStateBytes)
     }
 
     private static func require(
@@ -64,14 +84,14 @@ extension QueueDesk {
 
     private func createExclusive(_ declaration: QueueDeclaration, for client: QueueClient) throws(QueueRefusal) {
         guard clients.contains(client) else { throw QueueRefusal(.locked, "the connection has ended") }
-        guard exclusiveCount < Self.maximumExclusiveQueues else {
-            throw QueueRefusal(.conflict, "the limit of \(Self.maximumExclusiveQueues) exclusive queues is reached")
+        guard exclusive.count(of: client) < ExclusiveQueues.maximumPerClient else {
+            throw QueueRefusal(.conflict, "a connection may have \(ExclusiveQueues.maximumPerClient) exclusive queues")
         }
-        let queue = LiveQueue(id: nextExclusiveID, declaration, owner: client, Dispatch(), now: now)
-        nextExclusiveID += 1
-        exclusiveCount += 1
-        exclusiveQueues[client, default: [:]][queue.id] = queue
-        add(queue)
+        let room = exclusive.room(for: client, of: declaration.owner, limit: replica.settings.exclusiveQueueBytes)
+        guard declaration.memoryBytes <= room else {
+            throw QueueRefusal(usedUp: "exclusive queues", by: declaration.owner)
+        }
+        add(exclusive.add(declaration, for: client, now: now))
     }
 
     /// The queue, with all that is applied. Throws if it is missing, or exclusive to another client.
@@ -89,15 +109,25 @@ extension QueueDesk {
         }
     }
 
-    /// Removes the ready messages, and answers with their number. Clients keep the messages that they hold.
+    /// Removes the ready messages and the dead letters that have raised an alarm, and answers with their number.
+    /// Clients keep the messages that they hold.
     package func purge(queue name: QueueName, by client: QueueClient, _ answer: @escaping QueueAnswer<Int>) {
         perform(on: [name], answer) { desk throws(QueueRefusal) in
             let queue = try desk.existing(queue: name, for: client)
-            let purged = queue.dispatch.takeAll()
+            var purged = queue.dispatch.takeAll()
+            // A dead letter that merely waits for its turn was rejected before the purge, and goes on.
+            for backlog in queue.backlogs where backlog.lastingProblem(now: desk.now) != nil {
+                for range in backlog.offsets { purged.insert(range) }
+                queue.backlogs.removeAll { $0 === backlog }
+            }
+            queue.promised = OffsetRanges()
             for range in purged.ranges {
+                desk.work.charge(1)
                 desk.makeRoom(for: OpenDelivery.settleBytes)
                 desk.remove(range, from: queue)
             }
+            desk.countDrop(.purged, in: queue, count: purged.count)
+            desk.markDue(queue)
             desk.whenStored { answer($0 ? .success(Int(purged.count)) : .failure(.notLeading)) }
         }
     }
@@ -117,47 +147,56 @@ extension QueueDesk {
         }
     }
 
-    /// Whether the queue has ready messages, or others that will be ready before a deletion is applied.
+    /// Whether the queue has unsettled messages, or will have some before a deletion is applied.
     private func hasMessages(_ queue: LiveQueue) -> Bool {
         let tail = queue.key.flatMap { replica.admission?.endOffset(of: $0, replica.broker) }
-        return !queue.dispatch.ready.isEmpty || queue.arriving.count > 0 || tail ?? 0 > queue.dispatch.end
+        return !queue.dispatch.ready.isEmpty || queue.held > 0 || !queue.backlogs.isEmpty || queue.arriving.count > 0
+            || tail ?? 0 > queue.dispatch.end
     }
 
     private func delete(_ queue: LiveQueue, _ answer: @escaping QueueAnswer<Void>) {
-        guard let owner = queue.owner else {
-            let sources = replica.broker.routing.autoDeleteSources(of: .queue(queue.id), near: queue.name)
-            return propose(.topics(.delete(UInt32(queue.id))), changing: queue.name) { [self] result in
-                // A Kafka client may have deleted the topic first.
-                guard isOpen else { return answer(result) }
-                deleteUnbound(sources)
-                answer(.success(()))
-            }
+        guard queue.owner == nil else {
+            end(exclusive: queue)
+            return answer(.success(()))
         }
-        exclusiveQueues[owner]?[queue.id] = nil
-        delete(exclusive: [queue])
-        answer(.success(()))
+        // A later publish would be confirmed, and then vanish with the queue.
+        router.deleting.insert(queue.id)
+        let sources = replica.broker.routing.bindings.autoDeleteSources(of: .queue(queue.id), near: queue.name)
+        propose(.topics(.delete(UInt32(queue.id))), changing: queue.name) { [self] result in
+            // A Kafka client may have deleted the topic first.
+            guard isOpen else { return answer(result) }
+            agenda.add(unbound: sources)
+            answer(.success(()))
+        }
     }
 
-    /// Looks at the bindings of each exchange once, however many of the queues are bound to it.
-    private func delete(exclusive ended: [LiveQueue]) {
-        for queue in ended {
-            // A client may reject a message and close its connection at once.
-            moveDying(of: queue)
-            exclusiveCount -= 1
-            exclusiveBytes -= queue.reader.own.values.reduce(0) { $0 + $1.message.memoryBytes }
-            queue.reader.own = [:]
-            remove(queue)
-        }
-        let (ids, sources) = (Set(ended.map(\.id)), Set(ended.flatMap(\.sources)).sorted())
-        for source in sources { router.unbindAll(source, to: ids) }
-        deleteUnbound(sources)
+    func end(exclusive queue: LiveQueue) {
+        guard !queue.isGone else { return }
+        work.charge(4 * Steps.queue)
+        agenda.add(unbound: router.transient.autoDeleteSources(of: .queue(queue.id), near: queue.name))
+        router.remove(exclusiveQueue: queue.id)
+        exclusive.end(queue)
+        remove(queue)
+        queue.keptUntil = now + Self.endingNanoseconds
+        markDue(queue)
     }
 
-    /// Deletes the exclusive queues of a connection that has ended.
+    /// Frees a deleted exclusive queue. Its dead letters go first: a client may reject a message and close its
+    /// connection at once.
+    func finishEnding(_ queue: LiveQueue) {
+        guard exclusive.ending[queue.id] != nil else { return }
+        moveDeadLetters(of: queue)
+        guard queue.backlogs.isEmpty || now >= queue.keptUntil else { return }
+        countDrop(.deleted, in: queue, count: queue.deadLetterCount)
+        work.charge(queue.reader.own.count)
+        exclusive.release(queue)
+    }
+
+    /// Deletes the exclusive queues of a connection that has ended. If they are many, later turns go on with that.
     package func leave(_ client: QueueClient) {
         clients.remove(client)
-        if let ended = exclusiveQueues.removeValue(forKey: client) {
-            delete(exclusive: ended.values.sorted { $0.id < $1.id })
+        for (number, queue) in exclusive.queues(of: client).enumerated() {
+            if number < 8 || !work.isSpent { end(exclusive: queue) } else { agenda.abandoned.append(queue) }
         }
     }
 
@@ -168,9 +207,11 @@ extension QueueDesk {
         guard let lifetime = isAbandoned ? 0 : queue.settings.unusedLifetime, !queue.isGone else { return }
         let deadline = max(queue.usedAt + UInt64(lifetime) * 1_000_000, queue.keptUntil)
         guard deadline <= now else { return schedule(queue, afterMilliseconds: (deadline - now) / 1_000_000) }
-        guard queue.dying.isEmpty, !changing.contains(queue.name) else {
+        guard queue.backlogs.isEmpty, !changing.contains(queue.name) else {
             return schedule(queue, afterMilliseconds: Self.retryMilliseconds)
         }
-        if !isExpiryHeld(queue) { delete(queue) { _ in } }
+        guard !isExpiryHeld(queue), mayWrite(for: queue) else { return }
+        ownCommands += 1
+        delete(queue) { [self] _ in ownCommands -= 1 }
     }
 }

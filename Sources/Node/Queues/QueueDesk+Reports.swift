@@ -6,7 +6,10 @@ package struct QueueReport: Sendable {
     package let declaration: QueueDeclaration
     package let isExclusive: Bool
     package let ready: Int
+    /// Messages that consumers hold, and those that wait to become dead letters.
     package let unacked: Int
+    package let deadLettersWaiting: Int
+    package let alarm: QueueAlarm?
     package let consumers: Int
     package let counters: QueueCounters
     package let publishedPerSecond: Int
@@ -24,8 +27,8 @@ extension Replica {
         }
         return QueueReport(
             declaration: queue.declaration, isExclusive: false, ready: Int(broker.size(ofTopic: number).records),
-            unacked: 0, consumers: 0, counters: QueueCounters(), publishedPerSecond: 0, deliveredPerSecond: 0,
-            oldestMilliseconds: nil)
+            unacked: 0, deadLettersWaiting: 0, alarm: nil, consumers: 0, counters: QueueCounters(),
+            publishedPerSecond: 0, deliveredPerSecond: 0, oldestMilliseconds: nil)
     }
 }
 
@@ -34,6 +37,7 @@ package struct QueueTotals: Sendable {
     package internal(set) var queues = 0
     package internal(set) var ready = 0
     package internal(set) var unacked = 0
+    package internal(set) var deadLettersWaiting = 0
     package internal(set) var consumers = 0
     package internal(set) var counters = QueueCounters()
     package internal(set) var publishedPerSecond = 0
@@ -63,10 +67,14 @@ extension QueueDesk {
         host: ByteString?, from first: String, limit: Int, withExclusive: Bool = true
     ) -> [QueueReport] {
         guard isOpen else { return [] }
-        var found = withExclusive ? firstExclusiveQueues(host: host, from: first, limit: limit) : []
-        var stored = 0
         // The topic names of a virtual host begin alike, unless it is the default one.
         let prefix = host.map { QueueName(host: $0, name: "").topicName } ?? ""
+        var found: [(name: String, queue: LiveQueue)] = []
+        for (name, queue) in exclusive.byName[exclusive.byName.lowerBound { $0.topic < max(first, prefix) }...] {
+            if !withExclusive || found.count == limit || !name.hasPrefix(prefix) { break }
+            if queue.name.host == host ?? queue.name.host { found.append((name, queue)) }
+        }
+        var stored = 0
         for number in replica.broker.topicNumbers(from: max(first, prefix)) {
             if stored == limit { break }
             if !prefix.isEmpty, replica.broker.name(ofTopic: number)?.hasPrefix(prefix) != true { break }
@@ -79,27 +87,9 @@ extension QueueDesk {
         return found.sorted { $0.name < $1.name }.prefix(limit).map { report(of: $0.queue, reads: true) }
     }
 
-    /// The first `limit` exclusive queues by name, and some more. To sort all of them would take too long.
-    private func firstExclusiveQueues(
-        host: ByteString?, from first: String, limit: Int
-    ) -> [(name: String, queue: LiveQueue)] {
-        var found: [(name: String, queue: LiveQueue)] = []
-        var bound: String?
-        for queue in exclusiveQueues.values.lazy.flatMap(\.values) where queue.name.host == host ?? queue.name.host {
-            let name = queue.name.topicName
-            guard name >= first, bound.map({ name < $0 }) ?? true else { continue }
-            found.append((name, queue))
-            guard found.count > 2 * limit else { continue }
-            found.sort { $0.name < $1.name }
-            bound = found[limit].name
-            found.removeLast(found.count - limit)
-        }
-        return found
-    }
-
-    /// Names of the exclusive queues with the number of their messages, in no order. Older queues have lower ids.
+    /// Names of the exclusive queues with the number of their messages. Older queues have lower ids.
     package var exclusiveDepths: [(id: QueueID, name: QueueName, messages: Int64)] {
-        exclusiveQueues.values.flatMap { $0.values.map { ($0.id, $0.name, Int64($0.reader.own.count)) } }
+        exclusive.byName.map { ($1.id, $1.name, Int64($1.reader.own.count)) }
     }
 
     /// Whether the queue is an exclusive one of `client`.
@@ -107,21 +97,11 @@ extension QueueDesk {
 
     package func consumers(of name: QueueName) -> [any QueueConsumer] { queue(named: name)?.consumers.all ?? [] }
 
-    /// Bindings that lead to a queue, sorted by their exchanges. `rows` are the positions of those that are wanted.
+    /// Bindings that lead to a queue. `rows` are the positions of those that are wanted.
     package func bindings(to name: QueueName, rows: Range<Int>) -> BindingPage {
-        var page = BindingPage()
-        guard let queue = queue(named: name) else { return page }
-        let table = replica.broker.routing
-        let lists = queue.owner == nil
-            ? table.exchanges[table.places(in: name.host)].map { ($0.declaration.name, $0.bindings.all) }
-            : queue.sources.sorted().map { ($0, router.transientBindings(of: $0)) }
-        for (source, bindings) in lists {
-            for binding in bindings where binding.destination == .queue(queue.id) {
-                if rows.contains(page.total), let row = request(for: binding, from: source) { page.rows.append(row) }
-                page.total += 1
-            }
-        }
-        return page
+        guard let queue = queue(named: name) else { return BindingPage() }
+        let index = queue.owner == nil ? replica.broker.routing.bindings : router.transient
+        return page(of: [index.bindings(to: queue.id, rows: rows)])
     }
 
     /// Sums of all queues, in one step. That takes too long for an event loop if there are many: see `QueueCensus`.
@@ -132,10 +112,12 @@ extension QueueDesk {
 
     func report(of queue: LiveQueue, reads: Bool) -> QueueReport {
         refresh(queue)
-        let isEmpty = queue.dispatch.ready.isEmpty && queue.held == 0
+        let waiting = Int(queue.deadLetterCount)
+        let isEmpty = queue.dispatch.ready.isEmpty && queue.held + waiting == 0
         return QueueReport(
             declaration: queue.declaration, isExclusive: queue.owner != nil, ready: queue.counts.ready,
-            unacked: queue.held, consumers: queue.consumers.count, counters: queue.traffic.counters,
+            unacked: queue.held + waiting, deadLettersWaiting: waiting, alarm: queue.alarm,
+            consumers: queue.consumers.count, counters: queue.traffic.counters,
             publishedPerSecond: queue.traffic.publishRate.perSecond(now: now),
             deliveredPerSecond: queue.traffic.deliveryRate.perSecond(now: now),
             oldestMilliseconds: (isEmpty ? nil : oldestTimestamp(of: queue, reads: reads))
@@ -145,12 +127,12 @@ extension QueueDesk {
     /// Timestamp of the oldest unsettled message. For old log segments the index has only a later one. With `reads`,
     /// the message is then read, so that the next report is exact.
     private func oldestTimestamp(of queue: LiveQueue, reads: Bool) -> Int64? {
-        guard let key = queue.key else { return queue.reader.own.values.lazy.map(\.timestamp).min() }
+        guard let key = queue.key else { return queue.reader.own[queue.reader.ownStart]?.timestamp }
         guard let (estimate, isExact) = replica.broker.firstTimestamp(of: key),
             let offset = replica.broker.partition(key)?.logStartOffset
         else { return nil }
         if isExact { return estimate }
-        if queue.oldest?.offset != offset, reads, offset < queue.dispatch.end,
+        if queue.oldest?.offset != offset, reads, !work.isSpent, offset < queue.dispatch.end,
             case .message(let stored) = lookUp(offset, in: queue)
         {
             queue.oldest = (offset, stored.timestamp)
@@ -160,8 +142,7 @@ extension QueueDesk {
 
     /// Names of the exchanges of a virtual host, sorted, without the default exchange.
     package func exchangeNames(host: ByteString) -> [QueueName] {
-        let table = replica.broker.routing
-        var names = table.exchanges[table.places(in: host)].map(\.declaration.name)
+        var names = replica.broker.routing.exchanges(in: host).map(\.name)
         for name in ExchangeDeclaration.standard.map({ QueueName(host: host, name: $0.name) }) {
             let place = names.lowerBound { $0 < name }
             if place == names.count || names[place] != name { names.insert(name, at: place) }
@@ -172,12 +153,17 @@ extension QueueDesk {
     /// An exchange with the bindings at the positions `rows`; nil if it does not exist.
     package func report(ofExchange name: QueueName, rows: Range<Int>) -> ExchangeReport? {
         guard !name.name.isEmpty, let exchange = replica.broker.routing[name] else { return nil }
-        let (stored, transient) = (exchange.bindings.all, router.transientBindings(of: name))
-        let total = stored.count + transient.count
-        let wanted = rows.clamped(to: 0..<total).map { $0 < stored.count ? stored[$0] : transient[$0 - stored.count] }
+        let stored = replica.broker.routing.bindings.bindings(from: name, rows: rows)
+        let rest = rows.lowerBound - stored.total..<rows.upperBound - stored.total
+        let transient = router.transient.bindings(from: name, rows: rest)
+        return ExchangeReport(declaration: exchange, bindings: page(of: [stored, transient]))
+    }
+
+    private func page(of parts: [BindingIndex.Page]) -> BindingPage {
         var page = BindingPage()
-        (page.rows, page.total) = (wanted.compactMap { request(for: $0, from: name) }, total)
-        return ExchangeReport(declaration: exchange.declaration, bindings: page)
+        page.rows = parts.flatMap(\.rows).compactMap { request(for: $1, from: $0) }
+        page.total = parts.reduce(0) { $0 + $1.total }
+        return page
     }
 
     private func request(for binding: Binding, from source: QueueName) -> BindingRequest? {

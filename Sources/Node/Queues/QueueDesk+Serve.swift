@@ -2,32 +2,53 @@ import Broker
 
 /// Work on one queue: expiry, length limits and deliveries.
 extension QueueDesk {
-    /// Most messages of one queue that each kind of work handles at a time, so that other clients get their turn.
-    static let messagesAtOnce = 4_096
-    /// Time for which a message with a lifetime of 0 can still reach a waiting consumer, in milliseconds. It must be
-    /// committed first.
-    private static let immediateMilliseconds: Int64 = 1_000
+    /// Maximum number of messages of one queue that are handled before the next queue gets its turn.
+    private static let messagesAtOnce = 4_096
+    /// Time for which promised messages wait for a consumer whose socket is full.
+    private static let promiseNanoseconds: UInt64 = 1_000_000_000
 
     /// With `mayDeliver`, a majority has just confirmed that this node leads.
     func serve(_ queue: LiveQueue, mayDeliver: Bool) {
         refresh(queue)
-        moveDying(of: queue)
+        finishRead(of: queue)
+        guard takeBackReturned(to: queue) else { return }
+        moveDeadLetters(of: queue)
         var visit = Visit(queue: queue, mayDeliver: mayDeliver)
-        var steps = 0
+        var count = 0
         let isSurveyed = survey(queue)
         while isSurveyed, advance(&visit), !queue.isGone {
-            steps += 1
-            if steps < Self.messagesAtOnce { continue }
-            schedule(queue, afterMilliseconds: 0)
-            // A round is over sooner than a tick, but with one voter it would not end this turn.
-            if replica.raft.membership.voters.count > 1 { awaitRound(queue) }
+            count += 1
+            if count < Self.messagesAtOnce, !work.isSpent { continue }
+            markDue(queue)
             break
         }
         guard isOpen, !queue.isGone else { return }
-        moveDying(of: queue)
+        moveDeadLetters(of: queue)
         if visit.hasTaker { reserveDeliveries(of: queue) }
-        if queue.dispatch.ready.isEmpty, queue.dying.isEmpty { dropWindows(of: queue) }
+        if queue.dispatch.ready.isEmpty, queue.backlogs.isEmpty { dropWindows(of: queue) }
+        releaseSlot(of: queue)
+        updateAlarm(of: queue)
         deleteIfUnused(queue)
+    }
+
+    /// Number of messages that the queue's consumers are waiting for, but at most `wanted`. It is 0 if the consumers
+    /// are behind: some ready message is not promised to them.
+    func credit(of queue: LiveQueue, upTo wanted: Int64, ignoring arrived: Int64 = 0) -> Int64 {
+        guard queue.consumers.count > 0, queue.dispatch.ready.count - arrived <= queue.promised.count else { return 0 }
+        var steps = 0
+        defer { work.charge(steps) }
+        return queue.consumers.credit(upTo: wanted, steps: &steps)
+    }
+
+    /// Promises the messages that have just become ready, from `start` on, to consumers that are waiting for them. So
+    /// the time of the commit counts neither against a time to live nor against a length limit.
+    func promise(from start: Int64, in queue: LiveQueue) {
+        let arrived = queue.dispatch.end - start
+        guard arrived > 0, queue.mayExpire || queue.settings.hasLengthLimit else { return }
+        let count = credit(of: queue, upTo: queue.promised.count + arrived, ignoring: arrived) - queue.promised.count
+        guard count > 0 else { return }
+        if queue.promised.isEmpty { queue.promisedUntil = now + Self.promiseNanoseconds }
+        queue.promised.insert(start..<start + count)
     }
 
     private struct Visit {
@@ -44,15 +65,15 @@ extension QueueDesk {
     @discardableResult func survey(_ queue: LiveQueue) -> Bool {
         let needsAll = queue.settings.maximumBytes != nil
         guard needsAll || queue.settings.maximumPriority > 0 else { return true }
-        var steps = 0
+        var count = 0
         while let offset = queue.dispatch.nextToNote, needsAll || queue.dispatch.noted.count < Dispatch.lookAhead {
             // After a change of leader a long queue is read in steps, while deliveries go on.
             let isFarEnough = queue.dispatch.noted.count >= Dispatch.lookAhead
-            if isFarEnough, steps >= Self.messagesAtOnce {
-                schedule(queue, afterMilliseconds: 0)
-                return true
+            if work.isSpent || isFarEnough && count >= Self.messagesAtOnce {
+                markDue(queue)
+                return isFarEnough
             }
-            steps += 1
+            count += 1
             switch lookUp(offset, in: queue) {
             case .pending: return isFarEnough
             case .gap(let offsets): skip(offsets, of: queue)
@@ -65,23 +86,29 @@ extension QueueDesk {
     /// Does the next thing at the head of the queue. Returns false if there is nothing to do now.
     private func advance(_ visit: inout Visit) -> Bool {
         let queue = visit.queue
-        let member = queue.dispatch.ready.isEmpty ? nil : queue.consumers.next()
-        var hasTaker = member != nil
+        var steps = 0
+        let member = queue.dispatch.ready.isEmpty ? nil : queue.consumers.next(steps: &steps)
+        work.charge(steps)
+        var taker = member?.options
         switch queue.requests.first {
-        case .get: hasTaker = true
+        case .get(let options, _): taker = options
         case .redrive(let redrive): return advance(redrive, of: queue)
         case .count, nil: break
         }
-        guard hasTaker, let offset = queue.dispatch.next else { return dropHead(&visit) || answerRequest(of: queue) }
+        guard let taker, let offset = queue.dispatch.next else { return dropHead(&visit) || answerRequest(of: queue) }
         visit.hasTaker = true
         switch lookUp(offset, in: queue) {
         case .pending: return false
         case .gap(let offsets): skip(offsets, of: queue)
         case .message(let stored):
-            var expiry = queue.expiry(of: stored)
-            if member != nil, expiry?.lifetime == 0 { expiry?.lifetime = Self.immediateMilliseconds }
-            guard hasPassed(expiry, &visit) else { return give(stored, to: member, visit) }
-            return takeDead(stored, of: queue, .expired)
+            let isPromised = !queue.promised.isEmpty && queue.promised.contains(offset)
+            if !isPromised, hasPassed(queue.expiry(of: stored), &visit) {
+                takeDead(stored, of: queue, .expired)
+            } else if stored.isUnreadable || stored.message.properties.count > taker.maximumPropertyBytes {
+                takeDead(stored, of: queue, .undeliverable)
+            } else {
+                return give(stored, to: member, visit)
+            }
         }
         return true
     }
@@ -90,9 +117,9 @@ extension QueueDesk {
     private func give(_ stored: StoredMessage, to member: ConsumerRing.Member?, _ visit: Visit) -> Bool {
         let queue = visit.queue
         guard queue.dispatch.mayGive(stored.offset) else { return false }
-        if case .get(let acknowledges, let answer) = queue.requests.first {
+        if case .get(let options, let answer) = queue.requests.first {
             queue.requests.removeFirst()
-            let handout = handOut(stored, of: queue, acknowledges: acknowledges)
+            let handout = handOut(stored, of: queue, acknowledges: options.acknowledges)
             answer(.success((handout, queue.counts.ready)))
             return true
         }
@@ -102,19 +129,23 @@ extension QueueDesk {
             return false
         }
         queue.consumers.advance(after: member)
-        member.consumer.give(handOut(stored, of: queue, acknowledges: member.options.acknowledges))
+        member.consumer?.give(handOut(stored, of: queue, acknowledges: member.options.acknowledges))
         return true
     }
 
     private func awaitRound(_ queue: LiveQueue) {
         guard !queue.isHungry else { return }
         queue.isHungry = true
-        hungry.append(queue)
+        agenda.hungry.append(queue)
     }
 
     /// Answers the first request, which gets no message. Returns false if there is none, or if it must wait for a read.
     private func answerRequest(of queue: LiveQueue) -> Bool {
         switch queue.requests.first {
+        case .count where work.isSpent:
+            // Expired messages may still be among the ready ones.
+            markDue(queue)
+            return false
         case .count(let answer) where !queue.reader.isReading:
             queue.requests.removeFirst()
             answer(.success(queue.counts))
@@ -129,6 +160,14 @@ extension QueueDesk {
     /// Removes the oldest message if it has expired or exceeds a length limit. Returns false if it stays.
     private func dropHead(_ visit: inout Visit) -> Bool {
         let queue = visit.queue
+        if !queue.promised.isEmpty {
+            guard now >= queue.promisedUntil || credit(of: queue, upTo: 1, ignoring: queue.dispatch.ready.count) == 0
+            else {
+                schedule(queue, afterMilliseconds: (queue.promisedUntil - now) / 1_000_000)
+                return false
+            }
+            queue.promised = OffsetRanges()
+        }
         let isOver = queue.settings.overflow == .dropHead && queue.exceedsLimit()
         guard let offset = queue.dispatch.ready.first, isOver || queue.mayExpire else { return false }
         if !isOver, let head = queue.head, head.offset == offset, !hasPassed(head.expiry, &visit) { return false }
@@ -138,8 +177,9 @@ extension QueueDesk {
         case .message(let stored):
             let expiry = queue.expiry(of: stored)
             queue.head = (offset, expiry)
-            if hasPassed(expiry, &visit) { return takeDead(stored, of: queue, .expired) }
-            return isOver && takeDead(stored, of: queue, .maximumLength)
+            let isExpired = hasPassed(expiry, &visit)
+            guard isExpired || isOver else { return false }
+            takeDead(stored, of: queue, isExpired ? .expired : .maximumLength)
         }
         return true
     }
@@ -158,18 +198,19 @@ extension QueueDesk {
         return false
     }
 
-    /// Takes a ready message to make it a dead letter. Returns false if too many wait for that already.
-    private func takeDead(_ stored: StoredMessage, of queue: LiveQueue, _ reason: DeathReason) -> Bool {
-        guard queue.dying.count < Self.messagesAtOnce else { return false }
-        queue.dispatch.take(queue.summary(of: stored))
-        kill(stored.offset, of: queue, reason)
-        moveDying(of: queue)
-        return true
+    /// Takes a ready message to make it a dead letter.
+    private func takeDead(_ stored: StoredMessage, of queue: LiveQueue, _ reason: DeathReason) {
+        let summary = queue.summary(of: stored)
+        queue.dispatch.take(summary)
+        queue.promised.remove(stored.offset)
+        kill(summary, of: queue, reason)
+        moveDeadLetters(of: queue)
     }
 
     /// Settles offsets that have no message.
     func skip(_ offsets: Range<Int64>, of queue: LiveQueue) {
         queue.dispatch.take(gap: offsets)
+        queue.promised.remove(offsets)
         remove(offsets, from: queue)
     }
 }

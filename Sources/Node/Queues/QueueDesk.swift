@@ -4,13 +4,11 @@ import Ports
 
 /// Runs all queues while this node leads. Sessions of clients call it, and never look at the broker's state themselves.
 /// Each term has a new desk. `Node.docc/Queues.md` explains how it works.
+///
+/// Nothing refers to the desk weakly: that would slow down its reference counting, which each frame needs.
 package final class QueueDesk {
     /// Time after which work is tried again that could not be done, in milliseconds.
     static let retryMilliseconds = 100
-    /// Most copies of dead letters that are routed in one tick.
-    private static let movesPerTick = 1_024
-    /// Number of topics that a new leader looks at in each tick, to find the queues that it must watch.
-    private static let topicsPerTick = 2_000
     /// Time that consumers have to return after a change of leader, before their queues are deleted as unused.
     private static let graceNanoseconds: UInt64 = 60_000_000_000
 
@@ -26,39 +24,34 @@ package final class QueueDesk {
 
     private(set) var queues: [QueueID: LiveQueue] = [:]
     private var queueOfName: [QueueName: LiveQueue] = [:]
-    /// Exclusive queues of each connection that has some.
-    var exclusiveQueues: [QueueClient: [QueueID: LiveQueue]] = [:]
-    var nextExclusiveID = LiveQueue.firstExclusiveID
-    package internal(set) var exclusiveCount = 0
-    /// Memory for the messages of all exclusive queues, in bytes.
-    var exclusiveBytes = 0
+    /// Queue that was last found by its name. Most messages go where the last one went.
+    private var recent: LiveQueue?
+    var exclusive = ExclusiveQueues()
     private var lastClient: QueueClient = 0
     /// Connections that have not ended.
     var clients: Set<QueueClient> = []
-    var router = Router()
+    var router: Router
     /// Names of queues and exchanges that a command in the log is about to create or delete.
     var changing: Set<QueueName> = []
 
     var open = OpenDelivery()
     var commits = CommitOrder()
-    /// Queues to be looked at in this turn of the event loop.
-    private var due: [LiveQueue] = []
-    /// Queues whose deliveries wait until a majority has confirmed that this node leads.
-    var hungry: [LiveQueue] = []
-    /// Queues whose dead letters wait for the next tick, and the rest of `movesPerTick` in this one.
-    var movers = Deque<LiveQueue>()
-    var movesLeft = movesPerTick
-    /// Queues to be looked at in a later tick, by that tick.
-    private var timers: [Int: [QueueID]] = [:]
-    private var unexamined: ArraySlice<UInt32>
-    private var changes = BrokerChanges()
+    /// Number of commands that the desk has proposed by itself, and that are not applied yet.
+    var ownCommands = 0
+    var agenda = QueueSchedule()
+    var work: WorkBudget
+    /// Topics that applied entries have changed since the last turn.
+    private var changedTopics: [UInt32] = []
     private var isWorking = false
+    var readAhead = ReadAhead()
 
-    /// Queues that may have messages from the log in memory, in the order in which they first got some.
-    var readers = Deque<LiveQueue>()
-    var windowBytes = 0
-    /// Counters of the queues that were deleted in this term.
-    var deletedCounters = QueueCounters()
+    /// Counters of the queues that were deleted in this term, and of messages that have reached no queue.
+    var otherCounters = QueueCounters()
+    /// Dropped messages of all queues and exchanges in this term.
+    package internal(set) var drops: [DropReason: UInt64] = [:]
+    var notices = QueueNotices()
+    /// Queues that have an alarm.
+    var alarmed: [QueueID: LiveQueue] = [:]
 
     init(_ replica: Replica, entropy: any Entropy, time: Int64) {
         self.replica = replica
@@ -66,10 +59,21 @@ package final class QueueDesk {
         inheritedBelow = replica.broker.directoryStamp.numbers
         startedAt = replica.clock.monotonicNanoseconds
         knownTime = (time, startedAt)
-        unexamined = replica.broker.queueCount > 0 ? replica.broker.topicNumbers[...] : []
+        router = Router(maximumSteps: replica.settings.maximumRoutingSteps)
+        work = WorkBudget(limit: replica.settings.stepsPerTurn)
+        agenda.unexamined = replica.broker.queueCount > 0 ? replica.broker.topicNumbers[...] : []
     }
 
     var now: UInt64 { replica.clock.monotonicNanoseconds }
+
+    package var exclusiveCount: Int { exclusive.byName.count }
+    /// Whether sessions must put their next frames off until the next turn of the event loop.
+    package var isBusy: Bool { work.isSpent(.requests) }
+
+    /// Whether the access rules let `user` write to a queue. The operator, whose name is empty, may write to all.
+    func mayWrite(_ user: ByteString, to name: QueueName) -> Bool {
+        user.isEmpty || replica.queuePolicy?.mayWrite(user, to: name) ?? true
+    }
 
     package func newClient() -> QueueClient {
         lastClient += 1
@@ -80,13 +84,17 @@ package final class QueueDesk {
     // MARK: Finding queues
 
     func queue(named name: QueueName) -> LiveQueue? {
-        queueOfName[name] ?? replica.broker.topicNumber(named: name.topicName).flatMap { queue(QueueID($0)) }
+        if let recent, recent.name == name { return recent }
+        recent = queueOfName[name] ?? replica.broker.topicNumber(named: name.topicName).flatMap { queue(QueueID($0)) }
+        return recent
     }
 
     /// Nil if the queue is deleted, or if the id is the number of an ordinary topic.
     func queue(_ id: QueueID) -> LiveQueue? {
+        if let recent, recent.id == id { return recent }
         if let known = queues[id] { return known }
         guard isOpen, let made = UInt32(exactly: id).flatMap(restored) else { return nil }
+        work.charge(Steps.queue + Steps.decoding(bytes: made.declaration.argumentBytes))
         add(made)
         return made
     }
@@ -105,19 +113,27 @@ package final class QueueDesk {
 
     func add(_ queue: LiveQueue) {
         queues[queue.id] = queue
-        queueOfName[queue.name] = queue
+        (queueOfName[queue.name], recent) = (queue, nil)
         if queue.needsWatching { markDue(queue) }
     }
 
     /// Forgets a deleted queue, and tells its clients.
     func remove(_ queue: LiveQueue) {
         guard !queue.isGone else { return }
+        let waiting = queue.owner == nil ? queue.deadLetterCount : 0
+        let unsettled = queue.dispatch.ready.count + Int64(queue.held) + queue.unstable
+        countDrop(.deleted, in: queue, count: unsettled + waiting)
         queue.isGone = true
-        queues[queue.id] = nil
+        (queues[queue.id], recent) = (nil, nil)
+        alarmed[queue.id] = nil
+        router.deleting.remove(queue.id)
         if queueOfName[queue.name] === queue { queueOfName[queue.name] = nil }
         dropWindows(of: queue)
-        deletedCounters += queue.traffic.counters
+        queue.reader.state = .idle
+        releaseSlot(of: queue)
+        otherCounters += queue.traffic.counters
         let consumers = queue.consumers.all
+        work.charge(Steps.queue + Steps.message * consumers.count)
         queue.consumers = ConsumerRing(hasSingleActive: false)
         for consumer in consumers { consumer.queueDeleted() }
         for request in queue.requests.takeAll() { request.refuse(QueueRefusal(missing: "queue", queue.name)) }
@@ -128,97 +144,78 @@ package final class QueueDesk {
         guard let key = queue.key, let state = replica.broker.queue(ofTopic: key.topic),
             let partition = replica.broker.partition(key)
         else { return }
-        queue.dispatch.update(state, partition)
-    }
-
-    // MARK: Scheduling
-
-    func markDue(_ queue: LiveQueue) {
-        guard !queue.isDue else { return }
-        queue.isDue = true
-        due.append(queue)
-    }
-
-    /// Looks at the queue again, at the latest after this time. Ticks may come late, so a long wait is made in steps.
-    func schedule(_ queue: LiveQueue, afterMilliseconds wait: some BinaryInteger) {
-        let tick = max(replica.tick(in: Int(min(wait, 80_000)) * 3 / 4), replica.ticks + 1)
-        guard tick < queue.timer ?? .max else { return }
-        queue.timer = tick
-        timers[tick, default: []].append(queue.id)
+        let end = queue.dispatch.end
+        let deleted = queue.dispatch.update(state, partition)
+        queue.unstable = max(partition.endOffset - queue.dispatch.end, 0)
+        countDrop(.purged, in: queue, count: deleted)
+        if deleted > 0 { queue.promised = OffsetRanges() }
+        if let failing = queue.failing, failing < partition.logStartOffset { queue.failing = nil }
+        promise(from: end, in: queue)
     }
 
     // MARK: Events
 
     func tick() {
-        for id in timers.removeValue(forKey: replica.ticks) ?? [] {
-            guard let queue = queues[id], queue.timer == replica.ticks else { continue }
-            queue.timer = nil
-            markDue(queue)
-        }
-        for number in unexamined.prefix(Self.topicsPerTick) where queues[QueueID(number)] == nil {
-            if let queue = restored(number), queue.needsWatching { add(queue) }
-        }
-        unexamined = unexamined.dropFirst(Self.topicsPerTick)
+        if let ids = agenda.timers.removeValue(forKey: replica.ticks) { agenda.elapsed.append(contentsOf: ids) }
         commits.mayAskMajority = true
-        movesLeft = Self.movesPerTick
-        if readers.count > 2 * queues.count { readers.removeAll(where: \.isGone) }
+        router.sweep(limit: Replica.bindingsSweptPerTick)
+        if readAhead.readers.count > 2 * queues.count { readAhead.readers.removeAll(where: \.isGone) }
+        for notice in notices.take(now: now) { replica.onEvent?(.queues(notice)) }
+    }
+
+    /// Looks at a queue whose messages a Kafka client is about to delete, so that they are counted as dropped.
+    func willPropose(_ command: Command) {
+        switch command {
+        case .topics(.delete(let number)): queue(QueueID(number)).map(refresh)
+        case .records(.delete(let key, _)): queue(QueueID(key.topic)).map(refresh)
+        default: break
+        }
     }
 
     func onApplied(_ changes: BrokerChanges) {
-        if !queues.isEmpty { self.changes.merge(changes) }
+        if !queues.isEmpty { changedTopics += changes.changedTopics }
     }
 
     /// Answers clients, delivers messages and proposes the entry of this turn of the event loop.
     func endTurn() {
         guard !isWorking else { return }
         isWorking = true
-        defer { isWorking = false }
-        noteChanges()
-        resumeMoves()
+        defer { (isWorking, work.account) = (false, .requests) }
         repeat {
+            work.account = .answers
             noteChanges()
             answerWaits()
+            work.account = .queues
             serveQueues()
             propose()
-        } while isOpen && (!due.isEmpty || commits.hasNews)
+        } while isOpen && (hasDueWork && !work.isSpent(.queues) || commits.hasNews && !work.isSpent(.answers))
     }
 
     private func noteChanges() {
-        if changes.isEmpty { return }
-        let ids = changes.changedPartitions?.map { QueueID($0.topic) } ?? queues.keys.sorted()
-        changes = BrokerChanges()
-        for id in ids {
-            guard let queue = queues[id], let key = queue.key else { continue }
-            if replica.broker.hasTopic(key.topic) { markDue(queue) } else { remove(queue) }
-        }
-    }
-
-    private func serveQueues() {
-        let isConfirmed = commits.takeConfirmation()
-        if isConfirmed {
-            for queue in hungry {
-                queue.isHungry = false
-                markDue(queue)
-            }
-            hungry = []
-        }
-        let list = due
-        due = []
-        for queue in list {
-            queue.isDue = false
-            if isOpen, !queue.isGone { serve(queue, mayDeliver: isConfirmed || queue.owner != nil) }
+        if changedTopics.isEmpty { return }
+        let numbers = changedTopics
+        changedTopics = []
+        for number in numbers {
+            guard let queue = queues[QueueID(number)] else { continue }
+            if replica.broker.hasTopic(number) { markDue(queue) } else { remove(queue) }
         }
     }
 
     /// Ends the desk with this node's leadership. With `answers`, waiting clients are told.
     func close(answers: Bool) {
-        isOpen = false
+        (isOpen, recent) = (false, nil)
         var last = commits
-        let requests = queues.sorted { $0.key < $1.key }.flatMap { $0.value.requests.takeAll() }
-        for queue in queues.values { queue.consumers = ConsumerRing(hasSingleActive: false) }
-        (queues, queueOfName, exclusiveQueues, due, hungry, timers) = ([:], [:], [:], [], [], [:])
-        (open, commits, readers, router) = (OpenDelivery(), CommitOrder(), Deque(), Router())
+        var asked: [LiveQueue] = []
+        for queue in queues.values {
+            if !queue.requests.isEmpty { asked.append(queue) }
+            if queue.consumers.count > 0 { queue.consumers = ConsumerRing(hasSingleActive: false) }
+        }
+        let requests = asked.sorted { $0.id < $1.id }.flatMap { $0.requests.takeAll() }
+        for (_, queue) in exclusive.byName { countDrop(.deleted, in: queue, count: Int64(queue.reader.own.count)) }
+        (queues, queueOfName, alarmed, exclusive, agenda) = ([:], [:], [:], ExclusiveQueues(), QueueSchedule())
+        (open, commits, readAhead, router) = (OpenDelivery(), CommitOrder(), ReadAhead(), Router(maximumSteps: 0))
         guard answers else { return }
+        for notice in notices.take(now: nil) { replica.onEvent?(.queues(notice)) }
         last.end()
         for request in requests { request.refuse(.notLeading) }
     }

@@ -4,15 +4,27 @@ import Records
 
 /// Messages of one queue in memory: all of an exclusive queue, or those that were last read from the log.
 struct QueueReader {
-    /// Messages of an exclusive queue, by offset, until they are settled.
+    enum State {
+        case idle
+        /// The disk or another thread is at work.
+        case reading
+        /// Batches wait until the queue has budget to decode them.
+        case read(MessageWindow.Source)
+        case decoded(MessageWindow)
+    }
+
+    /// Messages of an exclusive queue, by offset, until they are settled. None has an offset below `ownStart`.
     var own: [Int64: StoredMessage] = [:]
+    var ownStart: Int64 = 0
     /// Two windows, so that returned messages and dead letters do not displace the ones that are delivered next.
     private var recent: MessageWindow?
     private var other: MessageWindow?
-    var isReading = false
-    /// Whether the last read has gone to the disk or to another thread, so that its caller has had to stop.
-    var isAwaited = false
+    var state = State.idle
+    /// Whether the queue has one of the places for slow reads, or waits for one.
+    var hasSlot = false
+    var awaitsSlot = false
 
+    var isReading: Bool { if case .idle = state { awaitsSlot } else { true } }
     var windowBytes: Int { (recent?.byteCount ?? 0) + (other?.byteCount ?? 0) }
 
     /// Looks into the windows; nil if neither has the offset.
@@ -29,13 +41,30 @@ struct QueueReader {
     mutating func dropWindows() { (recent, other) = (nil, nil) }
 }
 
+/// Reads of all queues together.
+struct ReadAhead {
+    /// Maximum number of reads that wait for the disk or another thread, or for their queue's turn after that. Their
+    /// memory is not in `windowBytes`.
+    static let slots = 16
+
+    var usedSlots = 0
+    /// Queues that wait for a slot.
+    var waiting = Deque<LiveQueue>()
+    /// Queues that may have windows, in the order in which they first got one.
+    var readers = Deque<LiveQueue>()
+    var windowBytes = 0
+}
+
 extension QueueDesk {
-    /// Size of one read, in bytes, and the largest number of places in the log that it may need.
-    private static let readBytes = 256 << 10
+    /// Maximum number of places in the log that one read may need.
     private static let readRanges = 64
+
+    /// Size of one read, in bytes. A turn could not decode more.
+    private var readBytes: Int { min(256 << 10, 3 * replica.settings.stepsPerTurn) }
 
     /// Finds a message that is ready, held or about to be dead-lettered. Reads it from the log if necessary.
     func lookUp(_ offset: Int64, in queue: LiveQueue) -> MessageLookUp {
+        work.charge(Steps.message)
         guard let key = queue.key else {
             return queue.reader.own[offset].map { .message($0) } ?? .gap(offset..<offset + 1)
         }
@@ -44,50 +73,108 @@ extension QueueDesk {
             return .pending
         }
         if offset < start { return .gap(offset..<start) }
-        (queue.reader.isReading, queue.reader.isAwaited) = (true, false)
+        guard !work.isSpent else {
+            markDue(queue)
+            return .pending
+        }
+        guard isInMemory(key, from: offset) || takeSlot(for: queue) else { return .pending }
         read(queue, key, from: offset)
-        queue.reader.isAwaited = queue.reader.isReading
         return queue.reader.find(offset) ?? .pending
     }
 
+    private func isInMemory(_ key: PartitionKey, from offset: Int64) -> Bool {
+        var ranges: [StoredRange] = []
+        guard case .found = replica.locate(key, from: offset, maximumBytes: 1, into: &ranges), let first = ranges.first
+        else { return false }
+        return !replica.cache.isEmpty && first.index >= replica.cache.firstIndex
+    }
+
+    /// Returns false if the queue must wait for a slot. It is looked at again when one is free.
+    private func takeSlot(for queue: LiveQueue) -> Bool {
+        if queue.reader.hasSlot { return true }
+        if readAhead.usedSlots < ReadAhead.slots {
+            readAhead.usedSlots += 1
+            queue.reader.hasSlot = true
+        } else {
+            queue.reader.awaitsSlot = true
+            readAhead.waiting.append(queue)
+        }
+        return queue.reader.hasSlot
+    }
+
+    /// Passes the slot of a queue on, unless its read is still under way.
+    func releaseSlot(of queue: LiveQueue) {
+        guard queue.reader.hasSlot, queue.isGone || !queue.reader.isReading else { return }
+        queue.reader.hasSlot = false
+        while let next = readAhead.waiting.popFirst() {
+            if next.isGone { continue }
+            (next.reader.awaitsSlot, next.reader.hasSlot) = (false, true)
+            return markDue(next)
+        }
+        readAhead.usedSlots -= 1
+    }
+
     private func read(_ queue: LiveQueue, _ key: PartitionKey, from offset: Int64) {
-        let limit = queue.dispatch.end
-        let aborted = replica.broker.partition(key)?.transactions.aborted(from: offset, before: limit) ?? []
-        let reader = RangeReader(replica, key, from: offset, to: limit)
+        let reader = RangeReader(replica, key, from: offset, to: queue.dispatch.end)
         reader.needsOnlyRecords = true
-        reader.next(maximumBytes: Self.readBytes, maximumRanges: Self.readRanges) { [weak self] stretch in
-            guard let self, isOpen else { return }
+        queue.reader.state = .reading
+        var isInCall = true
+        reader.next(maximumBytes: readBytes, maximumRanges: Self.readRanges) { [self] stretch in
+            guard isOpen, !queue.isGone else { return }
             var batches: [(ByteSlice, RecordBatchHeader)] = []
-            guard let stretch, stretch.forEachBatch({ batches.append(($0, $1)) }) else {
-                // The entry is being repaired or was moved. The next attempt comes later.
-                queue.reader.isReading = false
+            guard let stretch, stretch.forEachBatch({ batches.append(($0, $1)) }),
+                let partition = replica.broker.partition(key)
+            else {
+                // The entry is being repaired, or was moved. The next attempt comes later.
+                queue.reader.state = .idle
+                releaseSlot(of: queue)
                 return schedule(queue, afterMilliseconds: Self.retryMilliseconds)
             }
-            let source = MessageWindow.Source(
-                queue: queue.name.name, offsets: offset..<stretch.nextOffset, batches: batches, aborted: aborted)
-            guard source.isCompressed else { return keep(MessageWindow(source), for: queue) }
-            replica.compute({ MessageWindow(source) }) { [weak self] in self?.keep($0, for: queue) }
+            let aborted = partition.transactions.aborted(from: offset, before: stretch.nextOffset)
+            queue.reader.state = .read(
+                .init(queue: queue.name.name, offsets: offset..<stretch.nextOffset, batches: batches, aborted: aborted))
+            if !isInCall { markDue(queue) }
+        }
+        isInCall = false
+        finishRead(of: queue)
+    }
+
+    /// Decodes and keeps what has been read for the queue.
+    func finishRead(of queue: LiveQueue) {
+        switch queue.reader.state {
+        case .idle, .reading: break
+        case .decoded(let window): keep(window, for: queue)
+        case .read(let source) where source.needsOtherThread:
+            guard takeSlot(for: queue) else { return queue.reader.state = .idle }
+            queue.reader.state = .reading
+            replica.compute({ MessageWindow(source) }) { [self] window in
+                guard isOpen, !queue.isGone else { return }
+                queue.reader.state = .decoded(window)
+                markDue(queue)
+            }
+        case .read(let source):
+            let window = MessageWindow(source, maximumSteps: replica.settings.stepsPerTurn)
+            work.charge(window.steps)
+            keep(window, for: queue)
         }
     }
 
     private func keep(_ window: MessageWindow, for queue: LiveQueue) {
-        queue.reader.isReading = false
-        guard isOpen, !queue.isGone else { return }
-        while windowBytes > replica.settings.queueReadAheadBytes, !readers.isEmpty {
-            let oldest = readers.removeFirst()
+        queue.reader.state = .idle
+        releaseSlot(of: queue)
+        while readAhead.windowBytes > replica.settings.queueReadAheadBytes, let oldest = readAhead.readers.popFirst() {
             oldest.isAmongReaders = false
             dropWindows(of: oldest)
         }
-        windowBytes -= queue.reader.windowBytes
+        readAhead.windowBytes -= queue.reader.windowBytes
         queue.reader.add(window)
-        windowBytes += queue.reader.windowBytes
-        if !queue.isAmongReaders { readers.append(queue) }
+        readAhead.windowBytes += queue.reader.windowBytes
+        if !queue.isAmongReaders { readAhead.readers.append(queue) }
         queue.isAmongReaders = true
-        if queue.reader.isAwaited { markDue(queue) }
     }
 
     func dropWindows(of queue: LiveQueue) {
-        windowBytes -= queue.reader.windowBytes
+        readAhead.windowBytes -= queue.reader.windowBytes
         queue.reader.dropWindows()
     }
 }

@@ -32,6 +32,12 @@ package struct QueueRefusal: Error, Equatable, Sendable {
         self.init(.conflict, "invalid arg '\(fault.argument)' for \(name.words(kind)): expected \(fault.expected)")
     }
 
+    /// The user's share of the memory for `things` is used up.
+    init(usedUp things: String, by user: ByteString) {
+        let who = user.isEmpty ? "the operator" : "user '\(user)'"
+        self.init(.conflict, "\(who) has no memory left for \(things); delete some first")
+    }
+
     init(_ error: BrokerError) {
         self.init(error == .unknownTopic || error == .unknownExchange ? .notFound : .conflict, "\(error)")
     }

@@ -5,10 +5,14 @@ package struct QueueCounters: Equatable, Sendable {
     package var acked: UInt64 = 0
     package var redelivered: UInt64 = 0
     package var deadLettered: UInt64 = 0
-    /// Messages that were rejected, expired or over a limit, and had no dead-letter exchange or would have circled.
-    package var dropped: UInt64 = 0
+    /// Messages that are gone without an acknowledgement. Reasons without any are missing.
+    package private(set) var drops: [DropReason: UInt64] = [:]
 
     package init() {}
+
+    package var dropped: UInt64 { drops.values.reduce(0, +) }
+
+    mutating func add(_ count: Int64, _ reason: DropReason) { drops[reason, default: 0] += UInt64(count) }
 
     static func += (sum: inout Self, other: Self) {
         sum.published += other.published
@@ -16,7 +20,7 @@ package struct QueueCounters: Equatable, Sendable {
         sum.acked += other.acked
         sum.redelivered += other.redelivered
         sum.deadLettered += other.deadLettered
-        sum.dropped += other.dropped
+        if !other.drops.isEmpty { sum.drops.merge(other.drops, uniquingKeysWith: +) }
     }
 }
 

@@ -16,7 +16,7 @@ package struct QueueCounts: Equatable, Sendable {
 package struct Receipt: Equatable, Sendable {
     package let queue: QueueID
     let message: Dispatch.Summary
-    let failures: Int
+    let attempts: Dispatch.Attempts
 
     package var offset: Int64 { message.offset }
 }
@@ -47,6 +47,8 @@ package enum Verdict: Sendable {
 package protocol QueueConsumer: AnyObject {
     /// Whether the client can take another message now. Call `QueueDesk.wake` when this becomes true.
     var hasRoom: Bool { get }
+    /// Number of messages that the client waits for. They need not fit into its socket at once.
+    var credit: Int { get }
     /// Sends a message to the client. It must not call the desk.
     func give(_ handout: Handout)
     /// Called when the subscription has ended because the queue was deleted.
@@ -59,8 +61,26 @@ package struct ConsumerOptions: Sendable {
     package var acknowledges = true
     /// Consumers get messages only while all with a higher priority have no room.
     package var priority: Int64 = 0
+    /// Maximum size of a message's properties that the client can receive, in bytes.
+    package var maximumPropertyBytes = Int.max
 
     package init() {}
+}
+
+/// A client whose rights or quota are limited, as the publisher of a message.
+package protocol Publisher {
+    /// User whose quota pays for the message; nil if there is no quota.
+    var payer: ByteString? { get }
+    func mayWrite(to queue: QueueName) -> Bool
+}
+
+/// Rights and quotas of users, for the work that the leader does for them by itself.
+package protocol QueuePolicy: AnyObject {
+    func mayWrite(_ user: ByteString, to queue: QueueName) -> Bool
+    /// Whether a rule denies the user to write to an exchange. That is more than the lack of a rule that allows it.
+    func isDenied(_ user: ByteString, exchange: QueueName) -> Bool
+    /// Charges bytes to the user's `producer_byte_rate`. Returns the milliseconds that the user must wait.
+    func chargeProduce(_ bytes: Int, to user: ByteString) -> Int
 }
 
 /// A binding as clients name it.
@@ -88,12 +108,14 @@ package struct BindingRequest: Equatable, Sendable {
 /// A message and the queues that get a copy of it. It is valid until the caller returns to the event loop.
 package struct Publication: Sendable {
     /// Approximate size in bytes of a record's own fields, with its share of the batch header and the table row.
-    private static let overhead = 128
+    private static let overhead = 192
 
     /// Empty if the message is unroutable.
     package var queues: [QueueID]
     let message: QueueMessage
     var key: ByteSlice?
+    /// An encoded `MessageHistory`.
+    var history: ByteSlice?
     /// Value of the property `expiration`, in milliseconds.
     let lifetime: Int64?
     let priority: UInt8
@@ -107,9 +129,9 @@ package struct Publication: Sendable {
     }
 
     /// Approximate size of one copy, in bytes.
-    var size: Int {
+    package var size: Int {
         message.body.count + message.properties.count + message.exchange.count + message.routingKey.count
-            + (key?.count ?? 0) + Self.overhead
+            + (key?.count ?? 0) + (history?.count ?? 0) + Self.overhead
     }
 
     /// Approximate size of all copies, in bytes.

@@ -4,9 +4,12 @@ import LogStore
 import Ports
 import Raft
 
-/// Whether committed entries are being read back from the disk to be applied, because memory no longer holds them.
+/// Reason why committed entries are not applied at once.
 enum ColdApply {
     case idle
+    /// The budget of this turn of the event loop is spent. `continueApply` goes on.
+    case paused
+    /// Entries are read back from the disk, because memory no longer holds them.
     case reading
     /// The read has found damage, so each of its entries is read again, alone.
     case examining
@@ -16,14 +19,31 @@ extension Replica {
     func applyCommitted() {
         guard coldApply == .idle, !lacksState, !restart.isUnderWay else { return }
         let before = appliedIndex
-        while appliedIndex < raft.commitIndex {
+        var steps = 0
+        while appliedIndex < raft.commitIndex, !pauseApply(after: steps) {
             guard let entry = cache.entry(appliedIndex + 1) else {
                 startColdApply()
                 break
             }
-            guard apply(entry) else { return }
+            guard apply(entry, steps: &steps) else { return }
         }
         if appliedIndex > before || raft.appliedIndex < min(appliedIndex, raft.commitIndex) { didApply() }
+    }
+
+    /// A node that catches up must still answer its peers. A leader that takes requests need not pause: it has made
+    /// its entries within the budgets of its turns.
+    private func pauseApply(after steps: Int) -> Bool {
+        guard admission == nil, steps >= settings.stepsPerTurn else { return false }
+        coldApply = .paused
+        return true
+    }
+
+    /// Applies the next entries, if an earlier turn of the event loop has left some.
+    func continueApply() {
+        guard coldApply == .paused, fault == nil, !restart.hasReplacedLog else { return }
+        coldApply = .idle
+        if let (entries, run) = pausedRead.take() { applyEntriesRead(entries, of: run) } else { applyCommitted() }
+        drain()
     }
 
     private func startColdApply() {
@@ -50,8 +70,13 @@ extension Replica {
     private func applyEntriesRead(_ entries: [LogEntry]?, of run: EntryRun) {
         if let entries, log.holds(entries) {
             coldApply = .idle
+            var steps = 0
             for entry in entries where entry.index == appliedIndex + 1 {
-                guard apply(entry) else { return }
+                if pauseApply(after: steps) {
+                    pausedRead = (entries, run)
+                    break
+                }
+                guard apply(entry, steps: &steps) else { return }
             }
             didApply()
             applyCommitted()
@@ -65,8 +90,8 @@ extension Replica {
         }
     }
 
-    /// Applies one entry; false if the node has to stop.
-    private func apply(_ entry: LogEntry) -> Bool {
+    /// Applies one entry, and adds its cost to `steps`. Returns false if the node has to stop.
+    private func apply(_ entry: LogEntry, steps: inout Int) -> Bool {
         appliedIndex = entry.index
         metrics.appliedEntries += 1
         if let proposed = proposals.takeTime(through: entry.index) {
@@ -81,8 +106,10 @@ extension Replica {
                     index: entry.index, term: entry.term, timestamp: entry.timestamp, payload: entry.payload[0],
                     changes: &changes)
                 switch answer {
-                case .produced, .replaced: break
-                default: hasAppliedMetadata = true
+                case .produced, .replaced: steps += Steps.message + entry.payloadLength / 16
+                default:
+                    hasAppliedMetadata = true
+                    steps += Steps.command + entry.payloadLength
                 }
                 result = answer
             } catch {

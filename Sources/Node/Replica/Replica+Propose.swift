@@ -27,6 +27,10 @@ extension Replica {
             return .refused(.messageTooLarge(size: payload.count, limit: settings.maximumProposalBytes))
         }
         if admission != nil, let refusal = command.refusal(at: broker.level) { return .refused(refusal) }
+        if admission != nil, let refusal = broker.lackOfMemory(for: command, limit: settings.groupStateBytes) {
+            return .refused(refusal)
+        }
+        desk?.willPropose(command)
         sealTurn()
         guard admission != nil, case .accepted(let position, _) = raft.propose(count: 1) else {
             return .notLeading(leader: leader)
@@ -66,6 +70,7 @@ extension Replica {
         var now = max(lastTimestamp, clock.wallMilliseconds)
         if broker.queueCount > 0, broker.queue(ofTopic: key.topic) != nil {
             guard let desk else { return nil }
+            guard desk.takesRecords(at: key) else { return .rejected(.queueFull) }
             now = max(now, desk.arrivalTime)
         }
         let outcome = admission?.admit(batches, to: key, broker: broker, now: now, earlier: earlier)

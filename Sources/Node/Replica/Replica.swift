@@ -24,6 +24,9 @@ package final class Replica {
     package internal(set) var admission: Admission?
     /// Runs the queues. Nil without `admission`, and below `ClusterLevel.queues`.
     package private(set) var desk: QueueDesk?
+    /// Rights and quotas for the desk's own work; nil if there are no clients.
+    /// Its owner resets it. A weak reference would slow down the owner's reference counting.
+    package unowned var queuePolicy: (any QueuePolicy)?
     /// The last applied entry. It may be above the log's end while the leader still sends entries that a snapshot has.
     package internal(set) var appliedIndex: UInt64
     /// Largest timestamp of an entry so far, in milliseconds since 1970. New entries never get a smaller one.
@@ -34,6 +37,8 @@ package final class Replica {
     var diskWork = DiskWork()
     var backlog = WriteBacklog()
     var coldApply = ColdApply.idle
+    /// Entries from the disk that wait for the next turn to be applied.
+    var pausedRead: (entries: [LogEntry], run: EntryRun)?
     /// Whether the last entries of the log are written, but no sync for them was submitted yet.
     var needsSync = false
     /// Log entries that came with the message that Raft is processing now.
@@ -132,10 +137,14 @@ package final class Replica {
         refreshAdmission()
     }
 
+    /// Number of bindings of deleted queues and exchanges that one tick frees.
+    static let bindingsSweptPerTick = 1_000
+
     package func tick() {
         guard fault == nil, !restart.isDeaf else { return }
         ticks += 1
         desk?.tick()
+        broker.sweepBindings(limit: Self.bindingsSweptPerTick)
         raft.mustNotCampaign = mustNotCampaign
         raft.tick()
         tickDownload()

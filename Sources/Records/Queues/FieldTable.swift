@@ -26,6 +26,8 @@ package struct FieldTable: Equatable, Sendable, ExpressibleByDictionaryLiteral {
     }
 
     package var isEmpty: Bool { fields.isEmpty }
+    /// Number of values, on all levels together.
+    package var valueCount: Int { fields.reduce(0) { $0 + $1.value.valueCount } }
 
     /// The first value with this name. A new name goes to the end; nil removes all fields with the name.
     package subscript(name: ByteString) -> FieldValue? {

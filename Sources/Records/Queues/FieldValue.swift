@@ -40,6 +40,15 @@ package enum FieldValue: Equatable, Sendable {
     package var table: FieldTable? { if case .table(let value) = self { value } else { nil } }
     package var array: [FieldValue]? { if case .array(let value) = self { value } else { nil } }
 
+    /// Number of values in this one, itself included.
+    var valueCount: Int {
+        switch self {
+        case .array(let values): values.reduce(1) { $0 + $1.valueCount }
+        case .table(let table): 1 + table.valueCount
+        default: 1
+        }
+    }
+
     /// `depth` is the number of tables and arrays around the value.
     init(from reader: inout ByteReader, depth: Int) throws(DecodeError) {
         guard reader.remainingElements > 0 else { throw .badValue("number of table values", Int64(reader.position)) }

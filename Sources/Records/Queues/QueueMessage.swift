@@ -7,8 +7,14 @@ import Bytes
 /// | value | body |
 /// | key | header `x-record-key` |
 /// | header `hf.amqp` | exchange and routing key, each with its length (u8), then the properties |
+/// | header `hf.history` | `MessageHistory`, if the broker has recorded one |
 package struct QueueMessage: Equatable, Sendable {
     package static let envelopeHeader = "hf.amqp"
+    package static let historyHeader = "hf.history"
+    /// Maximum size of the properties, in bytes. They must fit into one AMQP frame of 128 KiB.
+    package static let maximumPropertyBytes = (128 << 10) - 20
+    /// Maximum `RecordIterator.headerBytes` of a Kafka client's record. The rest is for the other properties.
+    package static let maximumHeaderBytes = maximumPropertyBytes - 64
     package static let keyHeader: ByteString = "x-record-key"
 
     /// Exchange and routing key of the publish, at most 255 bytes each.
@@ -38,8 +44,12 @@ package struct QueueMessage: Equatable, Sendable {
 
     /// Reads a record of the queue `queue`. Also returns the decoded properties.
     ///
-    /// Any Kafka producer can write the header `hf.amqp`. If it does not decode, it counts as an ordinary header.
-    package static func read(_ record: Record, of queue: ByteString) -> (QueueMessage, MessageProperties) {
+    /// A Kafka client may copy a record with its header `hf.amqp` (`isFromClient`). The message then keeps its
+    /// properties, but loses all that the broker checks at a publish: exchange, routing keys and `user-id`. If the
+    /// header does not decode, it counts as an ordinary one.
+    package static func read(
+        _ record: Record, of queue: ByteString, isFromClient: Bool = false
+    ) -> (QueueMessage, MessageProperties) {
         let body = record.value ?? .empty
         guard let envelope = record.headers.first(where: { $0.name == envelopeHeader })?.value else {
             return convert(record, of: queue)
@@ -48,9 +58,15 @@ package struct QueueMessage: Equatable, Sendable {
             var reader = ByteReader(envelope)
             let exchange = ByteString(try reader.bytes(Int(try reader.uint8())))
             let key = ByteString(try reader.bytes(Int(try reader.uint8())))
-            let properties = try reader.bytes(reader.remaining)
-            let message = QueueMessage(exchange: exchange, routingKey: key, properties: properties, body: body)
-            return (message, try MessageProperties(properties))
+            let bytes = try reader.bytes(reader.remaining)
+            var properties = try MessageProperties(bytes)
+            guard isFromClient else {
+                return (QueueMessage(exchange: exchange, routingKey: key, properties: bytes, body: body), properties)
+            }
+            properties.userID = nil
+            for name in ["CC", "BCC"] as [ByteString] { properties.headers?[name] = nil }
+            let message = QueueMessage(exchange: "", routingKey: queue, properties: properties.encode(), body: body)
+            return (message, properties)
         } catch {
             return convert(record, of: queue)
         }

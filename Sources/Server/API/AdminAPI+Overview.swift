@@ -59,6 +59,7 @@ extension AdminAPI {
         return [
             "source": source, "status": server.nodeDocument, "since": roleSince, "followers": server.followersDocument,
             "counts": counts, "traffic": server.traffic, "commits": commits(),
+            "queueAlarms": replica.desk?.alarmsDocument,
             "damaged": !replica.log.damagedRanges.isEmpty, "admin": "\(server.configuration.adminListen)",
             "expiryHeld": broker.hold != nil,
             "blockedTopics": lacksVoters ? broker.topicCount { replica.copiesBeyondMajority($0) > inTouch } : 0,

@@ -112,7 +112,8 @@ extension AdminAPI {
         } row: { [self] position in
             name(position).flatMap(replica.report(ofQueue:)).map(\.listing)
         } then: { [self] total, rows in
-            send(["total": total, "messages": messages, "queues": rows], answer)
+            let drops = replica.desk?.drops ?? [:]
+            send(["total": total, "messages": messages, "drops": drops.json, "queues": rows], answer)
         }
     }
 

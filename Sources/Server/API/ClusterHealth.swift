@@ -56,6 +56,14 @@ struct ClusterHealth {
                 "yellow", "expiry-held", nil, "The queues and messages of the restored backup do not expire.",
                 "When the consumers have read what they need, run 'holdfast queue resume-expiry'.")
         }
+        for alarm in best["queueAlarms"]?["first"]?.elements ?? [] {
+            raise("yellow", alarm["code"]?.text ?? "", nil, alarm["text"]?.text ?? "", alarm["advice"]?.text ?? "")
+        }
+        if let count = best["queueAlarms"]?["others"]?.int, count > 0 {
+            raise(
+                "yellow", "more-queues", nil, "\(count) more queues have an alarm.",
+                "Look for the member 'alarm' in 'holdfast queue list --json'.")
+        }
     }
 
     var document: Document { ["health": colour, "summary": summary, "alarms": alarms] }

@@ -19,7 +19,8 @@ struct MessageDocument {
         let maximumBytes = query.maximumBytes
         let all = headers
         let (message, properties) = amqp(all ?? [])
-        let visible = (all ?? []).filter { message == nil || $0.name != QueueMessage.envelopeHeader }
+        let own = message == nil ? [] : [QueueMessage.envelopeHeader, QueueMessage.historyHeader]
+        let visible = (all ?? []).filter { !own.contains($0.name) }
         let sequence = (Int64(batch.baseSequence) + record.offset - batch.baseOffset) & Int64(Int32.max)
         let producer: Document = ["id": batch.producerId, "epoch": batch.producerEpoch, "sequence": sequence]
         let envelope = message.map { message -> Document in
@@ -50,9 +51,8 @@ struct MessageDocument {
 
     /// The message is nil unless the record has a valid envelope.
     private func amqp(_ headers: [RecordHeader]) -> (QueueMessage?, MessageProperties) {
-        guard let envelope = headers.first(where: { $0.name == QueueMessage.envelopeHeader }) else {
-            return (nil, MessageProperties())
-        }
+        guard !batch.isFromClient, let envelope = headers.first(where: { $0.name == QueueMessage.envelopeHeader })
+        else { return (nil, MessageProperties()) }
         var whole = record
         whole.headers = [envelope]
         let (message, properties) = QueueMessage.read(whole, of: "")

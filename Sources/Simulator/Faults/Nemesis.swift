@@ -120,7 +120,8 @@ final class Nemesis {
             break
         case .partitionCleaned, .segmentsRewritten, .replacementRefused, .committedUnflushed, .rejoined,
             .acknowledgedByLeader, .leaderAckLost, .redelivered, .publishRefused, .publishReturned, .queueTransaction,
-            .queueReadByKafka, .queueWrittenByKafka, .deadRejected, .deadExpired, .deadMaxlen, .deadDeliveryLimit:
+            .queueReadByKafka, .queueWrittenByKafka, .deadRejected, .deadExpired, .deadMaxlen, .deadDeliveryLimit,
+            .deadDiverted, .budgetSpent:
             break
         }
     }

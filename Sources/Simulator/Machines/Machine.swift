@@ -124,9 +124,10 @@ package final class Machine {
     func serveQueues() { amqp = gateways.map { AMQPGateway($0, settings: AMQPSettings()) } }
 
     /// Completes an event: the node proposes the records that it has collected, and the gateways send their responses.
-    package func endTurn() {
+    @discardableResult package func endTurn() -> TurnWork {
         node?.endTurn()
         gateways?.endTurn()
+        return node?.renewBudget() ?? TurnWork()
     }
 
     /// Ends the process. With `losesPower`, writes without a sync may be lost; otherwise all writes stay.

@@ -13,6 +13,8 @@ package final class SimulatedCluster {
     /// Settings of the nodes that start from now on.
     package var settings: NodeSettings
     package private(set) var members: [Member] = []
+    /// Largest number of steps that the queues of a node have taken in one turn of `step`.
+    package var longestTurn = 0
     private let entropy: SeededEntropy
     private let cluster = ClusterID(high: 1, low: 2)
 
@@ -98,7 +100,9 @@ package final class SimulatedCluster {
     @discardableResult package func step() -> Bool {
         var isBusy = false
         for member in members where member.node != nil {
-            member.endTurn()
+            let work = member.endTurn()
+            longestTurn = max(longestTurn, work.steps)
+            if work.isCutShort { isBusy = true }
             if runSomeDiskWork(of: member) { isBusy = true }
         }
         return network.deliverNext() || isBusy

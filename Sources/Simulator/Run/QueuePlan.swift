@@ -7,9 +7,9 @@ struct QueueRules: Sendable {
     enum DeadLetters {
         /// The queue has no dead-letter exchange.
         case dropped
-        /// The exchange leads to the queue `QueuePlan.deadQueue`.
+        /// The exchange leads to the queue `QueuePlan.deadQueue`. Dead letters wait while that queue is missing.
         case routed
-        /// The exchange has no bindings, so dead letters go to `dlq.<name>`.
+        /// The exchange does not exist, so dead letters go to `dlq.<name>`.
         case unrouted
     }
 
@@ -31,8 +31,9 @@ struct QueueRules: Sendable {
     var arguments: FieldTable {
         var table: FieldTable = ["x-delivery-limit": .int32(Int32(deliveryLimit ?? -1))]
         if deadLetters != .dropped {
-            table["x-dead-letter-exchange"] = .text(deadLetters == .routed ? QueuePlan.deadExchange : "amq.match")
+            table["x-dead-letter-exchange"] = .text(deadLetters == .routed ? QueuePlan.deadExchange : "absent")
         }
+        if deadLetters == .routed { table["x-dead-letter-strategy"] = .text("at-least-once") }
         if let lifetimeMilliseconds { table["x-message-ttl"] = .int32(Int32(lifetimeMilliseconds)) }
         if let maximumLength { table["x-max-length"] = .int32(Int32(maximumLength)) }
         if let maximumBytes { table["x-max-length-bytes"] = .int32(Int32(maximumBytes)) }
@@ -81,6 +82,10 @@ struct QueuePlan: Sendable {
     var refusalPerMille: Int
     var hasKafkaReader: Bool
     var hasKafkaWriter: Bool
+    var hasHostileClients = false
+    /// Values for `NodeSettings.stepsPerTurn` and `maximumRoutingSteps`. Small ones make the desk stop often.
+    var stepsPerTurn = 0
+    var routingSteps = 0
     /// Fault that is aimed at queues. It makes up a third of the run's faults.
     var fault: FaultClass?
 
@@ -109,6 +114,9 @@ struct QueuePlan: Sendable {
             QueueRules(name: "passing", keepsAll: false), QueueRules(name: "own", keepsAll: false, isExclusive: true),
         ]
         queues[Queue.more.rawValue].hasSingleActiveConsumer = random.chance(perMille: 300)
+        hasHostileClients = random.chance(perMille: 350)
+        stepsPerTurn = random.pick([100, 1_000, 5_000, 100_000])
+        routingSteps = random.pick([1_000, 250_000])
     }
 
     private static func competed(_ name: String, _ random: inout SimulationRandom) -> QueueRules {
@@ -120,6 +128,7 @@ struct QueuePlan: Sendable {
         rules.lifetimeMilliseconds = random.pick([nil, nil, 50, 500, longLifetimeMilliseconds])
         if random.chance(perMille: 250) { rules.maximumLength = 1 + random.below(10) }
         if random.chance(perMille: 150) { rules.maximumBytes = 50 << random.below(8) }
+        if rules.deadLetters == .unrouted { (rules.maximumLength, rules.maximumBytes) = (nil, nil) }
         return rules
     }
 

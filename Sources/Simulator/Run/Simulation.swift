@@ -163,11 +163,21 @@ package final class Simulation {
 
     /// Call this after each event of a machine. Its node sends what it has collected, and the invariants are checked.
     func finishTurn(_ machine: Machine) {
-        machine.endTurn()
+        let work = machine.endTurn()
+        let budget = plan.settings.stepsPerTurn
+        if let wrong = MessageLedger.checkTurn(steps: work.steps, budget: budget) { fail(wrong) }
+        if work.isCutShort { takeAnotherTurn(machine) }
         if machine.disk.isWithoutPower { return crash(machine, .power) }
         if let fault = machine.node?.replica.fault { return processEnded(machine, fault) }
         if machine.node?.replica.removedAt != nil { leave(machine) }
         if let reason = observer.look(at: machine) { fail(reason) }
+    }
+
+    private func takeAnotherTurn(_ machine: Machine) {
+        coverage[.budgetSpent] += 1
+        after(100) { [unowned self, incarnation = machine.incarnation] in
+            if machine.isUp, !machine.isPaused, machine.incarnation == incarnation { self.finishTurn(machine) }
+        }
     }
 
     // MARK: Processes

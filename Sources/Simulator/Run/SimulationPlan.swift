@@ -55,6 +55,7 @@ package struct SimulationPlan: Sendable {
     private mutating func addQueues() {
         let queues = QueuePlan(seed: seed)
         self.queues = queues
+        (settings.stepsPerTurn, settings.maximumRoutingSteps) = (queues.stepsPerTurn, queues.routingSteps)
         if let fault = queues.fault { faults += Array(repeating: fault, count: 1 + faults.count / 2) }
         (groups, compaction, transactors) = (nil, nil, 0)
         (producers, consumers, maximumValueBytes) = (1, 0, 16)
@@ -199,7 +200,8 @@ extension FaultClass {
 
     package static let ofQueues: [FaultClass] = [
         .redelivered, .publishRefused, .publishReturned, .queueTransaction, .queueReadByKafka, .queueWrittenByKafka,
-        .deadRejected, .deadExpired, .deadMaxlen, .deadDeliveryLimit, .crashAtAnswer, .leaderFrozen,
+        .deadRejected, .deadExpired, .deadMaxlen, .deadDeliveryLimit, .crashAtAnswer, .leaderFrozen, .deadDiverted,
+        .budgetSpent,
     ]
 
     /// Changes of the members. A run with one of these has extra machines.

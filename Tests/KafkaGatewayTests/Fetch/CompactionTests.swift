@@ -224,10 +224,10 @@ struct CompactionTests {
             return RecordBatch.changing(plain, body: body, .zstd, recordCount: 1, maxTimestamp: 1)
         }
         let (small, large) = (try zeros(15), try zeros(17))
-        var keys = CompressedKeys()
+        var keys = RecordInspector()
         for _ in 0..<4 { #expect(keys.refusal(of: small, maximumBytes: 1 << 20) == nil) }
         #expect(try code(keys.refusal(of: small, maximumBytes: 1 << 20)) == .requestTimedOut)
-        keys = CompressedKeys()
+        keys = RecordInspector()
         #expect(try code(keys.refusal(of: large, maximumBytes: 1 << 20)) == .messageTooLarge)
         #expect(keys.refusal(of: large, maximumBytes: 50) == nil, "admission refuses it")
     }

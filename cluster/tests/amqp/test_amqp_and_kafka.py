@@ -67,7 +67,7 @@ def test_an_amqp_message_is_a_kafka_record(amqp, cluster, new_queue):
     assert kind == confluent_kafka.TIMESTAMP_LOG_APPEND_TIME and before - 1 <= milliseconds / 1000 <= after + 1
     assert amqp.ready(queue) == 2, "reading by Kafka removes nothing"
 
-    # A Kafka client that copies the record with its headers copies the whole message.
+    # A Kafka client that copies the record with its headers copies the properties, too.
     assert [name for name, _ in keyed.headers()] == ["hf.amqp"]
     copy = new_queue()
     write(producer(cluster), copy, keyed.value(), key=keyed.key(), headers=keyed.headers())
@@ -75,16 +75,26 @@ def test_an_amqp_message_is_a_kafka_record(amqp, cluster, new_queue):
 
 
 def test_headers_that_amqp_cannot_carry_do_not_block_a_queue(amqp, cluster, new_queue):
-    """The cases: a damaged hf.amqp, a name of more than 255 bytes, and more bytes than one frame holds."""
+    """The cases: a damaged hf.amqp, and a name of more than 255 bytes."""
     (queue, dead), writer = amqp.queue_with_dead_letters(), producer(cluster)
     leader_port(kafka_ports(cluster), queue)
-    cases = ([("hf.amqp", b"\1\xff")], [("hf.amqp", None)], [("n" * 300, b"v")], [("large", b"v" * 200_000)])
+    cases = ([("hf.amqp", b"\1\xff")], [("hf.amqp", None)], [("n" * 300, b"v")])
     for headers in cases:
         write(writer, queue, b"odd", headers=headers)
     consumer = Consumer(amqp, queue)
     assert bodies(consumer.wait(len(cases))) == [b"odd"] * len(cases)
     consumer.channel.basic_nack(0, multiple=True, requeue=False)
     assert bodies(Consumer(amqp, dead).wait(len(cases))) == [b"odd"] * len(cases)
+
+
+@pytest.mark.parametrize("codec", ("none", "zstd"))
+def test_a_record_whose_headers_exceed_a_frame_is_refused(amqp, cluster, new_queue, codec):
+    queue, errors = new_queue(), []
+    writer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "compression.type": codec})
+    leader_port(kafka_ports(cluster), queue)
+    writer.produce(queue, b"x", headers={"trace": bytes(200_000)}, on_delivery=lambda error, _: errors.append(error))
+    assert writer.flush(SECONDS) == 0
+    assert [error.name() for error in errors] == ["MSG_SIZE_TOO_LARGE"] and amqp.ready(queue) == 0
 
 
 def test_compressed_batches_are_delivered_record_by_record(amqp, cluster, new_queue):

@@ -372,8 +372,8 @@ def test_a_message_that_keeps_failing_is_a_dead_letter(amqp):
     assert deaths(amqp.take(dead)) == [(queue, "delivery_limit", 1)]
 
 
-def test_without_settings_such_a_message_moves_to_a_queue_of_its_own(amqp, cluster):
-    queue = amqp.queue()
+def test_in_a_quorum_queue_such_a_message_moves_to_a_queue_of_its_own(amqp, cluster):
+    queue = amqp.queue(queue_type="quorum")
     amqp.publish(queue, b"poison")
     assert fail_until_gone(amqp, queue, f"dlq.{queue}") == list(range(21))
     assert deaths(amqp.take(f"dlq.{queue}")) == [(queue, "delivery_limit", 1)]

@@ -96,6 +96,39 @@ def test_dead_letters_are_moved_back(amqp, tool):
     assert bodies(amqp.drain(dead)) == [b"orphan"]
 
 
+@pytest.mark.slow
+def test_drops_are_counted_by_reason_and_logged(amqp, cluster, tool):
+    name = amqp.queue(max_length=1)
+    amqp.publish(name, b"1", b"2", b"3")
+    amqp.channel.basic_reject(amqp.take(name).tag, requeue=False)
+    amqp.channel.basic_publish("", amqp.name(), b"for nobody")
+    assert tool("queue", "describe", name, "--json")["drops"] == {"rejected": 1, "maxlen": 2}
+    assert "3 (rejected 1, maxlen 2)" in tool("queue", "describe", name)
+    page = cluster.leader().get("/metrics")[1].decode()
+    assert f'holdfast_queue_drops_total{{vhost="/",queue="{name}",reason="maxlen"}} 2' in page
+    assert re.search(r'holdfast_queues_drops_total{reason="unroutable"} [1-9]', page)
+    assert re.search("messages dropped.* reason=", wait_until(
+        lambda: "messages dropped" in (log := cluster.leader().log.read_text()) and log, SECONDS, "the log line"))
+
+
+@pytest.mark.slow
+def test_a_message_that_keeps_failing_raises_an_alarm(amqp, cluster, tool):
+    def alarms():
+        overview = json.loads(cluster.leader().get("/api/v1/overview")[1])
+        return [alarm["code"] for alarm in overview["alarms"] if name in alarm["text"]]
+
+    name = amqp.queue()
+    amqp.publish(name, b"poison")
+    for _ in range(21):
+        amqp.channel.basic_reject(amqp.take(name).tag, requeue=True)
+    held = amqp.take(name)
+    assert "ALARM: This queue has a message at offset 0" in tool("queue", "describe", name)
+    assert f"ALARM {name}:" in tool("queue", "list") and f"ALARM: Queue '{name}'" in tool("status")
+    assert wait_until(alarms, SECONDS, "the alarm") == ["message-keeps-failing"]
+    amqp.channel.basic_ack(held.tag)
+    wait_until(lambda: not alarms(), SECONDS, "the end of the alarm")
+
+
 def test_odd_names_are_listed_in_pages(amqp_port, cluster, tool):
     names = ["a b&c=d", 'quote"\\', "é/%41", "escape\x1b[2J"]
     node = follower(cluster)

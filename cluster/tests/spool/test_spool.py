@@ -462,10 +462,10 @@ def test_amqp_messages_are_routed_by_the_cluster(cluster, amqp, spool):
             end()
         with refused(403, "connect to the cluster for consumers"):
             client.get(own)
-    # A Kafka client forges a message whose headers fit into no frame.
+    # A Kafka client cannot forge a message whose headers fit into no frame.
     writer = Writer(one)
     writer.send("holdfast.spool.outbox", b"forged", b"publish", headers={"large": bytes(200_000)})
-    writer.flush()
+    assert writer.client.flush(SECONDS) == 0 and [error.name() for error in writer.errors] == ["MSG_SIZE_TOO_LARGE"]
     one.options[-1] = amqp_addresses(cluster)
     restart(one)
     one.wait_empty()
@@ -474,8 +474,8 @@ def test_amqp_messages_are_routed_by_the_cluster(cluster, amqp, spool):
     assert (first.method.exchange, first.method.routing_key) == (exchange, "red.one")
     assert bodies(amqp.drain(hidden)) == [b"1"] and bodies(amqp.drain(own)) == [b"1", b"2"]
     reasons = [(message.key(), dict(message.headers())["hf.spool.reason"].decode()) for message in read(one, DEAD)]
-    assert [key for key, _ in reasons] == [b"publish", b"method", b"mandatory", b"publish"]
-    for (_, reason), words in zip(reasons, ("no exchange 'missing'", "inequivalent arg", "no queue", "an AMQP client")):
+    assert [key for key, _ in reasons] == [b"publish", b"method", b"mandatory"]
+    for (_, reason), words in zip(reasons, ("no exchange 'missing'", "inequivalent arg", "reaches no queue")):
         assert words in reason
 
 

@@ -25,10 +25,12 @@ FOUND = re.compile(r"seed (\d+)(?:: FAILED|\s+of the simulation)")
 IN_LINK_GRAPHS = {"no-pre-vote", "no-check-quorum"}
 # These defects show only in runs with queues.
 IN_QUEUES = {
-    "acks-and-dead-letters", "closes-before-acks", "confirms-by-channel-number", "confirms-too-many", "drops-unsettled",
-    "expires-by-own-clock", "forgets-expiry", "forgets-handed-out", "gives-when-deposed", "hands-out-uncommitted",
-    "keeps-settled", "moves-in-two-entries", "relays-out-of-order", "routes-before-binding", "settles-on-delivery",
+    "acks-and-dead-letters", "closes-before-acks", "confirms-by-channel-number", "confirms-too-many",
+    "drops-failed-as-cycle", "drops-unsettled", "expires-by-own-clock", "forgets-expiry", "forgets-handed-out",
+    "gives-when-deposed", "hands-out-uncommitted", "ignores-budget", "keeps-settled", "moves-in-two-entries",
+    "relays-out-of-order", "routes-before-binding", "routes-to-deleted-queue", "settles-on-delivery",
     "settles-unrouted", "shows-open-transaction", "snapshot-forgets-settled", "splits-publish", "stamps-by-own-clock",
+    "trusts-kafka-headers", "trusts-old-deaths",
 }
 # These defects show only in runs with a spool.
 IN_SPOOL = {"spool-forgets-returns", "spool-ignores-progress"}

@@ -15,8 +15,10 @@ class AMQPClient {
     private(set) var isOpen = false
     private var isStopped = false
     private var socket: ClientSocket?
-    private var splitter = FrameSplitter(maximumFrame: AMQPFrame.minimumLimit)
-    private var writer = FrameWriter(maximumFrame: AMQPFrame.minimumLimit)
+    /// Size of frames that the client agrees on, in bytes. A larger frame is a violation.
+    private let maximumFrame: Int
+    private var splitter: FrameSplitter
+    private var writer: FrameWriter
     /// Handlers of the replies that are due, in order.
     private var calls: [(AMQPMethod) -> Void] = []
     private var replies = 0
@@ -25,7 +27,9 @@ class AMQPClient {
     /// Time after which the client gives up a connection that does not answer, in microseconds.
     private let timeout: UInt64
 
-    init(name: String, queues: SimulatedQueues, random: SimulationRandom) {
+    init(name: String, queues: SimulatedQueues, random: SimulationRandom, maximumFrame: Int = AMQPFrame.minimumLimit) {
+        self.maximumFrame = maximumFrame
+        (splitter, writer) = (FrameSplitter(maximumFrame: maximumFrame), FrameWriter(maximumFrame: maximumFrame))
         self.name = name
         self.queues = queues
         self.random = random
@@ -72,7 +76,7 @@ class AMQPClient {
                 properties: ["capabilities": .table(["consumer_cancel_notify": .bool(true)])], mechanism: "PLAIN",
                 response: "\0guest\0guest", locale: "en_US")
             self.call(login, on: 0) { [unowned self] _ in
-                let limit = UInt32(AMQPFrame.minimumLimit)
+                let limit = UInt32(self.maximumFrame)
                 self.send(.connectionTuneOk(channelMax: 1, frameMax: limit, heartbeat: 0), on: 0)
                 self.call(.connectionOpen(host: "/"), on: 0)
                 self.openChannel()
@@ -96,8 +100,7 @@ class AMQPClient {
     private func disconnected() {
         simulation.note(name, "disconnected", "connection \(socket?.number ?? 0)")
         (socket, isOpen, calls, content) = (nil, false, [], nil)
-        splitter = FrameSplitter(maximumFrame: AMQPFrame.minimumLimit)
-        writer = FrameWriter(maximumFrame: AMQPFrame.minimumLimit)
+        (splitter, writer) = (FrameSplitter(maximumFrame: maximumFrame), FrameWriter(maximumFrame: maximumFrame))
         simulation.after(random.between(5_000...150_000)) { [unowned self] in self.connect() }
     }
 
@@ -145,6 +148,11 @@ class AMQPClient {
 
     func send(_ method: AMQPMethod, on number: UInt16 = 1) { writer.method(method, channel: number) }
 
+    /// Sends the content of a `basic.publish`.
+    func send(_ properties: MessageProperties, body: ByteSlice) {
+        writer.content(properties: properties.encode(), body: body, channel: 1)
+    }
+
     func call(_ method: AMQPMethod, on number: UInt16 = 1, then: @escaping (AMQPMethod) -> Void = { _ in }) {
         send(method, on: number)
         expect(then)
@@ -168,7 +176,7 @@ class AMQPClient {
         properties.priority = QueueHistory.priority(of: message)
         properties.expiration = expirationMilliseconds.map { ByteString("\($0)") }
         send(.publish(exchange: exchange, key: key, isMandatory: true))
-        writer.content(properties: properties.encode(), body: queues.body(of: message), channel: 1)
+        send(properties, body: queues.body(of: message))
         return message
     }
 

@@ -15,7 +15,7 @@ final class QueueDeclarer: AMQPClient {
         }
         declareDeadQueue { [unowned self] _ in
             self.stop()
-            self.queues.open()
+            self.queues.onDeclared()
         }
     }
 }

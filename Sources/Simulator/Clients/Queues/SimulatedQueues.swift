@@ -14,7 +14,9 @@ final class SimulatedQueues {
     let plan: QueuePlan
     let history: QueueHistory
     private var random: SimulationRandom
-    private var declarer: QueueDeclarer?
+    private var declarers: [QueueDeclarer] = []
+    private var isDeclaring = false
+    private var hostile: HostileWorkload?
     private var publishers: [QueuePublisher] = []
     private var receivers: [QueueReceiver] = []
     private var reader: QueueTopicReader?
@@ -31,12 +33,21 @@ final class SimulatedQueues {
     }
 
     func begin() {
-        declarer = QueueDeclarer(name: "declarer", queues: self, random: random.fork())
-        declarer?.connect()
+        declare()
+        if plan.hasHostileClients { hostile = HostileWorkload(queues: self, random: random.fork()) }
+        hostile?.begin()
     }
 
-    /// Starts the clients. Called when the queues exist.
-    func open() {
+    private func declare() {
+        isDeclaring = true
+        declarers.append(QueueDeclarer(name: "declarer", queues: self, random: random.fork()))
+        declarers.last?.connect()
+    }
+
+    /// Called when the queues exist. The first time, it starts the clients.
+    func onDeclared() {
+        isDeclaring = false
+        guard declarers.count == 1 else { return }
         for (number, style) in plan.publishers.enumerated() {
             publishers.append(
                 QueuePublisher(name: "\(style) publisher \(number)", queues: self, random: random.fork(), style: style))
@@ -86,6 +97,7 @@ final class SimulatedQueues {
     /// Stops all clients, except one that holds a message.
     func close() {
         isClosing = true
+        hostile?.stop()
         for publisher in publishers { publisher.stop() }
         for receiver in receivers where receiver.style != .holder { receiver.stop() }
     }
@@ -96,7 +108,9 @@ final class SimulatedQueues {
         if !holders.isEmpty { fillLog() }
         guard wait(for: { self.backlog(unacked: holders.count) ?? self.waste(held: holders.count) }) else { return }
         for holder in holders { holder.stop() }
-        guard wait(for: { self.backlog(unacked: 0) ?? self.history.audit() }) else { return }
+        guard wait(for: { self.backlog(unacked: 0) ?? self.history.audit() ?? self.hostile?.ledger.audit() })
+        else { return }
+        hostile?.stop()
         for receiver in receivers where receiver.style == .collector { receiver.stop() }
     }
 
@@ -134,6 +148,12 @@ final class SimulatedQueues {
                 continue
             }
             wrong = "Q4: \(report.ready) ready and \(report.unacked) unacked messages stay in queue \(name)"
+            if name.description.split(separator: ".").contains("hostile") {
+                hostile?.collect(name.description)
+                continue
+            }
+            // Dead letters wait if a client has deleted their queue, and was stopped before it made a new one.
+            if report.deadLettersWaiting > 0, !isDeclaring { declare() }
             let isServed = receivers.contains { $0.style == .collector && $0.queue == name }
             if !isServed, name != ByteString(plan[.wait].name) { addReceiver(.collector, of: name.description) }
         }

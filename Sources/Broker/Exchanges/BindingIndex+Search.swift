@@ -1,0 +1,108 @@
+import Bytes
+import Records
+
+/// Destinations that a search has found, and its cost in steps. A step is about a tenth of a microsecond.
+struct BindingSearch {
+    /// Cost of a binary search.
+    static let lookUpSteps = 8
+
+    var found: [Binding.Destination] = []
+    var steps = 0
+    let maximumSteps: Int
+
+    /// Whether the search was too costly. `found` is then incomplete.
+    var isGivenUp: Bool { steps > maximumSteps }
+}
+
+/// Finds the bindings that match a message. The cost grows with the number of matches, not with that of all bindings.
+extension BindingIndex {
+    func findAll(from source: Endpoint, _ search: inout BindingSearch) {
+        collect(from: bySource.lowerBound { $0.source < source }, &search) { $0.source == source }
+    }
+
+    func find(key: ByteString, from source: Endpoint, _ search: inout BindingSearch) {
+        collect(from: place(ofKey: key, from: source), &search) { $0.source == source && $0.binding.key == key }
+    }
+
+    private func place(ofKey key: ByteString, from source: Endpoint) -> ChunkedArray<Entry>.Index {
+        bySource.lowerBound { $0.source != source ? $0.source < source : $0.binding.key < key }
+    }
+
+    private func collect(
+        from start: ChunkedArray<Entry>.Index, _ search: inout BindingSearch, while isMeant: (Entry) -> Bool
+    ) {
+        search.steps += BindingSearch.lookUpSteps
+        var place = start
+        while !search.isGivenUp, let entry = bySource.element(at: place), isMeant(entry) {
+            search.steps += 1
+            if isLive(entry) { search.found.append(entry.binding.destination) }
+            place = bySource.index(after: place)
+        }
+    }
+
+    /// Rule of a topic exchange: "*" stands for one word of the routing key, and "#" for any number of words.
+    ///
+    /// The sorted patterns serve as a trie. Each prefix of a pattern is visited once, with all numbers of words that it
+    /// can stand for. So patterns with many "#" do not take exponential time.
+    func find(topic key: ByteString, from source: Endpoint, _ search: inout BindingSearch) {
+        let dot = UInt8(ascii: ".")
+        let words = key.isEmpty ? [] : key.bytes.split(separator: dot, omittingEmptySubsequences: false)
+        if words.isEmpty { find(key: key, from: source, &search) }
+        var waiting: [(prefix: [UInt8], counts: [Int])] = [([], [0])]
+        while !search.isGivenUp, let (prefix, counts) = waiting.popLast() {
+            search.steps += counts.count * (1 + counts.count / 16)
+            for (word, reached) in Self.continuations(of: counts, in: words) {
+                var pattern = ByteString(prefix + word)
+                // The empty pattern has no words, so it is not a pattern of one empty word.
+                if reached.last == words.count, !pattern.isEmpty { find(key: pattern, from: source, &search) }
+                pattern.bytes.append(dot)
+                search.steps += BindingSearch.lookUpSteps
+                guard let next = bySource.element(at: place(ofKey: pattern, from: source)), next.source == source,
+                    next.binding.key.hasPrefix(pattern)
+                else { continue }
+                waiting.append((pattern.bytes, reached))
+            }
+        }
+    }
+
+    /// Words with which a pattern can go on, if it has matched one of `counts` words so far. Each comes with the new
+    /// counts. All lists of counts are ascending.
+    private static func continuations(
+        of counts: [Int], in words: [ArraySlice<UInt8>]
+    ) -> [(word: ArraySlice<UInt8>, counts: [Int])] {
+        let open = counts.filter { $0 < words.count }
+        var result: [(word: ArraySlice<UInt8>, counts: [Int])] = [([UInt8(ascii: "#")], Array(counts[0]...words.count))]
+        if open.isEmpty { return result }
+        result.append(([UInt8(ascii: "*")], open.map { $0 + 1 }))
+        for count in open {
+            guard let place = result.firstIndex(where: { $0.word == words[count] }) else {
+                result.append((words[count], [count + 1]))
+                continue
+            }
+            // "#" and "*" in a routing key are matched by the first two results already.
+            if place > 1 { result[place].counts.append(count + 1) }
+        }
+        return result
+    }
+
+    /// Rule of a headers exchange. The message's hashes and those of the index are both sorted, so each list skips
+    /// ahead in the other. Only bindings with a common hash are decoded and tried.
+    func find(headers: MessageHeaders, from source: Endpoint, _ search: inout BindingSearch) {
+        var tried: Set<UInt64> = []
+        var place = place(ofHash: HeadersRule.always, from: source)
+        while !search.isGivenUp, let (hash, entry) = byHeader.element(at: place), entry.source == source {
+            search.steps += BindingSearch.lookUpSteps
+            let next = headers.hashes.lowerBound { $0 < hash }
+            guard next < headers.hashes.count else { return }
+            guard headers.hashes[next] == hash else {
+                place = self.place(ofHash: headers.hashes[next], from: source)
+                continue
+            }
+            place = byHeader.index(after: place)
+            guard isLive(entry), entry.anchors.count == 1 || tried.insert(entry.number).inserted else { continue }
+            let rule = HeadersRule(entry.binding.arguments)
+            search.steps += 3 * rule.conditions.count + entry.binding.packed.byteCount / 8
+            if rule.matches(headers) { search.found.append(entry.binding.destination) }
+        }
+    }
+}

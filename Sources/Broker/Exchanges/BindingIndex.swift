@@ -1,0 +1,238 @@
+import Bytes
+import Records
+
+/// Bindings, sorted by their exchanges and by their destinations. A change takes logarithmic time.
+///
+/// The removal of a queue or an exchange ends its bindings at once, however many they are. `sweep` frees their memory
+/// in steps. Nodes may differ in how far they have swept, and no answer depends on that.
+package struct BindingIndex: Sendable {
+    /// Identifies a queue by its `QueueID`, or an exchange by a number from `firstExchange` on. Nodes may differ in the
+    /// numbers of exchanges. No number is used twice.
+    typealias Endpoint = UInt64
+
+    final class Entry: Sendable {
+        let source: Endpoint
+        let target: Endpoint
+        let exchange: QueueName
+        let isAutoDelete: Bool
+        let binding: Binding
+        /// Hashes under which `byHeader` has the entry.
+        let anchors: [UInt64]
+        /// Order in which the entries were made.
+        let number: UInt64
+        let payer: ByteString
+
+        init(
+            _ exchange: ExchangeDeclaration, _ binding: Binding, from source: Endpoint, to target: Endpoint,
+            anchors: [UInt64], number: UInt64, payer: ByteString
+        ) {
+            (self.source, self.target, self.binding) = (source, target, binding)
+            (self.exchange, isAutoDelete) = (exchange.name, exchange.isAutoDelete)
+            (self.anchors, self.number, self.payer) = (anchors, number, payer)
+        }
+    }
+
+    private static let firstExchange: Endpoint = 1 << 62
+    /// Maximum number of hashes for one binding. Every message tries a binding with "any" and more conditions.
+    private static let maximumAnchors = 8
+
+    /// Sorted by source, key, target and arguments.
+    private(set) var bySource = ChunkedArray<Entry>()
+    /// Sorted by target, source and number.
+    private var byTarget = ChunkedArray<Entry>()
+    /// Bindings of headers exchanges, sorted by source, hash and number. A message that matches a binding meets a
+    /// condition with one of the binding's hashes.
+    private(set) var byHeader = ChunkedArray<(hash: UInt64, entry: Entry)>()
+    private(set) var endpointOfExchange: [QueueName: Endpoint] = [:]
+    private var lastNumber: UInt64 = 0
+    /// Removed queues and exchanges that still have entries, as a set and in the order of their removal.
+    private var removedEndpoints: Set<Endpoint> = []
+    private var unswept = Deque<Endpoint>()
+    /// Memory of the bindings, by the user who pays for it.
+    package internal(set) var usage = SharedUsage<ByteString>()
+
+    /// Number of bindings, with those that are not swept yet.
+    package var count: Int { bySource.count }
+    package var needsSweep: Bool { !unswept.isEmpty }
+
+    func isLive(_ entry: Entry) -> Bool {
+        unswept.isEmpty || !removedEndpoints.contains(entry.source) && !removedEndpoints.contains(entry.target)
+    }
+
+    // MARK: Reading
+
+    package func contains(_ binding: Binding, from exchange: QueueName) -> Bool { find(binding, from: exchange) != nil }
+
+    package func hasBindings(from exchange: QueueName) -> Bool { entries(from: exchange).contains(where: isLive) }
+
+    /// All bindings of an exchange, sorted. The order is the same on all nodes.
+    func bindings(from exchange: QueueName) -> [Binding] {
+        entries(from: exchange).filter(isLive).map(\.binding).sorted()
+    }
+
+    /// Some bindings with their exchanges, and the number of all that were asked for.
+    package typealias Page = (rows: [(exchange: QueueName, binding: Binding)], total: Int)
+
+    /// `rows` are the positions of the bindings that are wanted. Their order stays the same from page to page.
+    package func bindings(from exchange: QueueName, rows: Range<Int>) -> Page { page(entries(from: exchange), rows) }
+    package func bindings(to queue: QueueID, rows: Range<Int>) -> Page { page(entries(to: queue), rows) }
+
+    private func page(_ entries: Slice<ChunkedArray<Entry>>, _ rows: Range<Int>) -> Page {
+        var page: Page = ([], 0)
+        for entry in entries where isLive(entry) {
+            if rows.contains(page.total) { page.rows.append((entry.exchange, entry.binding)) }
+            page.total += 1
+        }
+        return page
+    }
+
+    /// Auto-delete exchanges that have a binding to `destination`, in the virtual host of `name`. They are sorted.
+    package func autoDeleteSources(of destination: Binding.Destination, near name: QueueName) -> [QueueName] {
+        guard let target = endpoint(of: destination, near: name) else { return [] }
+        var (names, last) = ([QueueName](), Endpoint(0))
+        for entry in entries(to: target) where entry.isAutoDelete && entry.source != last && isLive(entry) {
+            names.append(entry.exchange)
+            last = entry.source
+        }
+        return names.sorted()
+    }
+
+    private func entries(from exchange: QueueName) -> Slice<ChunkedArray<Entry>> {
+        entries(from: endpointOfExchange[exchange] ?? .max)
+    }
+
+    func entries(from source: Endpoint) -> Slice<ChunkedArray<Entry>> {
+        bySource[bySource.lowerBound { $0.source < source }..<bySource.lowerBound { $0.source <= source }]
+    }
+
+    private func entries(to target: Endpoint) -> Slice<ChunkedArray<Entry>> {
+        byTarget[byTarget.lowerBound { $0.target < target }..<byTarget.lowerBound { $0.target <= target }]
+    }
+
+    private func endpoint(of destination: Binding.Destination, near name: QueueName) -> Endpoint? {
+        switch destination {
+        case .queue(let id): id
+        case .exchange(let exchange): endpointOfExchange[name.sibling(exchange)]
+        }
+    }
+
+    private func find(_ binding: Binding, from exchange: QueueName) -> Entry? {
+        guard let source = endpointOfExchange[exchange], let target = endpoint(of: binding.destination, near: exchange),
+            let entry = bySource.element(at: place(of: binding, from: source, to: target)),
+            entry.source == source, entry.target == target, entry.binding == binding, isLive(entry)
+        else { return nil }
+        return entry
+    }
+
+    private func place(of binding: Binding, from source: Endpoint, to target: Endpoint) -> ChunkedArray<Entry>.Index {
+        bySource.lowerBound { entry in
+            if entry.source != source { return entry.source < source }
+            let order = entry.binding.key.compare(binding.key)
+            if order != 0 { return order < 0 }
+            return entry.target != target ? entry.target < target : entry.binding.packed < binding.packed
+        }
+    }
+
+    private func placeByTarget(of entry: Entry) -> ChunkedArray<Entry>.Index {
+        byTarget.lowerBound { ($0.target, $0.source, $0.number) < (entry.target, entry.source, entry.number) }
+    }
+
+    func place(
+        ofHash hash: UInt64, from source: Endpoint, number: UInt64 = 0
+    ) -> ChunkedArray<(hash: UInt64, entry: Entry)>.Index {
+        byHeader.lowerBound { ($0.entry.source, $0.hash, $0.entry.number) < (source, hash, number) }
+    }
+
+    // MARK: Changing
+
+    /// Does nothing if the exchange has this binding already.
+    mutating func insert(_ binding: Binding, from exchange: ExchangeDeclaration, payer: ByteString) {
+        if contains(binding, from: exchange.name) { return }
+        let source = register(exchange.name)
+        let target =
+            switch binding.destination {
+            case .queue(let id): id
+            case .exchange(let name): register(exchange.name.sibling(name))
+            }
+        let anchors = exchange.type == .headers ? anchors(for: HeadersRule(binding.arguments), from: source) : []
+        lastNumber += 1
+        let entry = Entry(
+            exchange, binding, from: source, to: target, anchors: anchors, number: lastNumber, payer: payer)
+        bySource.insert(entry, at: place(of: binding, from: source, to: target))
+        byTarget.insert(entry, at: placeByTarget(of: entry))
+        for hash in anchors {
+            byHeader.insert((hash, entry), at: place(ofHash: hash, from: source, number: lastNumber))
+        }
+        usage.add(binding.memoryBytes, to: payer)
+    }
+
+    private mutating func register(_ exchange: QueueName) -> Endpoint {
+        if let known = endpointOfExchange[exchange] { return known }
+        lastNumber += 1
+        endpointOfExchange[exchange] = Self.firstExchange + lastNumber
+        return Self.firstExchange + lastNumber
+    }
+
+    /// A binding with "all" needs only one of its conditions in the index. It gets one that few other bindings have.
+    private func anchors(for rule: HeadersRule, from source: Endpoint) -> [UInt64] {
+        let hashes = rule.conditions.prefix(Self.maximumAnchors).map { HeadersRule.hash($0.name, $0.value) }
+        guard rule.needsAll else { return rule.conditions.count > hashes.count ? [HeadersRule.always] : hashes }
+        let crowds = hashes.map { hash in
+            byHeader[place(ofHash: hash, from: source)...].prefix(16).count {
+                $0.hash == hash && $0.entry.source == source
+            }
+        }
+        return [zip(crowds, hashes).min { $0.0 < $1.0 }?.1 ?? HeadersRule.always]
+    }
+
+    /// Returns false if there is no such binding.
+    @discardableResult mutating func remove(_ binding: Binding, from exchange: QueueName) -> Bool {
+        guard let entry = find(binding, from: exchange) else { return false }
+        remove(entry)
+        return true
+    }
+
+    private mutating func remove(_ entry: Entry) {
+        bySource.remove(at: place(of: entry.binding, from: entry.source, to: entry.target))
+        byTarget.remove(at: placeByTarget(of: entry))
+        for hash in entry.anchors { byHeader.remove(at: place(ofHash: hash, from: entry.source, number: entry.number)) }
+        usage.add(-entry.binding.memoryBytes, to: entry.payer)
+    }
+
+    /// Ends all bindings from and to an exchange.
+    mutating func remove(exchange: QueueName) {
+        if let endpoint = endpointOfExchange.removeValue(forKey: exchange) { remove(endpoint: endpoint) }
+    }
+
+    /// Ends all bindings to a queue.
+    mutating func remove(queue: QueueID) { remove(endpoint: queue) }
+
+    private mutating func remove(endpoint: Endpoint) {
+        guard firstEntry(of: endpoint) != nil, removedEndpoints.insert(endpoint).inserted else { return }
+        unswept.append(endpoint)
+    }
+
+    private func firstEntry(of endpoint: Endpoint) -> Entry? {
+        if let entry = byTarget.element(at: byTarget.lowerBound { $0.target < endpoint }), entry.target == endpoint {
+            return entry
+        }
+        guard endpoint >= Self.firstExchange else { return nil }
+        return bySource.element(at: bySource.lowerBound { $0.source < endpoint }).flatMap {
+            $0.source == endpoint ? $0 : nil
+        }
+    }
+
+    /// Frees about `limit` bindings of removed queues and exchanges. Each takes a few microseconds.
+    mutating func sweep(limit: Int) {
+        var left = limit
+        while left > 0, let endpoint = unswept.first {
+            guard let entry = firstEntry(of: endpoint) else {
+                removedEndpoints.remove(unswept.removeFirst())
+                left -= 1
+                continue
+            }
+            remove(entry)
+            left -= 1 + entry.anchors.count / 2
+        }
+    }
+}

@@ -1,0 +1,62 @@
+import Bytes
+import Records
+
+/// The arguments of a binding as a headers exchange reads them. Arguments that begin with "x-" count only with
+/// "all-with-x" and "any-with-x". An argument without a value asks only for the presence of the header.
+struct HeadersRule {
+    static let matchArgument: ByteString = "x-match"
+    /// Hash under which a binding is filed if every message must try it.
+    static let always: UInt64 = 0
+
+    let needsAll: Bool
+    let conditions: [FieldTable.Field]
+
+    init(_ arguments: FieldTable) {
+        let mode = arguments[Self.matchArgument]?.text ?? "all"
+        let countsExtensions = mode.count > 3
+        needsAll = mode.hasPrefix("all")
+        conditions = arguments.fields.filter {
+            $0.name != Self.matchArgument && (countsExtensions || !$0.name.hasPrefix("x-"))
+        }
+    }
+
+    func matches(_ headers: MessageHeaders) -> Bool {
+        for field in conditions {
+            let value = headers.valueOfName[field.name]
+            let isMet = value.map { field.value == .void || $0.isEquivalent(to: field.value) } ?? false
+            if isMet != needsAll { return isMet }
+        }
+        return needsAll
+    }
+
+    /// Hash of a condition (FNV-1a). Equivalent values have the same hash. Different ones may have it, too.
+    static func hash(_ name: ByteString, _ value: FieldValue) -> UInt64 {
+        var hash: UInt64 = 0xcbf2_9ce4_8422_2325
+        func add(_ word: UInt64) { hash = (hash ^ word) &* 0x100_0000_01b3 }
+        for byte in name.bytes { add(UInt64(byte)) }
+        switch value {
+        case .void: add(256)
+        case .bool(let flag): add(flag ? 257 : 258)
+        case .text(let text), .bytes(let text): for byte in text.bytes.prefix(256) { add(UInt64(byte) + 512) }
+        default: add(UInt64(bitPattern: value.integer ?? -1))
+        }
+        return hash
+    }
+}
+
+/// The headers of one message, prepared for all headers exchanges on its way.
+struct MessageHeaders {
+    /// The first value of each name.
+    private(set) var valueOfName: [ByteString: FieldValue] = [:]
+    /// Hashes of all conditions that the message meets, sorted.
+    private(set) var hashes = [HeadersRule.always]
+
+    init(_ table: FieldTable?) {
+        for field in table?.fields ?? [] where valueOfName[field.name] == nil {
+            valueOfName[field.name] = field.value
+            hashes.append(HeadersRule.hash(field.name, .void))
+            hashes.append(HeadersRule.hash(field.name, field.value))
+        }
+        hashes.sort()
+    }
+}

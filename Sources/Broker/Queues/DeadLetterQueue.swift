@@ -1,0 +1,80 @@
+import Bytes
+import Records
+
+/// The queue `dlq.<queue>`, which the leader makes for dead letters that have no other place. If a Kafka topic or an
+/// exclusive queue has that name, the next ones are `dlq2.<queue>`, `dlq3.<queue>` and so on.
+package enum DeadLetterQueue {
+    package static let attempts = 1...99
+    /// Argument with the name of the source, if that name is too long to be a part of the queue's own.
+    private static let sourceArgument: ByteString = "x-dlq-source"
+    private static let marker = Array("dlq".utf8)
+
+    /// Declaration for the dead letters of `source`. It has the same owner.
+    package static func declaration(for source: QueueDeclaration, attempt: Int) -> QueueDeclaration {
+        var name = marker + (attempt == 1 ? "." : "\(attempt).").utf8 + source.name.name.bytes
+        var arguments = FieldTable()
+        if name.count > 255 {
+            var digest = StateDigest()
+            digest.add(ByteSlice(name))
+            let ending = Array(".\(String(digest.value, radix: 16))".utf8)
+            name = name.prefix(255 - ending.count) + ending
+            arguments[sourceArgument] = .text(source.name.name)
+        }
+        return QueueDeclaration(
+            name: source.name.sibling(ByteString(name)), isDurable: true, isAutoDelete: false, arguments: arguments,
+            owner: source.owner)
+    }
+
+    /// Splits a topic name of this form. `markerEnd` is the length of the name up to the end of "dlq.", in bytes.
+    fileprivate static func parse(_ topic: String) -> (source: String, markerEnd: Int)? {
+        let bytes = topic.utf8
+        let start = bytes.firstIndex(of: UInt8(ascii: "/")).map(bytes.index(after:)) ?? bytes.startIndex
+        guard bytes[start...].starts(with: marker) else { return nil }
+        let rest = bytes[start...].dropFirst(marker.count).drop { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
+        guard rest.first == UInt8(ascii: "."), rest.count > 1 else { return nil }
+        let source = Array(bytes[..<start]) + rest.dropFirst()
+        return (String(decoding: source, as: UTF8.self), bytes.count - rest.count + 1)
+    }
+
+    fileprivate static func namedSource(of queue: QueueDeclaration) -> String? {
+        guard queue.name.name.count == 255, let name = queue.arguments[sourceArgument]?.text,
+            name.count <= 255
+        else { return nil }
+        return queue.name.sibling(name).topicName
+    }
+}
+
+extension Broker {
+    package func mayBeDeadLetterQueue(_ topic: String) -> Bool {
+        topic.utf8.count <= QueueName.maximumTopicLength && DeadLetterQueue.parse(topic) != nil
+    }
+
+    /// The queue whose access rules protect `topic`, if that is a `DeadLetterQueue` or may become one.
+    private func deadLetterSource(of topic: String) -> (source: String, markerEnd: Int)? {
+        guard topic.utf8.count <= QueueName.maximumTopicLength, let parsed = DeadLetterQueue.parse(topic) else {
+            return nil
+        }
+        // Kafka applications use such names, too. Their topics have only their own rules.
+        guard let number = topicNumber(named: topic) else {
+            return topicNumber(named: parsed.source).flatMap(isQueue) == false ? nil : parsed
+        }
+        guard let declaration = queue(ofTopic: number)?.declaration else { return nil }
+        return (DeadLetterQueue.namedSource(of: declaration) ?? parsed.source, parsed.markerEnd)
+    }
+
+    /// The access rules for a resource. A `DeadLetterQueue` also has the rules of its source. A rule for a prefix
+    /// shorter than "dlq." allows nothing there, unless it also covers the source.
+    package func rules(for type: AclResourceType, _ name: String) -> AclTable.Rules {
+        var (name, entries) = (name, [AclTable.Entry]())
+        // The limit ends a cycle of names that clients have put into `x-dlq-source`.
+        for _ in 0..<64 where type == .topic {
+            guard let (source, markerEnd) = deadLetterSource(of: name) else { break }
+            for var entry in acls.entries(about: type, name) {
+                if entry.resource.name.utf8.count < markerEnd { entry.rules.removeAll { !$0.isDenial } }
+                if !entry.rules.isEmpty { entries.append(entry) }
+            }
+            name = source
+        }
+        return AclTable.Rules(entries: entries + acls.entries(about: type, name))
+    }
+}

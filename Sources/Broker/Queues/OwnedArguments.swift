@@ -1,0 +1,47 @@
+import Bytes
+import Records
+
+/// Arguments of a queue or an exchange, and the user who has declared it.
+///
+/// The log has the user as a last argument `hf.owner`. Builds that do not know it ignore it, so it needs no new
+/// cluster level. Clients cannot give that argument.
+struct OwnedArguments: Equatable, Sendable, Coded {
+    static let ownerName: ByteString = "hf.owner"
+
+    var packed: PackedTable
+    var owner: ByteString
+
+    init(_ table: FieldTable, owner: ByteString) {
+        packed = PackedTable(table)
+        self.owner = owner
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        packed.encode(into: &writer, adding: owner.isEmpty ? nil : .init(name: Self.ownerName, value: .text(owner)))
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        var table = try FieldTable(from: &reader)
+        let owner = table.fields.last.flatMap { $0.name == Self.ownerName ? $0.value.text : nil } ?? ""
+        if !owner.isEmpty { table.fields.removeLast() }
+        self.init(table, owner: owner)
+    }
+}
+
+extension FieldTable {
+    /// Arguments of a client, with each name once. Throws if a name has two different values: one of them could pass
+    /// a check, and the other be used.
+    package func withoutRepetitions() throws(ArgumentFault) -> FieldTable {
+        var known: [ByteString: FieldValue] = [:]
+        var result = FieldTable()
+        for field in fields {
+            if field.name == OwnedArguments.ownerName { throw field.fault("another name; the broker uses this one") }
+            guard let earlier = known.updateValue(field.value, forKey: field.name) else {
+                result.fields.append(field)
+                continue
+            }
+            if earlier != field.value { throw field.fault("one value, but it is given with two") }
+        }
+        return result
+    }
+}

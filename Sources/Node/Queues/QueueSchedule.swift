@@ -1,0 +1,134 @@
+import Broker
+import Bytes
+
+/// Order in which the desk looks at queues. Work that no client waits for joins `due` in small portions. So a client
+/// is served soon, even if all queues have work in the same second.
+struct QueueSchedule {
+    /// Number of queues that join `due` from each other list at a time.
+    static let portion = 256
+
+    /// Queues to be looked at as soon as there is budget.
+    var due = Deque<LiveQueue>()
+    /// Queues whose deliveries wait until a majority has confirmed that this node leads.
+    var hungry: [LiveQueue] = []
+    /// Queues whose dead letters or deletion wait for room in the log.
+    var blocked = Deque<LiveQueue>()
+    /// Queues to be looked at in a later tick, by that tick; and those whose tick has come.
+    var timers: [Int: [QueueID]] = [:]
+    var elapsed = Deque<QueueID>()
+    /// Topics that this leader has not looked at yet. Some may be queues that it must watch.
+    var unexamined: ArraySlice<UInt32> = []
+    /// Exclusive queues whose connection has ended.
+    var abandoned = Deque<LiveQueue>()
+    /// Auto-delete exchanges that have lost a binding.
+    private(set) var unbound = Deque<QueueName>()
+    private var unboundNames: Set<QueueName> = []
+
+    mutating func add(unbound names: [QueueName]) {
+        for name in names where unboundNames.insert(name).inserted { unbound.append(name) }
+    }
+
+    mutating func takeUnbound() -> QueueName {
+        unboundNames.remove(unbound[0])
+        return unbound.removeFirst()
+    }
+}
+
+extension QueueDesk {
+    /// Maximum number of the desk's own commands that wait for their commit. A follower may apply them in one turn.
+    private static let maximumOwnCommands = 256
+
+    func markDue(_ queue: LiveQueue) {
+        guard !queue.isDue else { return }
+        queue.isDue = true
+        agenda.due.append(queue)
+    }
+
+    /// Looks at the queue again, at the latest after this time. Ticks may come late, so a long wait is made in steps.
+    func schedule(_ queue: LiveQueue, afterMilliseconds wait: some BinaryInteger) {
+        let tick = max(replica.tick(in: Int(min(wait, 80_000)) * 3 / 4), replica.ticks + 1)
+        guard tick < queue.timer ?? .max else { return }
+        queue.timer = tick
+        agenda.timers[tick, default: []].append(queue.id)
+    }
+
+    var hasRoomInLog: Bool { ownCommands < Self.maximumOwnCommands && !replica.isCongested }
+
+    /// Whether the desk may add work of its own to the log now. If not, `queue` is looked at again when it may.
+    func mayWrite(for queue: LiveQueue) -> Bool {
+        if work.isSpent {
+            markDue(queue)
+        } else if hasRoomInLog {
+            return true
+        } else if !queue.isBlocked {
+            queue.isBlocked = true
+            agenda.blocked.append(queue)
+        }
+        return false
+    }
+
+    /// Whether `serveQueues` has something to do.
+    var hasDueWork: Bool {
+        !agenda.due.isEmpty || !agenda.elapsed.isEmpty || !agenda.unexamined.isEmpty || !agenda.abandoned.isEmpty
+            || (!agenda.blocked.isEmpty || hasUnboundExchange) && hasRoomInLog
+    }
+
+    /// Whether an auto-delete exchange can be checked now. Before a sweep, that would pass over all ended bindings.
+    private var hasUnboundExchange: Bool { !agenda.unbound.isEmpty && !hasUnsweptBindings }
+
+    /// Looks once at each queue that is due, as far as the budget allows.
+    func serveQueues() {
+        let isJustConfirmed = commits.takeConfirmation()
+        if isJustConfirmed {
+            for queue in agenda.hungry {
+                (queue.isHungry, queue.isConfirmed) = (false, true)
+                markDue(queue)
+            }
+            agenda.hungry = []
+        }
+        guard isOpen, !work.isSpent else { return }
+        admitWaitingWork()
+        for _ in 0..<agenda.due.count {
+            guard isOpen, !work.isSpent, let queue = agenda.due.popFirst() else { return }
+            let isConfirmed = queue.isConfirmed || isJustConfirmed
+            (queue.isDue, queue.isConfirmed) = (false, false)
+            work.charge(Steps.queue)
+            if queue.isGone { finishEnding(queue) } else { serve(queue, mayDeliver: isConfirmed || queue.owner != nil) }
+        }
+    }
+
+    private func admitWaitingWork() {
+        for _ in 0..<min(agenda.elapsed.count, QueueSchedule.portion) {
+            let id = agenda.elapsed.removeFirst()
+            work.charge(1)
+            guard let queue = queues[id] ?? exclusive.ending[id], queue.timer ?? .max <= replica.ticks else { continue }
+            queue.timer = nil
+            markDue(queue)
+        }
+        for _ in 0..<min(agenda.abandoned.count, QueueSchedule.portion) where !work.isSpent {
+            end(exclusive: agenda.abandoned.removeFirst())
+        }
+        // Each of these lists leaves the larger part of the budget to `due`.
+        var steps = replica.settings.stepsPerTurn / 8
+        while steps > 0, let number = agenda.unexamined.popFirst() {
+            let queue = queues[QueueID(number)] == nil ? restored(number) : nil
+            let cost = queue.map { Steps.queue + Steps.decoding(bytes: $0.declaration.argumentBytes) } ?? 1
+            work.charge(cost)
+            steps -= cost
+            if let queue, queue.needsWatching { add(queue) }
+        }
+        if agenda.unexamined.isEmpty { agenda.unexamined = [] }
+        steps = replica.settings.stepsPerTurn / 8
+        while steps > 0, hasUnboundExchange, hasRoomInLog {
+            deleteIfUnbound(agenda.takeUnbound())
+            work.charge(Steps.request)
+            steps -= Steps.command
+        }
+        guard !agenda.blocked.isEmpty, hasRoomInLog else { return }
+        for _ in 0..<min(agenda.blocked.count, QueueSchedule.portion) {
+            let queue = agenda.blocked.removeFirst()
+            queue.isBlocked = false
+            markDue(queue)
+        }
+    }
+}

@@ -1,0 +1,68 @@
+import Bytes
+
+/// Facts that the broker has recorded about a message since it was published. They are in the record header
+/// `hf.history`, which no client can write. The header `x-death` is only for applications: they may publish it again.
+package struct MessageHistory: Equatable, Sendable {
+    /// The place and the address that a message had before it became a dead letter.
+    package struct Origin: Equatable, Sendable {
+        package let queue: ByteString
+        package let exchange: ByteString
+        package let routingKey: ByteString
+        package let keysAreDenied: Bool
+
+        package init(queue: ByteString, exchange: ByteString, routingKey: ByteString, keysAreDenied: Bool) {
+            self.queue = queue
+            self.exchange = exchange
+            self.routingKey = routingKey
+            self.keysAreDenied = keysAreDenied
+        }
+    }
+
+    /// User whose quota pays for the dead letters of the message; empty if the publisher had no quota.
+    package var payer: ByteString = ""
+    /// Whether the user who chose the routing keys may not write to the queues that have these names.
+    package var keysAreDenied = false
+    /// Number of dead letters that the message may have become since a consumer last rejected it. Each death
+    /// multiplies it by the number of its copies.
+    package var copies: UInt32 = 1
+    /// Queues in which the message has died since a consumer last rejected it; at most 255.
+    package var visited: [ByteString] = []
+    /// Routing keys of the header BCC, which the broker has removed; at most 1,000.
+    package var hiddenKeys: [ByteString] = []
+    /// Nil unless the message is a dead letter.
+    package var origin: Origin?
+
+    package init() {}
+
+    /// Format: payer, flag, copies (u32), number of visited queues (u8) and their names, number of hidden keys (u16)
+    /// and the keys, then the origin if there is one. Later versions may add fields after the origin.
+    package init(_ bytes: ByteSlice) throws(DecodeError) {
+        var reader = ByteReader(bytes)
+        payer = try reader.longString()
+        keysAreDenied = try reader.uint8() != 0
+        copies = try reader.uint32()
+        for _ in 0..<(try reader.uint8()) { visited.append(try reader.shortString()) }
+        for _ in 0..<(try reader.uint16()) { hiddenKeys.append(try reader.shortString()) }
+        guard try reader.uint8() != 0 else { return }
+        origin = Origin(
+            queue: try reader.shortString(), exchange: try reader.shortString(), routingKey: try reader.shortString(),
+            keysAreDenied: try reader.uint8() != 0)
+    }
+
+    package func encode() -> ByteSlice {
+        var writer = ByteWriter(capacity: 64)
+        writer.longString(payer)
+        writer.uint8(keysAreDenied ? 1 : 0)
+        writer.uint32(copies)
+        writer.uint8(UInt8(clamping: visited.count))
+        for name in visited.suffix(255) { writer.shortString(name) }
+        writer.uint16(UInt16(hiddenKeys.count))
+        for key in hiddenKeys { writer.shortString(key) }
+        writer.uint8(origin == nil ? 0 : 1)
+        if let origin {
+            for name in [origin.queue, origin.exchange, origin.routingKey] { writer.shortString(name) }
+            writer.uint8(origin.keysAreDenied ? 1 : 0)
+        }
+        return writer.finish()
+    }
+}
