@@ -18,6 +18,7 @@ from arguments import positive as at_least_one, whole
 from bench.against import Against
 from bench.comparison import compare
 from bench.costs import Costs, resident_megabytes
+from bench.limits import Limits
 from bench.long_log import LongLog
 from bench.neighbours import Neighbours
 from bench.open_pages import OpenPages
@@ -58,7 +59,7 @@ def compile_programs(directory):
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
 
 
-class Bench(Costs, LongLog, Neighbours, OpenPages, Outage):
+class Bench(Costs, Limits, LongLog, Neighbours, OpenPages, Outage):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"

@@ -95,6 +95,9 @@ SECTIONS = {
     "spool": Section(
         "a local spool: latency, and time to empty it after an outage, compared with writing to the cluster",
         lambda arguments: max(stored(arguments.gigabytes, nodes=4), stored(all_runs(arguments, 0.03), nodes=5))),
+    "limits": Section(
+        "one node with each limit of the queues at its maximum: longest turn of the loop, memory and restart",
+        lambda _: stored(0.4, nodes=1)),
     "queue-speed": Section(
         "messages of 100 bytes: confirmed publishes, consume and ack, latency with one in flight",
         lambda arguments: stored(all_runs(arguments, 0.5)) + stored(), against=True),
