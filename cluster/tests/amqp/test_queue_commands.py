@@ -123,7 +123,8 @@ def test_a_message_that_keeps_failing_raises_an_alarm(amqp, cluster, tool):
         amqp.channel.basic_reject(amqp.take(name).tag, requeue=True)
     held = amqp.take(name)
     assert "ALARM: This queue has a message at offset 0" in tool("queue", "describe", name)
-    assert f"ALARM {name}:" in tool("queue", "list") and f"ALARM: Queue '{name}'" in tool("status")
+    assert f"ALARM {name}:" in tool("queue", "list")
+    assert f"ALARM: Queue '{name}'" in holdfast(cluster, "status", "--admin", cluster.leader().admin)
     assert wait_until(alarms, SECONDS, "the alarm") == ["message-keeps-failing"]
     amqp.channel.basic_ack(held.tag)
     wait_until(lambda: not alarms(), SECONDS, "the end of the alarm")
