@@ -87,11 +87,14 @@ extension Simulation {
         for machine in machines where !machine.isUp { start(machine) }
         if run(until: now + Self.livenessBound / 2, { self.clusterOperator.isIdle }) { return true }
         note("operator", "slows writers", "\(clusterOperator.undone) takes long")
-        slowdown = 10
-        var missing = UInt64.max
-        while clusterOperator.missing ?? 0 < missing {
-            missing = clusterOperator.missing ?? 0
-            if run(until: now + Self.livenessBound / 2, { self.clusterOperator.isIdle }) { return true }
+        // On a slow network, a tenth of the load can still be more than a new member takes.
+        for factor in [10, 30] as [UInt64] {
+            slowdown = factor
+            var missing = UInt64.max
+            while clusterOperator.missing ?? 0 < missing {
+                missing = clusterOperator.missing ?? 0
+                if run(until: now + Self.livenessBound / 2, { self.clusterOperator.isIdle }) { return true }
+            }
         }
         fail("I17: \(clusterOperator.undone) does not finish")
         return false
