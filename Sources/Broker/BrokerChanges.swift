@@ -42,7 +42,7 @@ package struct BrokerChanges: Equatable, Sendable {
     package var changedPartitions: [PartitionKey]? { parts.contains(.everyPartition) ? nil : partitions }
 
     /// Topics with changed partitions, perhaps with repetitions. Unlike `changedPartitions`, this list has no limit.
-    /// It is empty after a snapshot.
+    /// The list is empty after a snapshot.
     package var changedTopics: [UInt32] { overflow + partitions.map(\.topic) }
 
     /// True if the partition may have new records, or a later log start offset. Deleted topics are reported in `parts`.

@@ -32,7 +32,7 @@ extension Replica {
             backups.expire(at: ticks)
         }
         if isDue(every: settings.rewriteCheckMilliseconds) { deleteFirstSegment() }
-        // Nobody repairs the entries of a spool. A snapshot lets it do without those that it has delivered.
+        // A spool has no peer to repair its entries. After a snapshot, it no longer needs the delivered ones.
         if settings.isSpool, isDue(every: Self.spoolSnapshotMilliseconds), log.newestSnapshot?.index != appliedIndex {
             snapshots.hasten()
             takeSnapshotIfDue()
