@@ -140,7 +140,8 @@ final class ClusterOperator {
         case .format:
             removed.removeAll { $0 == machine.number }
             simulation.formatAnew(machine)
-        case .awaitRefusal: if !machine.hasRefused { return again() }
+        // A removed node with an old configuration may tell the empty one that it is no member. It then stops, too.
+        case .awaitRefusal: if !machine.hasRefused, !machine.isLeaving { return again() }
         case .add: return ask(.addLearner(machine.id.rawValue))
         case .promote: return ask(.promote(machine.id.rawValue))
         case .remove: return ask(.remove(machine.id.rawValue))
