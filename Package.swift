@@ -69,7 +69,7 @@ let package = Package(
             name: "SimulatorTests",
             dependencies: ["Simulator", "KafkaGateway", "KafkaWire", "Node", "Records", "Ports", "Bytes", "TestSupport"]),
         .testTarget(name: "SpoolTests", dependencies: ["SpoolSimulator"]),
-        .testTarget(name: "ServerTests", dependencies: ["Server", "SystemIO", "Ports"]),
+        .testTarget(name: "ServerTests", dependencies: ["Server", "SystemIO", "Ports", "KafkaGateway"]),
         .testTarget(name: "TidyTests"),
     ],
     swiftLanguageModes: [.v6]

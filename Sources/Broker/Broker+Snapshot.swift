@@ -46,6 +46,10 @@ extension BrokerState {
             directory.encodeQueues(into: &snapshot)
             routing.encode(into: &snapshot)
         }
+        if level >= .fourth {
+            transactions.encodePreviousIDs(into: &snapshot)
+            groups.encodeAssignmentEpochs(into: &snapshot)
+        }
         return snapshot.finish()
     }
 
@@ -78,6 +82,10 @@ extension BrokerState {
         if level >= .queues {
             try directory.restoreQueues(from: &reader)
             routing = try RoutingTable(from: &reader, directory)
+        }
+        if level >= .fourth {
+            try transactions.restorePreviousIDs(from: &reader)
+            try groups.restoreAssignmentEpochs(from: &reader)
         }
         try reader.requireEnd()
         directory.resolveSettings(defaults: configs.topicDefaults)

@@ -23,12 +23,14 @@ extension BrokerError: CustomStringConvertible {
         case .messageTooLarge(let size, let limit): "a batch of \(size) bytes, the topic allows \(limit)"
         case .headersTooLarge(let size, let limit):
             "the key and the headers of a record take \(size) bytes, and a queue allows \(limit)"
-        case .timestampOutOfRange(let timestamp, let now): "timestamp \(timestamp) is too far from now, \(now)"
+        case .timestampOutOfRange(let timestamp, let now, _):
+            "timestamp \(timestamp) is too far from now, \(now); see the topic's message.timestamp."
+                + (timestamp < now ? "before.max.ms" : "after.max.ms")
         case .severalIdempotentBatches: "several batches in one request for a partition, from an idempotent producer"
         case .transactionMismatch: "a batch that does not say rightly whether it belongs to a transaction"
         case .keyMissing(let positions):
             "a compacted topic takes no record without a key, and \(positions.count) of the batch have none"
-        case .unreadableRecords: "compressed records that cannot be read, in a compacted topic or a queue"
+        case .unreadableRecords: "the records of the batch cannot be decompressed"
         case .invalidTransactionState: "there is no open transaction that this belongs to"
         case .unknownTransaction: "the transactional id is not known with this producer id"
         case .producerFenced: "another producer has taken over this transactional id"

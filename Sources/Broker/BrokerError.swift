@@ -20,7 +20,8 @@ package enum BrokerError: Error, Equatable, Sendable {
     case messageTooLarge(size: Int, limit: Int)
     /// The key and the headers of a record for a queue would not fit into the properties of an AMQP message.
     case headersTooLarge(size: Int, limit: Int)
-    case timestampOutOfRange(timestamp: Int64, now: Int64)
+    /// `at` lists the records with such timestamps by their positions in the batch, if they are known.
+    case timestampOutOfRange(timestamp: Int64, now: Int64, at: [Int32] = [])
     /// A produce request has several batches for one partition, and at least one of their producers is idempotent.
     case severalIdempotentBatches
     /// A transactional batch has no producer id. Or a batch is not transactional, but its producer has added the
@@ -28,7 +29,7 @@ package enum BrokerError: Error, Equatable, Sendable {
     case transactionMismatch
     /// A compacted topic needs keys. `at` lists the records without a key by their positions in the batch, from 0.
     case keyMissing(at: [Int32])
-    /// The topic is compacted or a queue, but the compressed records of the batch cannot be read.
+    /// The records of the batch must be checked, but they cannot be decompressed.
     case unreadableRecords
     /// The producer has no open transaction, or has not added this partition or group to it.
     case invalidTransactionState

@@ -11,9 +11,11 @@ package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package static let quotas = ClusterLevel(rawValue: 2)
     /// Adds queues and exchanges, and the relay between nodes.
     package static let queues = ClusterLevel(rawValue: 3)
+    /// Adds transaction version 2 (KIP-890), assignment epochs (KIP-1251), and the leader's report on the voters.
+    package static let fourth = ClusterLevel(rawValue: 4)
 
     /// Levels that this build reads and writes.
-    package static let supported = first...queues
+    package static let supported = first...fourth
 
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     package var description: String { "\(rawValue)" }
@@ -31,6 +33,8 @@ extension Command {
     package func refusal(at level: ClusterLevel) -> BrokerError? {
         let needed: ClusterLevel =
             switch self {
+            case .transactions(.end(let end)) where end.next == .bump: .fourth
+            case .groups(.change(let change)) where change.hasAssignmentEpochs: .fourth
             case .records, .topics, .producers, .transactions, .offsets, .groups, .access, .configuration, .clock:
                 .first
             case .quotas: .quotas

@@ -96,6 +96,7 @@ extension ConfigCatalog {
             ("num.recovery.threads.per.data.dir", "2", ownThreads), ("num.replica.fetchers", "1", ownThreads),
             ("follower.replication.throttled.rate", "9223372036854775807", notThrottled),
             ("leader.replication.throttled.rate", "9223372036854775807", notThrottled),
+            ("replica.alter.log.dirs.io.max.bytes.per.second", "9223372036854775807", "A node has one directory."),
             ("sasl.kerberos.min.time.before.relogin", "60000", "There is no login by Kerberos."),
         ]
         return settings.map { unused($0.0, .long, $0.1, .integer(0...Int64.max), $0.2) }

@@ -20,7 +20,7 @@ package final class KafkaSession: ClientSession {
     /// Topic of the latest produce request. To compare its name is cheaper than a lookup.
     var topicCache: (name: ByteSlice, number: UInt32)?
     var gaps = ProduceGaps()
-    /// Checked keys of the next produce request; nil if it needs no check, or if the check has not ended.
+    /// Checked records of the next produce request; nil if it needs no check, or if the check has not ended.
     var recordCheck: RecordCheck?
     /// Entries of this session in `WaitingFetches`: one for each waiting fetch, and `spareWatch`.
     var watches: Set<FetchWatch> = []
@@ -45,14 +45,18 @@ package final class KafkaSession: ClientSession {
 
     package func receive(_ frame: ByteSlice) {
         do {
-            let request = try KafkaRequest.decode(frame: frame)
+            var request = try KafkaRequest.decode(frame: frame)
             if mustWaitForElection(request.header) { return link.holdForLeader(frame) }
             let awaited = request.header.apiKey.reads
             if !changes.parts(responses).isDisjoint(with: awaited) {
                 heldFor = awaited
                 return link.hold(frame)
             }
-            if case .produce(let body) = request.body, holdForRecordCheck(body, frame: frame) { return }
+            if case .produce(var body) = request.body {
+                complete(&body)
+                if holdForRecordCheck(body, frame: frame) { return }
+                request.body = .produce(body)
+            }
             gateway.metrics.count(request.header.apiKey)
             if link.summary.name == nil { link.summary.setName(request.header.clientId?.array) }
             link.beginQuotas(clientID: request.header.clientId)
@@ -98,7 +102,7 @@ package final class KafkaSession: ClientSession {
         case .listOffsets(let body): listOffsets(header, body)
         case .metadata(let body): metadata(header, body, frame: frame)
         case .findCoordinator(let body): findCoordinator(header, body)
-        case .apiVersions: respond(header, ApiVersionsResponse.served)
+        case .apiVersions: respond(header, gateway.apiVersions)
         case .saslHandshake(let body): saslHandshake(header, body)
         case .saslAuthenticate(let body): saslAuthenticate(header, body)
         case .describeAcls(let body): answerFromLeader(header, frame: frame) { $0.describeAcls(body) }

@@ -46,6 +46,7 @@ extension PeerFrame {
                 request: try reader.bytes(reader.remaining))
         case .introduction: .introduction(try Introduction(reading: &reader))
         case .starts: .starts(try StartReport(reading: &reader))
+        case .voters: .voters(try VoterStatus(reading: &reader))
         case .level: .level(ClusterLevel(rawValue: try reader.uint16()))
         case .relay: .relay(try RelayMessage(reading: &reader), position: RelayPosition(rawValue: group))
         case .notMember: .notMember(configuration: try reader.uint64())

@@ -25,6 +25,7 @@ extension PeerFrame {
             writer.payload(reply)
         case .introduction(let introduction): introduction.encode(into: &writer.bytes)
         case .starts(let report): report.encode(into: &writer)
+        case .voters(let status): status.encode(into: &writer.bytes)
         case .level(let level): writer.bytes.uint16(level.rawValue)
         case .relay(let message, _): message.encode(into: &writer)
         case .notMember(let number), .otherData(let number): writer.bytes.uint64(number)
@@ -80,6 +81,7 @@ extension PeerFrame {
         case .chain: .chain
         case .clock: .clock
         case .space: .space
+        case .voters: .voters
         }
     }
 

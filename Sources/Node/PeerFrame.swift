@@ -26,6 +26,8 @@ enum PeerFrame {
     /// The sender's clock, milliseconds since 1970.
     case clock(milliseconds: Int64)
     case space(SpaceReport)
+    /// The leader's view of the voters. Only builds that support `ClusterLevel.fourth` get this frame.
+    case voters(VoterStatus)
     /// The first frame on a link. It tells which data directory the sender has, and its addresses for clients.
     case introduction(Introduction)
     /// The receiver is not a member, by the committed configuration at this log index.
@@ -55,5 +57,5 @@ enum PeerFrameKind: UInt8 {
     case snapshot, snapshotReply, timeoutNow
     case forward = 32, forwardReply, snapshotRead, snapshotPart
     case introduction = 37, notMember, otherData, starts, level, relay
-    case repairRead = 48, repairEntries, repairAbsent, repairDamaged, chain, clock, space, repairDeleted
+    case repairRead = 48, repairEntries, repairAbsent, repairDamaged, chain, clock, space, repairDeleted, voters
 }

@@ -18,6 +18,8 @@ extension Raft {
         role == .leader ? Quorum.reached(by: copies, of: membership.voters) { flushed(by: $0) } : 0
     }
 
+    package func isConnected(_ member: MemberID) -> Bool { !disconnected.contains(member) }
+
     /// True for this leader, and for connected voters that have answered within the last one or two election timeouts.
     package func isInTouch(_ voter: MemberID) -> Bool {
         guard role == .leader else { return false }

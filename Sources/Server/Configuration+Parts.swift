@@ -24,8 +24,7 @@ extension Configuration {
         settings.snapshotIntervalBytes = snapshotBytes
         settings.levels = levels
         settings.rewriteCheckMilliseconds = rewriteCheckMilliseconds
-        settings.duties.retentionCheckMilliseconds = retentionCheckMilliseconds
-        settings.duties.offsetRetentionMilliseconds = Int64(offsetRetentionMinutes) * 60_000
+        settings.duties = duties
         settings.advertisement = Advertisement(rack: rack, listeners: listeners(\.advertised))
         return settings
     }
@@ -50,10 +49,8 @@ extension Configuration {
         settings.autoCreateTopics = autoCreateTopics
         settings.defaultPartitions = defaultPartitions
         settings.dataDirectory = absoluteData
-        settings.groups.initialRebalanceDelayMilliseconds = groupRebalanceDelayMilliseconds
-        settings.groups.minimumSessionMilliseconds = Int32(groupMinimumSessionMilliseconds)
-        settings.groups.consumerSessionMilliseconds = groupConsumerSessionMilliseconds
-        settings.groups.consumerHeartbeatMilliseconds = groupConsumerHeartbeatMilliseconds
+        settings.groups = groups
+        settings.transactions = transactions
         settings.publishesOffsets = publishesOffsets
         settings.firstBrokerID = Int32(firstBrokerID)
         settings.listeners = listeners(\.listen)

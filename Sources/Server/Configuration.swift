@@ -1,4 +1,6 @@
 import Broker
+import KafkaGateway
+import Node
 import Ports
 import SystemIO
 
@@ -25,13 +27,10 @@ package struct Configuration: Sendable {
     var groupsInMetrics: Int
     package var autoCreateTopics: Bool
     package var defaultPartitions: Int
-    package var groupRebalanceDelayMilliseconds: Int
-    package var groupMinimumSessionMilliseconds: Int
-    package var groupConsumerSessionMilliseconds: Int
-    package var groupConsumerHeartbeatMilliseconds: Int
-    package var offsetRetentionMinutes: Int
+    package var groups: GroupSettings
+    package var transactions = TransactionSettings()
+    package var duties: DutySettings
     package var publishesOffsets: Bool
-    package var retentionCheckMilliseconds: Int
     package var rewriteCheckMilliseconds: Int
     package var maximumRequestBytes: Int
     package var maximumQueueMessageBytes: Int
@@ -74,14 +73,12 @@ package struct Configuration: Sendable {
         guard rack.utf8.count <= 255 else { throw ConfigurationError("rack is longer than 255 bytes") }
         autoCreateTopics = try values.boolean("auto-create-topics")
         defaultPartitions = try values.integer("default-partitions", in: 1...10_000)
-        groupRebalanceDelayMilliseconds = try values.integer("group-rebalance-delay-ms", in: 0...300_000)
-        groupMinimumSessionMilliseconds = try values.integer("group-min-session-ms", in: 100...1_800_000)
-        groupConsumerSessionMilliseconds = try values.integer("group-consumer-session-ms", in: 100...1_800_000)
-        groupConsumerHeartbeatMilliseconds = try values.integer("group-consumer-heartbeat-ms", in: 10...600_000)
-        retentionCheckMilliseconds = try values.integer("retention-check-ms", in: 100...86_400_000)
+        groups = try GroupSettings(values)
+        transactions.maximumTimeoutMilliseconds =
+            Int32(try values.integer("transaction-max-timeout-ms", in: 1...Int(Int32.max)))
+        duties = try DutySettings(values)
         rewriteCheckMilliseconds = try values.integer("rewrite-check-ms", in: 100...86_400_000)
         publishesOffsets = try values.boolean("offsets-topic")
-        offsetRetentionMinutes = try values.integer("offset-retention-minutes", in: 1...52_560_000)
         maximumRequestBytes = try values.integer("max-request-bytes", in: 1024...(1 << 30))
         maximumQueueMessageBytes = try values.integer("amqp-max-message-bytes", in: 1024...(32 << 20))
         arrivingRequestBytes = try values.integer("arriving-request-bytes", in: (1 << 20)...(1 << 40))
@@ -122,11 +119,6 @@ package struct Configuration: Sendable {
         guard heartbeatMilliseconds * 3 <= electionMilliseconds else {
             throw ConfigurationError(
                 "heartbeat-ms \(heartbeatMilliseconds) must be at most a third of election-ms \(electionMilliseconds)")
-        }
-        guard groupConsumerHeartbeatMilliseconds < groupConsumerSessionMilliseconds else {
-            throw ConfigurationError(
-                "group-consumer-heartbeat-ms \(groupConsumerHeartbeatMilliseconds) must be less than "
-                    + "group-consumer-session-ms \(groupConsumerSessionMilliseconds)")
         }
         guard !doors.isEmpty else {
             throw ConfigurationError(

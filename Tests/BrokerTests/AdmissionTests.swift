@@ -351,7 +351,7 @@ struct AdmissionTests {
         // The gateway knows that no earlier batch comes.
         let other = try leader.createTopic("u")
         let patient = try leader.allocateProducer()
-        for (earlier, isTaken) in [(EarlierBatches.unknown, false), (.toCome, false), (.decided, true)] {
+        for (earlier, isTaken) in [(EarlierBatches.unknown, false), (.missing, false), (.refused(from: 0), true)] {
             let outcome = leader.admission.admit(
                 batch("l", producer: patient, sequence: 5), to: key(other), broker: leader.broker, now: leader.clock,
                 earlier: earlier)

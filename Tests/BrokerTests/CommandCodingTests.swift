@@ -56,6 +56,9 @@ struct CommandCodingTests {
                         rebalanceTimeoutMilliseconds: 1, topics: [], assignor: nil),
                 ], removed: ["o", ""]))),
         .groups(.change(ConsumerMembershipChange(group: "é", to: ofBothProtocols))),
+        .groups(.change(ConsumerMembershipChange(group: "é", to: withAssignmentEpochs))),
+        .transactions(.end(
+            TransactionEnd(name: "é", producer: ProducerIdentity(id: 9, epoch: 4), commits: false, next: .bump))),
         .offsets(.commit(
             group: "g",
             offsets: [
@@ -112,12 +115,18 @@ struct CommandCodingTests {
         .routing(.unbind(source: Self.name, Binding(key: "", destination: .exchange("e"), arguments: [:]))),
     ]
 
-    @Test(arguments: [2, 3]) func commandsOfReleasedBuildsKeepTheirMeaning(level: Int) throws {
+    @Test(arguments: [2, 3, 4]) func commandsOfReleasedBuildsKeepTheirMeaning(level: Int) throws {
         for released in try FormatFiles.samples("level-\(level)/commands", present: commands.map { $0.encode() }) {
             let command = try Command.decode(released)
             #expect(commands.contains(command) && command.encode() == released)
         }
     }
+
+    private static let withAssignmentEpochs: ConsumerMembership = {
+        var membership = ofBothProtocols
+        membership[0].assignmentEpochs = [AssignmentEpoch(key: PartitionKey(topic: 1, partition: 2), epoch: 3)]
+        return membership
+    }()
 
     private static let name = QueueName(host: "é", name: ByteString([0xff, 0]))
 

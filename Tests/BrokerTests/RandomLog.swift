@@ -159,6 +159,7 @@ struct RandomLog {
                     pattern: serial % 3 == 0 ? "p\(serial)" : nil, assignor: "range", epoch: Int32(serial))
                 member.held = [key()]
                 member.target = [key(), key()]
+                if serial % 2 == 0 { member.assignmentEpochs = [AssignmentEpoch(key: member.held[0], epoch: 1)] }
                 if serial % 4 == 0 { member.classic = ofBothProtocols.members[0].classic }
                 return member
             }

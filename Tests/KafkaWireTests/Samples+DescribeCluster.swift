@@ -6,7 +6,8 @@ extension DescribeClusterRequest: Sampled {
         let endpointType = values.int8()
         return DescribeClusterRequest(
             includeClusterAuthorizedOperations: includeClusterAuthorizedOperations,
-            endpointType: version >= 1 ? endpointType : 1)
+            endpointType: version >= 1 ? endpointType : 1,
+            includeFencedBrokers: version >= 2 && values.bool())
     }
 }
 
@@ -42,6 +43,7 @@ extension DescribeClusterResponse.Broker: Sampled {
             brokerId: brokerId,
             host: host,
             port: port,
-            rack: rack)
+            rack: rack,
+            isFenced: version >= 2 && values.bool())
     }
 }

@@ -23,6 +23,7 @@ extension DescribeGroupsResponse: Sampled {
 extension DescribeGroupsResponse.Group: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> DescribeGroupsResponse.Group {
         let errorCode = values.errorCode()
+        let errorMessage = version >= 6 ? values.nullableString() : nil
         let groupId = values.string()
         let groupState = values.string()
         let protocolType = values.string()
@@ -31,6 +32,7 @@ extension DescribeGroupsResponse.Group: Sampled {
         let authorizedOperations = values.int32()
         return DescribeGroupsResponse.Group(
             errorCode: errorCode,
+            errorMessage: errorMessage,
             groupId: groupId,
             groupState: groupState,
             protocolType: protocolType,

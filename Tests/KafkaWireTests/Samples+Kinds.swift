@@ -16,8 +16,9 @@ extension AddOffsetsToTxnResponse: Sampled {
 
 extension EndTxnResponse: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> Self {
-        let throttleTimeMs = values.int32()
-        return Self(throttleTimeMs: throttleTimeMs, errorCode: values.errorCode())
+        Self(
+            throttleTimeMs: values.int32(), errorCode: values.errorCode(),
+            producerId: version >= 5 ? values.int64() : -1, producerEpoch: version >= 5 ? values.int16() : -1)
     }
 }
 
@@ -79,6 +80,26 @@ extension KafkaTopic: Sampled where Partition: Sampled {
         let name = values.string()
         let partitions = values.array { Partition.sample(&$0, version: version) }
         return Self(name: name, partitions: partitions)
+    }
+}
+
+extension KafkaOffsetTopic {
+    fileprivate init(_ values: inout TestValues, version: Int16, _ partition: (inout TestValues) -> Partition) {
+        self.init(
+            name: version < 10 ? values.string() : "", topicId: version < 10 ? nil : values.uuid(),
+            partitions: values.array(partition))
+    }
+}
+
+extension KafkaOffsetTopic where Partition: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(&values, version: version) { Partition.sample(&$0, version: version) }
+    }
+}
+
+extension KafkaOffsetTopic<Int32> {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(&values, version: version) { $0.int32() }
     }
 }
 

@@ -8,7 +8,8 @@ extension ListOffsetsRequest: Sampled {
         return ListOffsetsRequest(
             replicaId: replicaId,
             isolationLevel: version >= 2 ? isolationLevel : 0,
-            topics: topics)
+            topics: topics,
+            timeoutMs: version >= 10 ? values.int32() : 0)
     }
 }
 

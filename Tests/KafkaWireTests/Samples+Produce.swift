@@ -1,15 +1,21 @@
 import Bytes
 import KafkaWire
 
+extension TestValues {
+    fileprivate mutating func produceTopic(_ version: Int16) -> (name: ByteSlice, id: KafkaUUID?) {
+        version >= 13 ? (.empty, uuid()) : (slice(), nil)
+    }
+}
+
 extension ProduceRequest: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> ProduceRequest {
         let transactionalId = values.nullableString()
         let acks = values.int16()
         var request = ProduceRequest(transactionalId: transactionalId, acks: acks, timeoutMs: values.int32())
         let topics = values.array { values in
-            (values.slice(), values.array { Partition(index: $0.int32(), records: $0.nullableBytes()) })
+            (values.produceTopic(version), values.array { Partition(index: $0.int32(), records: $0.nullableBytes()) })
         }
-        for (name, partitions) in topics { request.append(topic: name, partitions: partitions) }
+        for (topic, partitions) in topics { request.append(topic: topic.name, id: topic.id, partitions: partitions) }
         return request
     }
 }
@@ -17,7 +23,7 @@ extension ProduceRequest: Sampled {
 extension ProduceResponse: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> ProduceResponse {
         let topics = values.array { values in
-            (values.slice(), values.array { Partition.sample(&$0, version: version) })
+            (values.produceTopic(version), values.array { Partition.sample(&$0, version: version) })
         }
         let throttleTimeMs = values.int32()
         let endpoints = values.array { values in
@@ -26,7 +32,7 @@ extension ProduceResponse: Sampled {
         }
         var response = ProduceResponse(
             throttleTimeMs: throttleTimeMs, nodeEndpoints: version >= 10 ? endpoints : [])
-        for (name, partitions) in topics { response.append(topic: name, partitions: partitions) }
+        for (topic, partitions) in topics { response.append(topic: topic.name, id: topic.id, partitions: partitions) }
         return response
     }
 }

@@ -96,6 +96,7 @@ struct TestValues {
 
 /// Structure with samples for tests. `sample` draws every field in the order of Kafka's schema, even if `version` lacks
 /// it, because the golden frames were made so. It then sets the fields that `version` lacks to their defaults.
+/// The fields of `goldenKafka4Requests` and `goldenKafka4Responses` are drawn only in versions that have them.
 protocol Sampled: KafkaStructure {
     static func sample(_ values: inout TestValues, version: Int16) -> Self
 }

@@ -63,6 +63,7 @@ extension PeerFrame {
             .raft(.preVoteReply(VoteReply(term: 3, isGranted: true, isRejoining: true)), entries: []),
             .raft(.voteRequest(VoteRequest(term: 3, last: position, isTransfer: true)), entries: []),
             .chain(index: 5, chain: 6), .clock(milliseconds: 9), .level(.quotas),
+            .voters(VoterStatus(offline: [NodeID(3)], outOfSync: [NodeID(2), NodeID(3)])),
         ]
     }
 }

@@ -1,3 +1,4 @@
+import KafkaGateway
 import Ports
 import SystemIO
 import Testing
@@ -28,6 +29,23 @@ import Testing
         } catch {
             return "\(error)"
         }
+    }
+
+    @Test func errorsOfKafkaPointToSettingsThatExist() {
+        #expect(Set(BrokerConfig.nodeSettings.values).isSubset(of: Setting.all.map(\.name)))
+    }
+
+    @Test func kafkasLimitsAreSettings() throws {
+        let made = try configuration(Self.minimum + [
+            "--transaction-max-timeout-ms", "3600000", "--producer-id-expiration-ms", "5000",
+            "--transactional-id-expiration-ms", "6000", "--group-max-session-ms", "7200000",
+        ])
+        let (kafka, duties) = (made.kafkaSettings, made.nodeSettings.duties)
+        #expect(kafka.transactions.maximumTimeoutMilliseconds == 3_600_000)
+        #expect(kafka.groups.maximumSessionMilliseconds == 7_200_000)
+        #expect(duties.producerExpirationMilliseconds == 5000 && duties.transactionExpirationMilliseconds == 6000)
+        #expect(duties.expirationCheckMilliseconds == 5000)
+        #expect(complaint(Self.minimum + ["--group-max-session-ms", "100"]).contains("group-min-session-ms 6000"))
     }
 
     @Test func defaultsAreWhatHelpSays() throws {

@@ -116,6 +116,9 @@ struct GroupHistoryTests {
         #expect(tell(consumer("b", 4), sent: 0) == nil)
         #expect(commit(consumer("a", 3), 3, tenure: 1) == nil)
         #expect(tell(consumer("a", 4), sent: 3) == nil)
+        #expect(commit(consumer("a", 3), 4, tenure: 1) == nil, "the member has kept the partition")
+        history.revoked(consumer("a", 4), [0])
+        #expect(tell(consumer("a", 5), sent: 4) == nil)
         expect(commit(consumer("a", 3), 5, tenure: 1), "stale")
     }
 
@@ -125,6 +128,7 @@ struct GroupHistoryTests {
         #expect(assign(classic("b", 2), [0]) == nil)
         #expect(tell(consumer("a", 3), sent: 0) == nil)
         #expect(commit(classic("b", 2), 5) == nil)
+        history.revoked(classic("b", 2), [0])
         #expect(tell(classic("b", 3), sent: 0) == nil)
         expect(commit(classic("b", 2), 6), "stale")
         #expect(assign(classic("b", 4), [0]) == nil)

@@ -54,17 +54,13 @@ extension Admission {
     }
 
     /// Throws if the batch is too old or too new for the topic (KIP-937). Only the first and the largest timestamp are
-    /// checked, because the others may be compressed. -1 means that there is no timestamp.
+    /// checked here, because the others may be compressed. The gateway checks those.
     private func requireTimely(
         _ header: RecordBatchHeader, _ settings: TopicSettings, at time: ClosedRange<Int64>
     ) throws(BrokerError) {
-        let latest = header.maxTimestamp
-        if latest != -1, latest > time.upperBound.saturatingAdding(settings.timestampAfterMaximum) {
-            throw .timestampOutOfRange(timestamp: latest, now: time.upperBound)
-        }
-        let oldest = header.baseTimestamp == -1 ? latest : min(header.baseTimestamp, latest)
-        if oldest != -1, oldest.saturatingAdding(settings.timestampBeforeMaximum) < time.lowerBound {
-            throw .timestampOutOfRange(timestamp: oldest, now: time.lowerBound)
-        }
+        let limits = settings.timestampLimits
+        let refusal = limits.refusal(of: header.maxTimestamp, at: time)
+            ?? limits.refusal(of: header.baseTimestamp, at: time)
+        if let refusal { throw refusal }
     }
 }

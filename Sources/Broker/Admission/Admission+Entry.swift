@@ -2,10 +2,17 @@ import Bytes
 import Records
 
 extension Admission {
-    /// Adds checked batches to the log entry that is being filled. `producer` is what the partition knows of the first
-    /// batch's producer; nil if it knows nothing, or if the producer is not idempotent.
+    /// The producer of a batch.
+    struct Sender {
+        /// The partition's state of the producer; nil if it has none, or if the producer is not idempotent.
+        var state: ProducerState?
+        /// Whether the batch adds its partition to the producer's transaction.
+        var joinsTransaction = false
+    }
+
+    /// Adds checked batches to the log entry that is being filled. `producer` has sent the first batch.
     mutating func append(
-        _ field: ByteSlice, _ first: RecordBatchHeader, _ following: [RecordBatchHeader], _ producer: ProducerState?,
+        _ field: ByteSlice, _ first: RecordBatchHeader, _ following: [RecordBatchHeader], _ producer: Sender,
         to tail: Int, brokerEnd: Int64, logStart: Int64, _ settings: TopicSettings
     ) -> AdmissionOutcome {
         let base = tails[tail].isCurrent ? tails[tail].endOffset : brokerEnd
@@ -20,7 +27,7 @@ extension Admission {
         append(field.slice(0, first.totalLength), first, producer, to: tail, settings)
         var position = first.totalLength
         for header in following {
-            append(field.slice(position, header.totalLength), header, nil, to: tail, settings)
+            append(field.slice(position, header.totalLength), header, Sender(), to: tail, settings)
             position += header.totalLength
         }
         return .accepted(
@@ -28,7 +35,7 @@ extension Admission {
     }
 
     private mutating func append(
-        _ batch: ByteSlice, _ header: RecordBatchHeader, _ producer: ProducerState?, to tail: Int,
+        _ batch: ByteSlice, _ header: RecordBatchHeader, _ producer: Sender, to tail: Int,
         _ settings: TopicSettings
     ) {
         let base = tails[tail].endOffset
@@ -50,14 +57,18 @@ extension Admission {
     }
 
     private mutating func note(
-        _ header: RecordBatchHeader, _ producer: ProducerState?, _ item: inout ProduceItem, tail: Int
+        _ header: RecordBatchHeader, _ producer: Sender, _ item: inout ProduceItem, tail: Int
     ) {
         item.producerId = header.producerId
         item.producerEpoch = header.producerEpoch
         item.baseSequence = header.baseSequence
         if header.isTransactional { item.flags |= ProduceItem.transactionalFlag }
         let batch = ProducerState.Batch(item)
-        if var state = producer {
+        if producer.joinsTransaction {
+            item.flags |= ProduceItem.joinsTransactionFlag
+            transactions.join(item.key, of: header.producerId)
+        }
+        if var state = producer.state {
             state.append(batch, epoch: header.producerEpoch, index: lastSealed, at: clock)
             tails[tail].put(state)
         } else {
@@ -85,6 +96,7 @@ extension Admission {
         }
         payload[0] = ProduceTable(items: rows).encode()
         sealed.append(Sealed(index: index, tails: openTails))
+        transactions.onSealed(index)
         lastSealed = index
         openTails = []
         openBytes = 0
@@ -100,6 +112,6 @@ extension Admission {
             for tail in entry.tails { tails[tail].onApplied(through: index) }
         }
         sealed.removeFirst(done)
-        ending.removeAll { $0.index <= index }
+        transactions.onApplied(through: index)
     }
 }

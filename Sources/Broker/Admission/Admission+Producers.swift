@@ -48,15 +48,15 @@ extension Admission {
     /// 2. Node 2 accepts batch 2 as the first batch of the producer. Node 1 refuses batch 1.
     /// 3. The client sends batch 1 to node 2, which refuses it, too: its sequence is now out of order.
     ///
-    /// So all earlier batches must be stored or given up. If the gateway cannot tell, the producer may begin only if
-    /// its id has expired, or if the topic was deleted and created again after the producer got the id.
+    /// So all earlier batches must be refused for good. If the gateway cannot tell, the producer may begin only if the
+    /// partition may have forgotten it: its id has expired, or the topic was created again after it got the id.
     private func mayBegin(
         behind earlier: EarlierBatches, _ registered: ProducerRegistry.Entry?, _ topic: Topic
     ) -> Bool {
         switch earlier {
-        case .toCome: false
-        case .decided: true
-        case .unknown: registered.map { $0.allocatedAt <= topic.recreatedAt } ?? true
+        case .missing: false
+        case .refused(from: 0): true
+        case .refused, .unknown: registered.map { $0.allocatedAt <= topic.recreatedAt } ?? true
         }
     }
 

@@ -12,12 +12,6 @@ package struct Admission: Sendable {
         var tails: [Int]
     }
 
-    /// A log entry that ends a producer's transaction, and is not applied yet.
-    struct Ending: Sendable {
-        var producer: Int64
-        var index: UInt64
-    }
-
     /// Maximum size of a log entry's payload, in bytes. A `ProduceTable` has only 32 bits for a position in it.
     static let maximumEntryBytes = 1 << 30
 
@@ -36,7 +30,7 @@ package struct Admission: Sendable {
     var openTails: [Int] = []
     var sealed: [Sealed] = []
     var lastSealed: UInt64
-    var ending: [Ending] = []
+    var transactions = TailTransactions()
     /// Size in bytes of the log entry that is being filled; 0 if it is empty.
     package internal(set) var openBytes = 0
     package internal(set) var openBatches = 0
@@ -57,9 +51,10 @@ package struct Admission: Sendable {
     ///
     /// - `now`: the leader's clock, in milliseconds since 1970.
     /// - `time`: range that certainly contains the current time, for checks of timestamps. If nil, `now` is used.
+    /// - `mayJoin`: whether a transactional batch adds its partition to the transaction (KIP-890).
     package mutating func admit(
         _ batches: ByteSlice, to key: PartitionKey, broker: Broker, now: Int64, time: ClosedRange<Int64>? = nil,
-        earlier: EarlierBatches = .unknown
+        earlier: EarlierBatches = .unknown, mayJoin: Bool = false
     ) -> AdmissionOutcome {
         advanceClock(now, broker)
         guard let slot = broker.directory.slot(key.topic) else { return .rejected(.unknownPartition) }
@@ -78,8 +73,11 @@ package struct Admission: Sendable {
         }
         let tail = place(of: key)
         var producer: ProducerState?
-        if let refusal = refusal(of: first, key, broker) { return .rejected(refusal) }
+        var joins = false
         if first.hasProducer {
+            do { joins = try checkTransaction(of: first, key, broker, mayJoin: mayJoin) } catch {
+                return .rejected(error)
+            }
             switch judge(first, key, tail: tail, broker: broker, slot: slot, earlier) {
             case .next(let state): producer = state
             case .answer(let outcome): return outcome
@@ -89,8 +87,8 @@ package struct Admission: Sendable {
         let end = broker.directory.topics[slot].partitions[partition].endOffset
         let logStart = broker.directory.topics[slot].partitions[partition].logStartOffset
         return append(
-            batches, first, following, producer, to: tail ?? openTail(key), brokerEnd: end, logStart: logStart,
-            settings)
+            batches, first, following, Sender(state: producer, joinsTransaction: joins), to: tail ?? openTail(key),
+            brokerEnd: end, logStart: logStart, settings)
     }
 
     /// Changes of the partition that are not applied yet; nil if this leader has accepted no batches for it.

@@ -1,10 +1,9 @@
-/// Tells whether earlier batches of an idempotent producer may still arrive after the current one. This matters only if
-/// the partition does not know the producer.
-package enum EarlierBatches: Sendable {
-    /// Some earlier batches may still be on their way to this node or to another one.
+/// A gateway's knowledge of the batches that an idempotent producer has sent before the current one, in the same
+/// epoch. This matters only if the partition does not know the producer.
+package enum EarlierBatches: Equatable, Sendable {
     case unknown
-    /// An earlier batch was refused, and the client will send it again.
-    case toCome
-    /// Each earlier batch is stored, or the client has given it up.
-    case decided
+    /// An earlier batch is not stored, and may still arrive.
+    case missing
+    /// This node has refused all batches from this sequence number on for good.
+    case refused(from: Int32)
 }

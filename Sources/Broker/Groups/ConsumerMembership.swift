@@ -84,6 +84,9 @@ package struct ConsumerMember: Equatable, Sendable {
     package var revoking: [PartitionKey] = []
     /// Partitions that the member will have when the rebalance is complete, sorted.
     package var target: [PartitionKey] = []
+    /// Epochs in which the member got its partitions, sorted by partition (KIP-1251). A partition that is not listed
+    /// counts as assigned in `epoch`. Partitions that the member has given up may still be listed.
+    package var assignmentEpochs: [AssignmentEpoch] = []
     /// Nil if the member uses the consumer protocol. While the group changes its protocol, members may use either one.
     package var classic: ClassicTraits?
 
@@ -105,6 +108,24 @@ package struct ConsumerMember: Equatable, Sendable {
         self.assignor = assignor
         self.epoch = epoch
         self.previousEpoch = previousEpoch
+    }
+
+    /// Epoch since which the member has had the partition without a break; nil if it does not have the partition.
+    package func assignmentEpoch(of key: PartitionKey) -> Int32? {
+        let has = { (keys: [PartitionKey]) in keys.dropFirst(keys.lowerBound { $0 < key }).first == key }
+        guard has(held) || has(revoking) else { return nil }
+        let listed = assignmentEpochs.dropFirst(assignmentEpochs.lowerBound { $0.key < key }).first
+        return listed?.key == key ? listed?.epoch : epoch
+    }
+}
+
+package struct AssignmentEpoch: Equatable, Sendable {
+    package let key: PartitionKey
+    package let epoch: Int32
+
+    package init(key: PartitionKey, epoch: Int32) {
+        self.key = key
+        self.epoch = epoch
     }
 }
 
@@ -140,7 +161,7 @@ package struct ConsumerMembershipChange: Equatable, Sendable {
     package let epoch: Int32
     package let assignor: String
     /// New members, and members that have changed.
-    package let changed: [ConsumerMember]
+    package internal(set) var changed: [ConsumerMember]
     /// Ids of members that have left.
     package let removed: [String]
     /// True if `changed` has all members of the group, because the group used the classic protocol before.
@@ -156,6 +177,15 @@ package struct ConsumerMembershipChange: Equatable, Sendable {
         self.assignor = assignor
         self.changed = changed
         self.removed = removed
+    }
+
+    var hasAssignmentEpochs: Bool { changed.contains { !$0.assignmentEpochs.isEmpty } }
+
+    /// The change as a cluster at `level` can store it.
+    package func limited(to level: ClusterLevel) -> ConsumerMembershipChange {
+        var change = self
+        if level < .fourth { for position in changed.indices { change.changed[position].assignmentEpochs = [] } }
+        return change
     }
 
     package init(group: String, from old: ConsumerMembership, to new: ConsumerMembership) {

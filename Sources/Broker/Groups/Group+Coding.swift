@@ -96,6 +96,39 @@ extension ConsumerMember: Coded {
     }
 }
 
+extension AssignmentEpoch: Coded {
+    func encode(into writer: inout ByteWriter) { writer.write(key, epoch) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        key = try reader.read()
+        epoch = try reader.read()
+    }
+}
+
+extension ConsumerMember {
+    /// Reads the assignment epochs. They are stored apart from the member, because older levels do not have them.
+    mutating func restoreEpochs(from reader: inout ByteReader) throws(DecodeError) {
+        assignmentEpochs = try reader.read()
+        if !assignmentEpochs.isAscending({ $0.key < $1.key }) { throw .badValue("order of assignment epochs", 0) }
+    }
+}
+
+extension NameTable<ConsumerGroup> {
+    func encodeAssignmentEpochs(into snapshot: inout SnapshotWriter) {
+        for group in elements {
+            for member in group.membership?.members ?? [] { snapshot.list(member.assignmentEpochs) }
+        }
+    }
+
+    mutating func restoreAssignmentEpochs(from reader: inout ByteReader) throws(DecodeError) {
+        for slot in elements.indices {
+            guard var membership = elements[slot].membership else { continue }
+            for position in membership.members.indices { try membership[position].restoreEpochs(from: &reader) }
+            self[slot].membership = membership
+        }
+    }
+}
+
 extension ClassicTraits: Coded {
     func encode(into writer: inout ByteWriter) { writer.write(sessionTimeoutMilliseconds, protocols, version) }
 

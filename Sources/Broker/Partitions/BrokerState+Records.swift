@@ -16,9 +16,12 @@ extension BrokerState {
         for item in table.items {
             changes.insert(item.key)
             var refusal: BrokerError?
-            if item.isTransactional, directory.hasPartition(item.key) {
-                refusal = transactions.refusal(
-                    of: ProducerIdentity(id: item.producerId, epoch: item.producerEpoch), in: item.key)
+            if item.isTransactional {
+                let producer = ProducerIdentity(id: item.producerId, epoch: item.producerEpoch)
+                if item.flags & ProduceItem.joinsTransactionFlag != 0, level >= .fourth {
+                    transactions.join(item.key, of: producer, index: appliedIndex, now: clock)
+                }
+                if directory.hasPartition(item.key) { refusal = transactions.refusal(of: producer, in: item.key) }
             }
             refusal = refusal ?? directory.append(item, index: appliedIndex, epoch: epoch, now: clock)
             if let refusal {

@@ -12,6 +12,8 @@ package struct ProduceItem: Hashable, Sendable {
     package static let transactionalFlag: UInt8 = 4
     /// The row is for the marker that ends a transaction. A marker has no sequence.
     package static let markerFlag: UInt8 = 8
+    /// The batch adds its partition to the transaction of its producer, and may begin that transaction (KIP-890).
+    package static let joinsTransactionFlag: UInt8 = 16
 
     package var key: PartitionKey
     package var baseOffset: Int64

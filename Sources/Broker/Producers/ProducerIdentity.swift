@@ -1,9 +1,6 @@
 import Bytes
 
 package struct ProducerIdentity: Hashable, Sendable {
-    /// A producer id is forgotten this long after it was given out. Partitions count from the producer's last batch.
-    package static let expirationMilliseconds: Int64 = 86_400_000
-
     package var id: Int64
     package var epoch: Int16
 

@@ -1,6 +1,6 @@
 import Bytes
 
-/// Producer ids that were given out in the last `ProducerIdentity.expirationMilliseconds`. The first id is 0.
+/// Producer ids that were given out, and have not expired yet. The first id is 0.
 struct ProducerRegistry: Sendable {
     struct Entry: Hashable, Sendable {
         var epoch: Int16

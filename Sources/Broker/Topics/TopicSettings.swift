@@ -4,8 +4,7 @@ package struct TopicSettings: Hashable, Sendable {
     package internal(set) var isQueue = false
     package private(set) var maximumMessageBytes = 1_048_588
     package private(set) var usesLogAppendTime = false
-    package private(set) var timestampAfterMaximum: Int64 = 3_600_000
-    package private(set) var timestampBeforeMaximum = Int64.max
+    package private(set) var timestampLimits = TimestampLimits.standard
     /// `retention.ms` and `retention.bytes`; -1 means that there is no limit.
     package private(set) var retentionMilliseconds: Int64 = 604_800_000
     package private(set) var retentionBytes: Int64 = -1
@@ -50,8 +49,8 @@ package struct TopicSettings: Hashable, Sendable {
         switch entry.name {
         case "max.message.bytes": maximumMessageBytes = Int(value) ?? maximumMessageBytes
         case "message.timestamp.type": usesLogAppendTime = value == "LogAppendTime"
-        case "message.timestamp.after.max.ms": timestampAfterMaximum = Int64(value) ?? timestampAfterMaximum
-        case "message.timestamp.before.max.ms": timestampBeforeMaximum = Int64(value) ?? timestampBeforeMaximum
+        case "message.timestamp.after.max.ms": timestampLimits.after = Int64(value) ?? timestampLimits.after
+        case "message.timestamp.before.max.ms": timestampLimits.before = Int64(value) ?? timestampLimits.before
         case "retention.ms": retentionMilliseconds = Int64(value) ?? retentionMilliseconds
         case "retention.bytes": retentionBytes = Int64(value) ?? retentionBytes
         case "cleanup.policy":

@@ -3,24 +3,52 @@ import Records
 
 extension Admission {
     /// True if the end of the producer's transaction is in the log, but not applied yet.
-    package func isEnding(_ producer: Int64) -> Bool { ending.contains { $0.producer == producer } }
+    package func isEnding(_ producer: Int64) -> Bool { transactions.isEnding(producer) }
 
-    /// Returns an error if a batch does not fit its producer's transaction. If this partition is in an open transaction
-    /// of the producer, only transactional batches are allowed; otherwise, only other batches are.
-    func refusal(of header: RecordBatchHeader, _ key: PartitionKey, _ broker: Broker) -> BrokerError? {
-        if !header.hasProducer { return nil }
-        let producer = ProducerIdentity(id: header.producerId, epoch: header.producerEpoch)
-        if header.isTransactional {
-            if let refusal = broker.state.transactions.refusal(of: producer, in: key) { return refusal }
-            return isEnding(producer.id) ? .invalidTransactionState : nil
+    /// True if the transaction is open, or if admitted batches will open it.
+    package func isOpen(_ transaction: Transaction) -> Bool {
+        transaction.isOngoing || !transactions.partitions(joinedBy: transaction.producer.id).isEmpty
+    }
+
+    /// Notes a command that the leader has proposed at `index`, and that may affect later batches.
+    package mutating func onProposed(_ command: Command, index: UInt64) {
+        switch command {
+        case .transactions(.initialize(let name, _, _)): transactions.renew(name, index: index)
+        case .transactions(.expire): transactions.renew(nil, index: index)
+        default: break
         }
-        guard let transaction = broker.transaction(ofProducer: producer.id), transaction.isOngoing else { return nil }
-        return transaction.contains(key) ? .transactionMismatch : nil
+    }
+
+    /// Throws if a batch of an idempotent producer does not fit its transaction. If this partition is in an open
+    /// transaction of the producer, only transactional batches are allowed; otherwise, only other batches are.
+    /// With `mayJoin`, a transactional batch can add the partition. The result tells whether it does.
+    func checkTransaction(
+        of header: RecordBatchHeader, _ key: PartitionKey, _ broker: Broker, mayJoin: Bool
+    ) throws(BrokerError) -> Bool {
+        let producer = ProducerIdentity(id: header.producerId, epoch: header.producerEpoch)
+        guard header.isTransactional else {
+            guard let transaction = broker.transaction(ofProducer: producer.id) else { return false }
+            if transaction.isOngoing, transaction.contains(key) { throw .transactionMismatch }
+            return false
+        }
+        let refusal = broker.state.transactions.refusal(of: producer, in: key)
+        if isEnding(producer.id) { throw refusal ?? .invalidTransactionState }
+        guard let refusal else { return false }
+        guard mayJoin, broker.level >= .fourth, refusal == .invalidTransactionState,
+            let transaction = broker.transaction(ofProducer: producer.id)
+        else { throw refusal }
+        // `apply` must not refuse the batch: the offsets of all later batches in the partition would be wrong.
+        if !isOpen(transaction), transactions.isRenewing(transaction.name) { throw .concurrentTransactions }
+        let count = transaction.partitions.count + transactions.partitions(joinedBy: producer.id).count
+        if count >= Transaction.Limits.partitions, !transactions.hasJoined(key, of: producer.id) {
+            throw .transactionTooLarge
+        }
+        return true
     }
 
     /// Makes the payload of a log entry that ends a transaction: first the command for `Broker.apply`, then a marker
     /// for each partition. Call `seal` before this function, so that admitted batches get an earlier entry. The
-    /// transaction must be open and belong to `end.producer`, and its end must not be in the log yet.
+    /// transaction must belong to `end.producer`, and its end must not be in the log yet.
     package mutating func endTransaction(
         _ end: TransactionEnd, index: UInt64, broker: Broker, now: Int64
     ) -> [ByteSlice] {
@@ -31,8 +59,9 @@ extension Admission {
         var end = end
         var marked: [Int] = []
         var payload: [ByteSlice] = [.empty]
-        let partitions = broker.transaction(named: end.name)?.partitions ?? []
-        for key in partitions {
+        var transaction = broker.transaction(named: end.name)
+        transaction?.join(transactions.partitions(joinedBy: end.producer.id), index: index, now: clock)
+        for key in transaction?.partitions ?? [] {
             guard let partition = broker.partition(key) else { continue }
             let tail = openTail(key)
             if !tails[tail].isCurrent { tails[tail].endOffset = partition.endOffset }
@@ -54,7 +83,7 @@ extension Admission {
         end.table.place(after: end.encode().count - end.table.prefixLength)
         payload[0] = end.encode()
         sealed.append(Sealed(index: index, tails: marked))
-        ending.append(Ending(producer: end.producer.id, index: index))
+        transactions.end(end.producer.id, index: index)
         lastSealed = index
         return payload
     }

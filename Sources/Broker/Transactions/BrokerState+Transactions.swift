@@ -40,34 +40,35 @@ extension BrokerState {
 
     /// Gives the next epoch of the transactional id to a new producer, or to the one with the identity `expected`.
     private mutating func renew(_ slot: Int, timeoutMilliseconds: Int32, expected: ProducerIdentity?) {
-        // If `expected` has the previous epoch, the producer repeats a request that got no answer. The epoch stays.
-        let isRepeated = expected.map { $0.epoch != transactions[slot].producer.epoch } ?? false
-        if !isRepeated { bump(slot, isAskedFor: expected != nil) }
+        // If `expected` is the previous identity, the producer has missed the current one. The epoch stays.
+        let isRepeated = expected.map { $0 != transactions[slot].producer } ?? false
+        if !isRepeated { bump(slot, keepsProducer: expected != nil) }
         transactions.update(slot) { [clock] transaction in
             transaction.timeoutMilliseconds = timeoutMilliseconds
             transaction.clear(.empty, at: clock)
         }
     }
 
-    /// Gives the transactional id its next epoch, or a new producer id if no epoch is left. `isAskedFor` is true if the
-    /// producer itself has asked for this.
-    private mutating func bump(_ slot: Int, isAskedFor: Bool) {
+    /// Gives the transactional id its next epoch, or a new producer id if no epoch is left. With `keepsProducer`, the
+    /// producer with the old identity can ask for the new one.
+    private mutating func bump(_ slot: Int, keepsProducer: Bool) {
         let old = transactions[slot].producer
         let isUsedUp = old.epoch >= Int16.max - 1
         let new = isUsedUp
             ? producers.allocate(bumping: nil, index: appliedIndex)
             : ProducerIdentity(id: old.id, epoch: old.epoch + 1)
         producers.note(new)
+        let remembersOld = keepsProducer && (!isUsedUp || level >= .fourth)
         transactions.update(slot) { transaction in
             transaction.producer = new
-            transaction.lastEpoch = isAskedFor && !isUsedUp ? old.epoch : -1
+            transaction.previous = remembersOld ? old : nil
         }
     }
 
     /// Ends a transaction: appends the markers to all its partitions and, if it commits, also commits its offsets.
     private mutating func end(_ end: TransactionEnd, _ changes: inout BrokerChanges) -> ApplyResult {
-        guard let slot = transactions.slot(named: end.name), transactions[slot].isOngoing,
-            transactions[slot].producer == end.producer
+        guard let slot = transactions.slot(named: end.name), transactions[slot].producer == end.producer,
+            transactions[slot].isOngoing || end.next == .bump && !end.commits
         else { return .refused(.invalidTransactionState) }
         if case .initialize(_, let expected) = end.next, let refusal = transactions[slot].refusalToRenew(expected) {
             return .refused(refusal)
@@ -83,7 +84,8 @@ extension BrokerState {
         transactions.update(slot) { [clock] in $0.clear(end.commits ? .committed : .aborted, at: clock) }
         switch end.next {
         case .keep: break
-        case .fence: bump(slot, isAskedFor: false)
+        case .fence: bump(slot, keepsProducer: false)
+        case .bump: bump(slot, keepsProducer: true)
         case .initialize(let timeout, let expected):
             renew(slot, timeoutMilliseconds: timeout, expected: expected)
         }

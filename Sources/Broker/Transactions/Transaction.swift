@@ -26,9 +26,9 @@ package struct Transaction: Equatable, Sendable {
     /// The transactional id.
     package let name: String
     package internal(set) var producer: ProducerIdentity
-    /// Previous epoch, if the producer itself has asked for the current one; otherwise -1. If it got no answer, it asks
-    /// again with the previous epoch (KIP-360).
-    package internal(set) var lastEpoch: Int16 = -1
+    /// Identity that the same producer had before; nil if it has lost the transactional id. A producer that has missed
+    /// its new identity asks for it with this one (KIP-360, KIP-890).
+    package internal(set) var previous: ProducerIdentity?
     package internal(set) var timeoutMilliseconds: Int32
     package internal(set) var phase = Phase.empty
     /// Partitions that were added to the transaction, sorted.
@@ -61,36 +61,37 @@ package struct Transaction: Equatable, Sendable {
     }
 
     /// Checks a request for the next epoch. `expected` is the identity that the producer gives; nil for a new producer,
-    /// which is never refused. The previous epoch is accepted, too: the answer with the current one may have been lost.
+    /// which is never refused. The previous identity is accepted, too: the answer with the current one may be lost.
     package func refusalToRenew(_ expected: ProducerIdentity?) -> BrokerError? {
-        guard let expected else { return nil }
-        let isCurrent = expected.epoch == producer.epoch || (lastEpoch >= 0 && expected.epoch == lastEpoch)
-        return expected.id == producer.id && isCurrent ? nil : .producerFenced
+        expected == nil || expected == producer || expected == previous ? nil : .producerFenced
     }
+
+    /// Whether the transaction of the producer with this identity is aborted, and the producer may begin another.
+    package func hasAborted(_ identity: ProducerIdentity) -> Bool { phase == .aborted && previous == identity }
 
     /// Adds partitions and a group to the open transaction, or begins one. Adds nothing if there would be too many.
     mutating func add(_ keys: [PartitionKey], group: String?, index: UInt64, now: Int64) -> BrokerError? {
         var begun = self
-        if !isOngoing {
-            begun.clear(.ongoing, at: now)
-            begun.startIndex = index
-            begun.startedAt = now
-        }
-        for key in keys {
-            let position = begun.partitions.lowerBound { $0 < key }
-            if position == begun.partitions.count || begun.partitions[position] != key {
-                begun.partitions.insert(key, at: position)
-            }
-        }
+        begun.join(keys, index: index, now: now)
         if let group, begun.position(ofGroup: group) == nil {
             begun.groups.insert(GroupOffsets(group: group), at: begun.groups.lowerBound { $0.group < group })
         }
         if begun.partitions.count > Limits.partitions || begun.groups.count > Limits.groups {
             return .transactionTooLarge
         }
-        begun.updatedAt = now
         self = begun
         return nil
+    }
+
+    /// Adds partitions to the open transaction, or begins one. The caller checks their number.
+    mutating func join(_ keys: some Swift.Sequence<PartitionKey>, index: UInt64, now: Int64) {
+        if !isOngoing {
+            clear(.ongoing, at: now)
+            startIndex = index
+            startedAt = now
+        }
+        for key in keys where !contains(key) { partitions.insert(key, at: partitions.lowerBound { $0 < key }) }
+        updatedAt = now
     }
 
     /// Keeps offsets of a group until the transaction ends. Returns an error if they are refused.

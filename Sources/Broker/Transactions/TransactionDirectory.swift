@@ -44,6 +44,12 @@ struct TransactionDirectory: Sendable {
         return transactions[slot].isOngoing && transactions[slot].contains(key) ? nil : .invalidTransactionState
     }
 
+    /// Adds the partition to the transaction of this producer, if that has the current epoch (KIP-890).
+    mutating func join(_ key: PartitionKey, of producer: ProducerIdentity, index: UInt64, now: Int64) {
+        guard let slot = slotOfProducer[producer.id], transactions[slot].producer == producer else { return }
+        update(slot) { $0.join(CollectionOfOne(key), index: index, now: now) }
+    }
+
     private mutating func list(_ transaction: Transaction) {
         let position = ongoing.lowerBound { $0 < transaction.name }
         if transaction.isOngoing {

@@ -7,7 +7,11 @@ package struct TransactionEnd: Equatable, Sendable {
         /// The producer keeps the transactional id, with the same epoch.
         case keep
         /// The producer loses the transactional id, because its transaction took too long. Its epoch becomes invalid.
+        /// Only clusters below `ClusterLevel.fourth` write this.
         case fence
+        /// The producer keeps the transactional id, with the next epoch (KIP-890). It can ask for that epoch with the
+        /// old one. An abort of this kind needs no open transaction.
+        case bump
         /// A new producer gets the transactional id, or the producer with the identity `expected` gets its next epoch.
         case initialize(timeoutMilliseconds: Int32, expected: ProducerIdentity?)
     }
@@ -52,6 +56,7 @@ extension TransactionEnd.Next: Coded {
         case .keep: writer.uint8(0)
         case .fence: writer.uint8(1)
         case .initialize(let timeout, let expected): writer.write(2 as UInt8, timeout, expected)
+        case .bump: writer.uint8(3)
         }
     }
 
@@ -60,6 +65,7 @@ extension TransactionEnd.Next: Coded {
         case 0: self = .keep
         case 1: self = .fence
         case 2: self = .initialize(timeoutMilliseconds: try reader.read(), expected: try reader.read())
+        case 3: self = .bump
         case let other: throw .badValue("next of a transaction", Int64(other))
         }
     }

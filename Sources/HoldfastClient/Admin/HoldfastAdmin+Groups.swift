@@ -22,8 +22,10 @@ extension HoldfastAdmin {
             guard let group = answer.groups.first(where: { $0.groupId == name }) else {
                 throw .failed(.malformed("no answer for group '\(name)'"))
             }
+            if group.errorCode == .groupIdNotFound || !group.errorCode.isError && group.groupState == "Dead" {
+                return try self.describeConsumerProtocolGroup(name)
+            }
             if group.errorCode.isError { throw ClusterClient.failure(group.errorCode, "group '\(name)'") }
-            if group.groupState == "Dead" { return try self.describeConsumerProtocolGroup(name) }
             return GroupDescription(
                 name: name, state: group.groupState, protocolType: group.protocolType, assignor: group.protocolData,
                 members: group.members.map(GroupDescription.Member.init), progress: [])

@@ -9,6 +9,8 @@ struct KafkaBroker {
     let host: String
     let port: Int32
     let rack: String?
+    /// False if the leader does not reach the node. Clients wait for every broker in the metadata, so it is left out.
+    let isOnline: Bool
 }
 
 extension KafkaGateway {
@@ -38,12 +40,13 @@ extension KafkaGateway {
         let known = voters
         let nodes = known.isEmpty ? replica.introducedNodes : known
         let leaving = replica.leader.flatMap { nodes.contains($0) ? nil : $0 }
+        let offline = replica.voterStatus?.offline ?? []
         return (nodes + (leaving.map { [$0] } ?? [])).sorted().compactMap { node in
             let advertisement = replica.advertisement(of: node)
             guard let endpoint = advertisement.endpoint(of: listener.name) else { return nil }
             return KafkaBroker(
                 id: brokerID(of: node), host: endpoint.host, port: Int32(endpoint.port),
-                rack: advertisement.rack.isEmpty ? nil : advertisement.rack)
+                rack: advertisement.rack.isEmpty ? nil : advertisement.rack, isOnline: !offline.contains(node))
         }
     }
 

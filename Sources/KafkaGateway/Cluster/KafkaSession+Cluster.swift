@@ -12,9 +12,9 @@ extension KafkaSession {
             return respond(header, response)
         }
         response.controllerId = gateway.controllerID
-        response.brokers = gateway.brokers(by: link.client.listener).map {
-            .init(brokerId: $0.id, host: $0.host, port: $0.port, rack: $0.rack)
-        }
+        response.brokers = gateway.brokers(by: link.client.listener)
+            .filter { $0.isOnline || request.includeFencedBrokers }
+            .map { .init(brokerId: $0.id, host: $0.host, port: $0.port, rack: $0.rack, isFenced: !$0.isOnline) }
         if request.includeClusterAuthorizedOperations {
             response.clusterAuthorizedOperations = rights.clusterOperations
         }

@@ -28,7 +28,9 @@ extension KafkaSession {
         // No list means all topics. Any node may lack some, even a leader that does not know yet that it was replaced.
         guard let topics = request.topics else { return true }
         return topics.contains { topic in
-            guard let name = topic.name else { return gateway.broker.topic(id: TopicID(topic.topicId)) == nil }
+            guard let name = topic.wantedName else {
+                return gateway.broker.topicNumber(id: TopicID(topic.topicId)) == nil
+            }
             // Clients give up on an invalid name. So only the leader may say that it is not the topic of a queue.
             let isEscaped = name.utf8.contains { $0 == UInt8(ascii: "%") || $0 == UInt8(ascii: "/") }
             return isEscaped ? gateway.broker.topicNumber(named: name) == nil : isUnknownHere(name)
@@ -89,9 +91,11 @@ extension KafkaSession {
         var seen: Set<String> = []
         var missing: [String] = []
         for topic in topics {
-            guard let name = topic.name, isUnknownHere(name), seen.insert(name).inserted else { continue }
+            guard let name = topic.wantedName, isUnknownHere(name), seen.insert(name).inserted else { continue }
             guard rights.allow(.describe, .topic, name) else { continue }
-            if let refusal = rights.refusalOfCreating(name) {
+            // The leader is about to create this topic itself.
+            if name == OffsetsPublisher.topic, gateway.settings.publishesOffsets { continue }
+            if let refusal = InternalTopics.contains(name) ? .invalidTopicException : rights.refusalOfCreating(name) {
                 refused[name] = refusal
                 continue
             }

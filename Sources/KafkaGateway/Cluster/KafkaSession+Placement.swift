@@ -136,10 +136,11 @@ extension KafkaGateway {
         func replica(_ member: NodeID) -> DescribeQuorumResponse.Replica {
             let isOwn = member == status.node
             let matched = status.followers.first { $0.node == member }?.matchedIndex ?? 0
+            let behind = isOwn ? 0 : node.replica.millisecondsBehind(member)
             return .init(
                 replicaId: brokerID(of: member), directoryId: directory(of: member),
                 logEndOffset: Int64(clamping: isOwn ? status.lastIndex : matched) + 1,
-                lastCaughtUpTimestamp: isOwn ? now : -1)
+                lastCaughtUpTimestamp: behind.map { now - $0 } ?? -1)
         }
         return .init(
             partitionIndex: 0, leaderId: brokerID(of: status.node), leaderEpoch: leaderEpoch,

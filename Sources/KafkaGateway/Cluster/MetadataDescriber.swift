@@ -22,7 +22,7 @@ struct MetadataDescriber {
     /// `errors`: for topics that were not created, by name. `isCertain`: false if this node may not know all topics.
     func response(errors: [String: KafkaErrorCode], isCertain: Bool) -> MetadataResponse {
         var response = MetadataResponse(
-            brokers: gateway.brokers(by: session.link.client.listener).map {
+            brokers: gateway.brokers(by: session.link.client.listener).filter(\.isOnline).map {
                 .init(nodeId: $0.id, host: $0.host, port: $0.port, rack: $0.rack)
             },
             clusterId: gateway.node.identity.cluster.description, controllerId: gateway.controllerID,
@@ -41,7 +41,7 @@ struct MetadataDescriber {
         var identified: Set<TopicID> = []
         var topics: [MetadataResponse.Topic] = []
         for topic in requested {
-            if let name = topic.name {
+            if let name = topic.wantedName {
                 guard named.insert(name).inserted else { continue }
                 let error = errors[name] ?? (isCertain ? .unknownTopicOrPartition : .leaderNotAvailable)
                 topics.append(describe(named: name, error, replicas))
@@ -106,7 +106,7 @@ struct MetadataDescriber {
         _ name: String, _ id: TopicID, _ partitions: [MetadataResponse.Partition]
     ) -> MetadataResponse.Topic {
         .init(
-            name: name, topicId: KafkaUUID(id), isInternal: name == OffsetsPublisher.topic, partitions: partitions,
+            name: name, topicId: KafkaUUID(id), isInternal: InternalTopics.contains(name), partitions: partitions,
             topicAuthorizedOperations: request.includeTopicAuthorizedOperations
                 ? rights.topicOperations(name) : Int32.min)
     }
@@ -122,15 +122,14 @@ package struct Replicas {
     package let inSync: [Int32]
     let offline: [Int32]
 
-    /// Only the leader knows which voters are connected and answer it. On other nodes, all voters count as in sync.
+    /// Every node gives the leader's view. Without a leader, no copy counts as in sync.
     package init(_ gateway: KafkaGateway) {
         let voters = gateway.voters
-        let live = gateway.replica.isLeader
-            ? voters.filter { gateway.replica.raft.isInTouch($0.rawValue) } : voters
+        let status = gateway.replica.voterStatus
         leader = gateway.currentLeader?.leaderId ?? -1
         leaderEpoch = gateway.currentLeader?.leaderEpoch ?? gateway.lastLeaderEpoch
         all = voters.map(gateway.brokerID)
-        inSync = live.map(gateway.brokerID)
-        offline = voters.filter { !live.contains($0) }.map(gateway.brokerID)
+        inSync = voters.filter { status?.outOfSync.contains($0) == false }.map(gateway.brokerID)
+        offline = voters.filter { status?.offline.contains($0) == true }.map(gateway.brokerID)
     }
 }

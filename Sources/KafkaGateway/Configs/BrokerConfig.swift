@@ -2,7 +2,7 @@ import Broker
 import Node
 
 /// Broker setting of this node, as Kafka's tools see it.
-struct BrokerConfig {
+package struct BrokerConfig {
     let definition: ConfigDefinition
     let value: String
     let source: ConfigSource
@@ -10,6 +10,24 @@ struct BrokerConfig {
     let isReadOnly: Bool
 
     var name: String { definition.name }
+
+    /// Settings of `holdfast serve`, by the names that they have in Kafka.
+    package static let nodeSettings = [
+        "advertised.listeners": "kafka-advertise", "auto.create.topics.enable": "auto-create-topics",
+        "broker.id": "first-broker-id", "broker.rack": "rack", "connections.max.idle.ms": "connections-max-idle-ms",
+        "group.consumer.heartbeat.interval.ms": "group-consumer-heartbeat-ms",
+        "group.consumer.session.timeout.ms": "group-consumer-session-ms",
+        "group.initial.rebalance.delay.ms": "group-rebalance-delay-ms",
+        "group.max.session.timeout.ms": "group-max-session-ms", "group.max.size": "group-max-size",
+        "group.min.session.timeout.ms": "group-min-session-ms", "listeners": "kafka-listen", "log.dir": "data",
+        "log.dirs": "data", "log.retention.check.interval.ms": "retention-check-ms",
+        "max.connections": "max-connections", "node.id": "first-broker-id", "num.partitions": "default-partitions",
+        "offset.metadata.max.bytes": "offset-metadata-max-bytes",
+        "offsets.retention.minutes": "offset-retention-minutes",
+        "producer.id.expiration.ms": "producer-id-expiration-ms", "socket.request.max.bytes": "max-request-bytes",
+        "transaction.max.timeout.ms": "transaction-max-timeout-ms",
+        "transactional.id.expiration.ms": "transactional-id-expiration-ms",
+    ]
 
     static func all(_ gateway: KafkaGateway) -> [BrokerConfig] {
         let set = gateway.broker.configs.brokers
@@ -64,8 +82,8 @@ struct BrokerConfig {
                 "num.partitions", "\(settings.defaultPartitions)", .int,
                 "Partitions of a new topic if the request does not give their number."),
             fixed(
-                "producer.id.expiration.ms", "\(ProducerIdentity.expirationMilliseconds)", .int,
-                "Time after which an idle idempotent producer is forgotten, in milliseconds.", .builtIn),
+                "producer.id.expiration.ms", "\(gateway.node.settings.duties.producerExpirationMilliseconds)", .int,
+                "Time after which an idle idempotent producer is forgotten, in milliseconds."),
         ]
     }
 
@@ -84,14 +102,14 @@ struct BrokerConfig {
                 "Time that a new group waits for more members, in milliseconds."),
             fixed(
                 "group.max.session.timeout.ms", "\(settings.maximumSessionMilliseconds)", .int,
-                "Longest session timeout that a group member may request, in milliseconds.", .builtIn),
-            fixed("group.max.size", "\(settings.maximumMembers)", .int, "Most members of one group.", .builtIn),
+                "Longest session timeout that a group member may request, in milliseconds."),
+            fixed("group.max.size", "\(settings.maximumMembers)", .int, "Most members of one group."),
             fixed(
                 "group.min.session.timeout.ms", "\(settings.minimumSessionMilliseconds)", .int,
                 "Shortest session timeout that a group member may request, in milliseconds."),
             fixed(
                 "offset.metadata.max.bytes", "\(settings.maximumMetadataBytes)", .int,
-                "Longest text that a client may store with an offset, in bytes.", .builtIn),
+                "Longest text that a client may store with an offset, in bytes."),
             fixed(
                 "offsets.retention.check.interval.ms", "\(duties.offsetCheckMilliseconds)", .long,
                 "Interval between checks for expired offsets, in milliseconds.", .builtIn),
@@ -107,7 +125,7 @@ struct BrokerConfig {
             fixed("offsets.topic.replication.factor", replicas(gateway), .int, everywhere, .builtIn),
             fixed(
                 "transaction.max.timeout.ms", "\(settings.maximumTimeoutMilliseconds)", .int,
-                "Longest transaction timeout that a producer may request, in milliseconds.", .builtIn),
+                "Longest transaction timeout that a producer may request, in milliseconds."),
             fixed(
                 "transaction.state.log.min.isr", "\(gateway.voters.count / 2 + 1)", .int,
                 "Nodes that must store a transaction's state before it is acknowledged: a majority.", .builtIn),
@@ -115,7 +133,7 @@ struct BrokerConfig {
             fixed(
                 "transactional.id.expiration.ms",
                 "\(gateway.node.settings.duties.transactionExpirationMilliseconds)", .int,
-                "Time after which an idle transactional id is forgotten, in milliseconds.", .builtIn),
+                "Time after which an idle transactional id is forgotten, in milliseconds."),
         ]
     }
 

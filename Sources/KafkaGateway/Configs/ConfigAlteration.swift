@@ -58,10 +58,12 @@ struct ConfigAlteration {
         guard resource.name.isEmpty || brokers.contains(resource.name) else {
             throw Refusal(.invalidRequest, "there is no broker '\(resource.name)', only \(brokers)")
         }
-        let fixed = BrokerConfig.all(gateway).filter(\.isReadOnly)
-        if let change = changes.first(where: { change in fixed.contains { $0.name == change.name } }) {
+        let set = Set(changes.filter { $0.operation != Operation.delete.rawValue }.map(\.name))
+        if let fixed = BrokerConfig.all(gateway).first(where: { $0.isReadOnly && set.contains($0.name) }) {
+            let advice = BrokerConfig.nodeSettings[fixed.name].map { "set '\($0)' in the configuration of each node" }
             throw Refusal(
-                .invalidRequest, "'\(change.name)' cannot be changed while a node runs; use its configuration file")
+                .invalidRequest,
+                "'\(fixed.name)' cannot be changed while a node runs; " + (advice ?? "it has no setting in Holdfast"))
         }
         var changes = try settled(ConfigCatalog.ofBrokers, gateway.broker.configs.brokers)
         // Kafka's tools do not see the hold of a restore, so they must not end it.
@@ -100,6 +102,9 @@ struct ConfigAlteration {
             guard named.insert(change.name).inserted else {
                 throw Refusal(.invalidRequest, "setting '\(change.name)' is given twice")
             }
+            // As in Kafka, an unknown setting can be deleted. Tools delete all settings that they may have set.
+            let isUnknown = definitions.definition(of: change.name) == nil
+            if isUnknown, change.operation == Operation.delete.rawValue { continue }
             settled.append(ConfigChange(name: change.name, value: try Self.value(after: change, definitions, current)))
         }
         return settled
@@ -117,7 +122,7 @@ struct ConfigAlteration {
             throw Refusal(.unknownConfig(name: change.name))
         }
         if operation == .delete { return nil }
-        guard let given = change.value else {
+        guard let given = change.value.map(definition.type.plain) else {
             throw Refusal(.invalidRequest, "setting '\(change.name)' is given without a value")
         }
         var value = given

@@ -74,9 +74,9 @@ struct ConfigDescriber {
     ) -> DescribeConfigsResponse.Config {
         let own = DescribeConfigsResponse.Synonym(name: definition.name, value: value, source: source.rawValue)
         return .init(
-            name: definition.name, value: value, readOnly: isReadOnly, configSource: source.rawValue,
-            isSensitive: false, synonyms: request.includeSynonyms ? synonyms ?? [own] : [],
-            configType: definition.type.kafkaNumber,
+            name: definition.name, value: definition.type.javaText(value), readOnly: isReadOnly,
+            configSource: source.rawValue, isSensitive: false,
+            synonyms: request.includeSynonyms ? synonyms ?? [own] : [], configType: definition.type.kafkaNumber,
             documentation: request.includeDocumentation ? definition.documentation : nil)
     }
 

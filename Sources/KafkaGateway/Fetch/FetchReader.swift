@@ -55,6 +55,8 @@ struct FetchReader {
     private var expectedBytes = 0
     /// Parts of the index that the caller has loaded from disk, by partition; a nil value if they could not be read.
     private let loaded: [PartitionKey: PartitionRows?]
+    /// Whether a tool asks for this node's copy, so that a follower answers, too.
+    private var readsOwnCopy = false
 
     init(for session: KafkaSession, loaded: [PartitionKey: PartitionRows?] = [:]) {
         self.session = session
@@ -88,6 +90,7 @@ struct FetchReader {
     /// Locates the records of every partition, in request order, up to the size limits. The first batch of the response
     /// may exceed the limits, so that a consumer always makes progress. Nothing else may exceed them (KIP-74).
     mutating func locate(_ request: FetchRequest) {
+        readsOwnCopy = request.replicaId == KafkaGateway.debuggingReplica
         gateway.metrics.fetchSearches += 1
         let broker = gateway.broker
         let limit = limit(of: request)
@@ -120,7 +123,7 @@ struct FetchReader {
             found.append(result)
         }
         if let refusal { return result.error = refusal }
-        guard gateway.replica.admission != nil else { return result.error = .notLeaderOrFollower }
+        guard readsOwnCopy || gateway.replica.admission != nil else { return result.error = .notLeaderOrFollower }
         guard let topic else { return result.error = unknown }
         guard partition.index >= 0 else { return result.error = .unknownTopicOrPartition }
         let key = PartitionKey(topic: topic, partition: UInt32(partition.index))

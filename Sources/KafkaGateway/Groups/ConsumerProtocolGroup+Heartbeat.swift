@@ -1,23 +1,24 @@
 import Broker
+import GatewayCore
 import KafkaWire
 import NamePatterns
 
 extension ConsumerProtocolGroup {
     /// The caller has checked the fields of `request`. `id`: member id in the request, or a new one if it has none.
     func heartbeat(
-        _ request: ConsumerGroupHeartbeatRequest, id: String, client: GroupClient, now: UInt64,
+        _ request: ConsumerGroupHeartbeatRequest, id: String, client: GroupClient, rights: Rights, now: UInt64,
         answer: @escaping (ConsumerGroupHeartbeatResponse) -> Void
     ) {
         do throws(GroupRefusal) {
             if request.memberEpoch < 0 { return try leave(request, answer) }
-            try attend(request, id: id, client: client, now: now, answer)
+            try attend(request, id: id, client: client, rights: rights, now: now, answer)
         } catch {
             answer(.failed(error.code, error.message))
         }
     }
 
     private func attend(
-        _ request: ConsumerGroupHeartbeatRequest, id: String, client: GroupClient, now: UInt64,
+        _ request: ConsumerGroupHeartbeatRequest, id: String, client: GroupClient, rights: Rights, now: UInt64,
         _ answer: @escaping (ConsumerGroupHeartbeatResponse) -> Void
     ) throws(GroupRefusal) {
         let owned = request.memberEpoch == 0 ? [] : request.topicPartitions.map(catalog.keys)
@@ -28,6 +29,7 @@ extension ConsumerProtocolGroup {
         if member.id != id { member = member.replaced(by: id) }
         member.update(request, client)
         if let pattern = member.pattern, pattern != before?.pattern { try take(pattern) }
+        if member.pattern != nil { note(rights, of: member.id) }
         try take(member, before: before, owned: owned, now: now) { [settings, catalog] after, code in
             let isTold = request.memberEpoch == 0 || request.isFull || after.held != before?.held
             let response = ConsumerGroupHeartbeatResponse(
@@ -136,10 +138,14 @@ extension ConsumerProtocolGroup {
     }
 
     /// Error code for a commit or fetch of offsets. A negative epoch stands for a client outside of the group.
-    func checkOffsets(_ id: String, epoch: Int32) -> KafkaErrorCode {
+    /// A commit may have an old epoch, if the member has had all its partitions since then (KIP-1251).
+    func checkOffsets(_ id: String, epoch: Int32, committing keys: [PartitionKey] = []) -> KafkaErrorCode {
         if epoch < 0, state.members.isEmpty { return .none }
         guard let position = state.position(of: id) else { return .unknownMemberId }
-        return state[position].epoch == epoch ? .none : .staleMemberEpoch
+        let member = state[position]
+        if member.epoch == epoch { return .none }
+        let isOwner = !keys.isEmpty && keys.allSatisfy { member.assignmentEpoch(of: $0) ?? .max <= epoch }
+        return epoch > 0 && epoch < member.epoch && isOwner ? .none : .staleMemberEpoch
     }
 }
 
@@ -161,6 +167,12 @@ extension ConsumerMembership {
                 member.revoking = excess
                 self[position] = member
                 return
+            }
+        }
+        // Partitions that the member gets below are not listed, so they count as assigned in its new epoch.
+        if member.epoch != epoch {
+            member.assignmentEpochs = member.held.compactMap { key in
+                member.assignmentEpoch(of: key).flatMap { $0 > 0 ? AssignmentEpoch(key: key, epoch: $0) : nil }
             }
         }
         if member.held.count < member.target.count {

@@ -1,5 +1,6 @@
 import Broker
 import Bytes
+import GatewayCore
 import KafkaWire
 
 /// State of one group of the consumer protocol (KIP-848), at its coordinator: the node that leads the Raft group. The
@@ -26,8 +27,8 @@ final class ConsumerProtocolGroup {
     private var clocks: [String: Clock] = [:]
     private var steps: [Step] = []
     private var nextStep: UInt64 = 0
-    /// Value of `catalog.stamp` at the last check of the target assignments. It changes with the topics and partitions.
-    private var seen: DirectoryStamp?
+    /// Value of `catalog.stamp` at the last check of the target assignments. It changes with the topics and the ACLs.
+    private var seen: TopicCatalog.Stamp?
     var patterns: SubscribedPatterns
 
     private struct Clock {
@@ -118,13 +119,23 @@ final class ConsumerProtocolGroup {
         } ?? .uniform
     }
 
-    /// Whether subscribed topics were created or deleted, or got partitions, since the targets were computed.
+    /// Notes the rights of a member with a pattern. They may differ from those with which its target was computed.
+    func note(_ rights: Rights, of id: String) {
+        if patterns.note(rights, of: id) { seen = nil }
+    }
+
+    /// Whether subscribed topics were created or deleted, or got partitions, since the targets were computed. For a
+    /// member with a pattern, a topic also comes and goes with the right to describe it.
     func topicsHaveChanged(_ next: ConsumerMembership) -> Bool {
         let stamp = catalog.stamp
         if seen == stamp { return false }
         seen = stamp
         var wanted: [UInt32: Int] = [:]
-        for name in Set(subscriptions(of: next.members).joined()) {
+        let subscriptions = subscriptions(of: next.members)
+        for (member, names) in zip(next.members, subscriptions) where member.pattern != nil {
+            if !Set(catalog.named(member.target).map(\.topic)).isSubset(of: names) { return true }
+        }
+        for name in Set(subscriptions.joined()) {
             if let topic = catalog.find(name) { wanted[topic.number] = topic.partitions }
         }
         var covered: [UInt32: Int] = [:]

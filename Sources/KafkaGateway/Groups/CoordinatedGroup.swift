@@ -1,3 +1,4 @@
+import Broker
 import KafkaWire
 
 /// Group of the classic or the consumer protocol, for requests that work with both.
@@ -21,7 +22,9 @@ protocol CoordinatedGroup: AnyObject {
     func leave(_ id: String, instance: String?, now: UInt64) -> KafkaErrorCode
 
     /// Error code for an offset commit. Clients that do not use the group's assignment send a negative generation.
-    func checkCommit(_ request: OffsetCommitRequest, version: Int16, now: UInt64) -> KafkaErrorCode
+    func checkCommit(
+        _ request: OffsetCommitRequest, of keys: [PartitionKey], version: Int16, now: UInt64
+    ) -> KafkaErrorCode
 }
 
 extension ClassicGroup: CoordinatedGroup {
@@ -29,7 +32,9 @@ extension ClassicGroup: CoordinatedGroup {
     var typeName: String { "classic" }
     var hasMembers: Bool { phase != .empty }
 
-    func checkCommit(_ request: OffsetCommitRequest, version: Int16, now: UInt64) -> KafkaErrorCode {
+    func checkCommit(
+        _ request: OffsetCommitRequest, of keys: [PartitionKey], version: Int16, now: UInt64
+    ) -> KafkaErrorCode {
         checkCommit(
             request.memberId, instance: request.groupInstanceId, generation: request.generationIdOrMemberEpoch,
             now: now)
@@ -50,8 +55,10 @@ extension ConsumerProtocolGroup: CoordinatedGroup {
     var hasMembers: Bool { !state.members.isEmpty }
     var subscribedTopics: [String]? { subscriptions(of: state.members).flatMap { $0 } }
 
-    func checkCommit(_ request: OffsetCommitRequest, version: Int16, now: UInt64) -> KafkaErrorCode {
-        let code = checkOffsets(request.memberId, epoch: request.generationIdOrMemberEpoch)
+    func checkCommit(
+        _ request: OffsetCommitRequest, of keys: [PartitionKey], version: Int16, now: UInt64
+    ) -> KafkaErrorCode {
+        let code = checkOffsets(request.memberId, epoch: request.generationIdOrMemberEpoch, committing: keys)
         if code == .unknownMemberId, request.groupInstanceId.flatMap(state.position(instance:)) != nil {
             return .fencedInstanceId
         }

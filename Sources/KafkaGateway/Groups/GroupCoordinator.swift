@@ -27,6 +27,14 @@ final class GroupCoordinator {
         return gateway.replica.isLeader ? .coordinatorLoadInProgress : .notCoordinator
     }
 
+    /// Error code for a node's empty list of groups or transactions; nil if this node has the full list. While there is
+    /// no leader, the client must ask again: all nodes would list nothing.
+    var codeOfEmptyList: KafkaErrorCode? {
+        guard let refusal else { return nil }
+        let hasOtherLeader = refusal == .notCoordinator && gateway.replica.leader != nil
+        return hasOtherLeader ? KafkaErrorCode.none : .coordinatorLoadInProgress
+    }
+
     /// Loads the stored groups if this node has become the leader, and drops all if it no longer is.
     func followLeadership() {
         let leads = gateway.replica.admission != nil ? gateway.replica.term : nil
@@ -54,7 +62,8 @@ final class GroupCoordinator {
             settings: { [unowned self] in settings.applying(gateway.broker.configs[.group(name)]) }, catalog: catalog,
             makeSuffix: { [unowned self] in makeSuffix() },
             store: { [unowned self] change, completion in
-                self.gateway.hub.propose([.groups(.change(change))]) { completion($0[0].coordinatorCode) }
+                let command = Command.groups(.change(change.limited(to: gateway.broker.level)))
+                gateway.hub.propose([command]) { completion($0[0].coordinatorCode) }
             })
     }
 

@@ -42,7 +42,7 @@ extension KafkaSession {
         let id = request.memberId.isEmpty ? gateway.newMemberID() : request.memberId
         let client = GroupClient(id: header.clientId?.text ?? "", host: "/" + link.client.host)
         let now = gateway.hub.now
-        group.heartbeat(request, id: id, client: client, now: now, answer: answer)
+        group.heartbeat(request, id: id, client: client, rights: rights, now: now, answer: answer)
         coordinator.settle(group)
     }
 

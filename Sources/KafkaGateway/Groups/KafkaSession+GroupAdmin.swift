@@ -6,8 +6,7 @@ import KafkaWire
 extension KafkaSession {
     /// Clients ask every node and combine the answers. So the leader lists all groups, and the other nodes list none.
     func listGroups(_ header: KafkaRequestHeader, _ request: ListGroupsRequest) {
-        if let refusal = gateway.coordinator.refusal {
-            let code: KafkaErrorCode = refusal == .notCoordinator ? .none : refusal
+        if let code = gateway.coordinator.codeOfEmptyList {
             return respond(header, ListGroupsResponse(errorCode: code, groups: []))
         }
         let types = Set(request.typesFilter.map { $0.lowercased() })
@@ -28,19 +27,23 @@ extension KafkaSession {
     func describeGroups(_ header: KafkaRequestHeader, _ request: DescribeGroupsRequest, frame: ByteSlice) {
         let names = request.groups.once { $0 }
         lead(header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes) { call in
-            call.answer(call.session.describe(names, request))
+            call.answer(call.session.describe(names, request, version: header.apiVersion))
         } refusal: { call in
             call.answer(DescribeGroupsResponse(groups: names.map { .failed($0, .notCoordinator, state: "") }))
         }
     }
 
-    private func describe(_ names: [String], _ request: DescribeGroupsRequest) -> DescribeGroupsResponse {
+    private func describe(
+        _ names: [String], _ request: DescribeGroupsRequest, version: Int16
+    ) -> DescribeGroupsResponse {
         DescribeGroupsResponse(groups: names.map { name in
             if let refusal = rights.refusal(.describe, .group, name) { return .failed(name, refusal, state: "") }
             if name.isEmpty { return .failed(name, .invalidGroupId, state: "") }
-            // A group that does not exist or is not a classic one is described as dead, without an error.
+            // A group that does not exist or is not a classic one is dead. From version 6 on, that is an error.
             guard var group = gateway.coordinator.find(name)?.summary else {
-                return .failed(name, .none, state: "Dead")
+                var dead = DescribeGroupsResponse.Group.failed(name, .none, state: "Dead")
+                if version >= 6 { (dead.errorCode, dead.errorMessage) = (.groupIdNotFound, "Group \(name) not found.") }
+                return dead
             }
             if request.includeAuthorizedOperations { group.authorizedOperations = rights.groupOperations(name) }
             return group

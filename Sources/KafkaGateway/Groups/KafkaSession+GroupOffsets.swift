@@ -6,20 +6,17 @@ import KafkaWire
 /// Requests about committed offsets of groups. A commit is acknowledged when a majority has it on disk.
 extension KafkaSession {
     func offsetCommit(_ header: KafkaRequestHeader, _ request: OffsetCommitRequest) {
-        let code = refusal(of: request, version: header.apiVersion)
-        if code != .none { return respond(header, request.answer(request.partitions.map { _ in code })) }
         // One element for each partition of the request, in its order: the key to commit, or an error code.
         var places: [(key: PartitionKey?, refusal: KafkaErrorCode)] = []
         var offsets: [CommittedOffset] = []
         for topic in request.topics {
-            let number = gateway.broker.topicNumber(named: topic.name)
-            let unauthorized = rights.refusal(.read, .topic, topic.name)
+            let (number, refused) = find(topic, for: .read)
             for partition in topic.partitions {
                 let key = gateway.key(number, partition.partitionIndex)
                 let metadata = partition.committedMetadata ?? ""
                 let isTooLong = metadata.utf8.count > gateway.settings.groups.maximumMetadataBytes
-                let refusal = unauthorized ?? (isTooLong ? .offsetMetadataTooLarge : .unknownTopicOrPartition)
-                guard let key, !isTooLong, unauthorized == nil else {
+                let refusal = refused ?? (isTooLong ? .offsetMetadataTooLarge : .unknownTopicOrPartition)
+                guard let key, !isTooLong, refused == nil else {
                     places.append((nil, refusal))
                     continue
                 }
@@ -29,6 +26,8 @@ extension KafkaSession {
                     metadata: metadata))
             }
         }
+        let code = refusal(of: request, offsets.map(\.key), version: header.apiVersion)
+        if code != .none { return respond(header, request.answer(places.map { _ in code })) }
         let ticket = reserve(holding: 0)
         gateway.hub.propose(offsets.isEmpty ? [] : [.offsets(.commit(group: request.groupId, offsets: offsets))]) {
             [weak self] outcomes in
@@ -42,7 +41,19 @@ extension KafkaSession {
         }
     }
 
-    private func refusal(of request: OffsetCommitRequest, version: Int16) -> KafkaErrorCode {
+    /// Number of a topic, by its name or id. `refusal` is set if the id is unknown, or the client lacks the right.
+    private func find<Partition>(
+        _ topic: KafkaOffsetTopic<Partition>, for operation: AclOperation
+    ) -> (number: UInt32?, refusal: KafkaErrorCode?) {
+        guard let id = topic.topicId else {
+            return (gateway.broker.topicNumber(named: topic.name), rights.refusal(operation, .topic, topic.name))
+        }
+        guard let number = gateway.broker.topicNumber(id: TopicID(id)), let name = gateway.broker.name(ofTopic: number)
+        else { return (nil, .unknownTopicId) }
+        return (number, rights.refusal(operation, .topic, name))
+    }
+
+    private func refusal(of request: OffsetCommitRequest, _ keys: [PartitionKey], version: Int16) -> KafkaErrorCode {
         if let refusal = rights.refusal(.read, .group, request.groupId) ?? gateway.coordinator.refusal {
             return refusal
         }
@@ -52,7 +63,7 @@ extension KafkaSession {
         guard let group = gateway.coordinator.findEither(request.groupId) else {
             return generation < 0 ? .none : .illegalGeneration
         }
-        return group.checkCommit(request, version: version, now: gateway.hub.now)
+        return group.checkCommit(request, of: keys, version: version, now: gateway.hub.now)
     }
 
     /// Confirms leadership first: a deposed leader may lack the newest commits, and return old offsets.
@@ -139,7 +150,7 @@ extension KafkaSession {
         }
         let broker = gateway.broker
         if request.groupId.isEmpty { return .init(groupId: "", topics: [], errorCode: .invalidGroupId) }
-        let isMember = request.memberId != nil || request.memberEpoch >= 0
+        let isMember = request.memberId?.isEmpty == false || request.memberEpoch >= 0
         if isMember, let group = gateway.coordinator.findConsumerGroup(request.groupId) {
             let code = group.checkOffsets(request.memberId ?? "", epoch: request.memberEpoch)
             if code.isError { return .init(groupId: request.groupId, topics: [], errorCode: code) }
@@ -149,9 +160,8 @@ extension KafkaSession {
             return .init(groupId: request.groupId, topics: everything(committed, unstable))
         }
         return .init(groupId: request.groupId, topics: topics.map { topic in
-            let number = broker.topicNumber(named: topic.name)
-            let refusal = rights.refusal(.describe, .topic, topic.name)
-            return .init(name: topic.name, partitions: topic.partitions.map { index in
+            let (number, refusal) = find(topic, for: .describe)
+            return .init(name: topic.name, topicId: topic.topicId, partitions: topic.partitions.map { index in
                 if let refusal { return .failed(index, refusal) }
                 guard let number, index >= 0 else { return .init(index, nil) }
                 let key = PartitionKey(topic: number, partition: UInt32(index))
@@ -169,7 +179,10 @@ extension KafkaSession {
             guard let name = gateway.broker.topic(number: offset.key.topic)?.name,
                 rights.allow(.describe, .topic, name)
             else { continue }
-            if last != offset.key.topic { topics.append(.init(name: name, partitions: [])) }
+            if last != offset.key.topic {
+                let id = gateway.broker.topicID(ofTopic: offset.key.topic).map { KafkaUUID($0) }
+                topics.append(.init(name: name, topicId: id, partitions: []))
+            }
             last = offset.key.topic
             let index = Int32(offset.key.partition)
             topics[topics.count - 1].partitions.append(
@@ -206,13 +219,11 @@ extension OffsetFetchRequest.Group {
 }
 
 extension OffsetCommitRequest {
-    fileprivate var partitions: [Partition] { topics.flatMap(\.partitions) }
-
     /// `codes` has one element for each partition, in the order of the request.
     fileprivate func answer(_ codes: [KafkaErrorCode]) -> OffsetCommitResponse {
         var codes = codes.makeIterator()
         return OffsetCommitResponse(topics: topics.map { topic in
-            .init(name: topic.name, partitions: topic.partitions.map {
+            .init(name: topic.name, topicId: topic.topicId, partitions: topic.partitions.map {
                 .init(partitionIndex: $0.partitionIndex, errorCode: codes.next() ?? .unknownServerError)
             })
         })

@@ -8,7 +8,6 @@ import Records
 /// copies all offsets again: it does not know what its predecessor has copied. Compaction removes duplicates.
 final class OffsetsPublisher {
     static let topic = "__consumer_offsets"
-    static let topicBytes = ByteSlice(utf8: topic)
     private static let intervalNanoseconds: UInt64 = 1_000_000_000
     /// Size at which a batch is full, in bytes. The remaining offsets are copied a second later.
     private static let maximumBytes = 512 * 1024

@@ -1,10 +1,13 @@
 import Broker
+import GatewayCore
 import NamePatterns
 
 /// Topic patterns of a group's members, and the topics that they match. Each pattern is compared with each topic once.
 struct SubscribedPatterns {
     private let catalog: TopicCatalog
     private var matches: [String: Matches] = [:]
+    /// Rights of the members, by member id. The log does not have them, so a new leader learns them from heartbeats.
+    private var rights: [String: Rights] = [:]
 
     private struct Matches {
         let pattern: NamePattern
@@ -12,7 +15,7 @@ struct SubscribedPatterns {
         var names: [String] = []
         /// Number of the first topic that is not compared with the pattern yet.
         var next: UInt32 = 0
-        /// Value of `catalog.stamp` at the last update. If it is still the same, the topics have not changed.
+        /// Value of `catalog.stamp.directory` at the last update. If it is still the same, the topics have not changed.
         var stamp: DirectoryStamp?
     }
 
@@ -26,9 +29,20 @@ struct SubscribedPatterns {
         matches[text] = found
     }
 
+    /// Notes the rights of a member. Returns true if they may differ from those noted before.
+    mutating func note(_ new: Rights, of id: String) -> Bool {
+        catalog.checksRights && rights.updateValue(new, forKey: id) !== new
+    }
+
     /// Sorted names of the topics that `member` reads. Topics that it subscribes to by name may not exist.
     mutating func topics(of member: ConsumerMember) -> [String] {
-        guard let text = member.pattern, let names = names(matching: text) else { return member.topics }
+        guard let text = member.pattern, var names = names(matching: text) else { return member.topics }
+        if let rights = rights[member.id] {
+            names = names.filter { rights.allow(.describe, .topic, $0) }
+        } else if catalog.checksRights {
+            // The member keeps its topics until its rights are known.
+            names = Set(catalog.named(member.target).map(\.topic)).intersection(names).sorted()
+        }
         return member.topics.isEmpty ? names : Set(names).union(member.topics).sorted()
     }
 
@@ -52,7 +66,7 @@ struct SubscribedPatterns {
     private func update<Failure: Error>(
         _ found: inout Matches, _ failed: (NamePatternError) throws(Failure) -> Void
     ) throws(Failure) {
-        let stamp = catalog.stamp
+        let stamp = catalog.stamp.directory
         if found.stamp == stamp { return }
         var names = Set(found.names.filter { catalog.find($0) != nil })
         while found.next < stamp.numbers {
@@ -60,7 +74,7 @@ struct SubscribedPatterns {
             guard let name = catalog.name(ofTopic: found.next) else { continue }
             do throws(NamePatternError) {
                 // As in Kafka, patterns do not match internal topics.
-                if name != OffsetsPublisher.topic, try found.pattern.matches(name) { names.insert(name) }
+                if !InternalTopics.contains(name), try found.pattern.matches(name) { names.insert(name) }
             } catch {
                 try failed(error)
             }
@@ -69,9 +83,11 @@ struct SubscribedPatterns {
         found.stamp = stamp
     }
 
-    /// Removes the patterns that none of `members` uses.
+    /// Removes the patterns that none of `members` uses, and the rights of other members.
     mutating func keep(_ members: [ConsumerMember]) {
         if matches.isEmpty { return }
+        let ids = Set(members.map(\.id))
+        rights = rights.filter { ids.contains($0.key) }
         let used = Set(members.compactMap(\.pattern))
         matches = matches.filter { used.contains($0.key) }
     }

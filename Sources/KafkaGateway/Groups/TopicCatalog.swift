@@ -1,4 +1,5 @@
 import Broker
+import GatewayCore
 import KafkaWire
 
 /// Topics as the group coordinator needs them, from the state that this node has applied.
@@ -7,7 +8,14 @@ struct TopicCatalog {
 
     private var broker: Broker { gateway.broker }
 
-    var stamp: DirectoryStamp { broker.directoryStamp }
+    /// Value that changes with the topics, their partitions, and the access rules.
+    struct Stamp: Equatable {
+        let directory: DirectoryStamp
+        let rulesChangedAt: UInt64
+    }
+
+    var stamp: Stamp { Stamp(directory: broker.directoryStamp, rulesChangedAt: broker.acls.changedAt) }
+    var checksRights: Bool { gateway.hub.settings.access.isEnforced }
 
     func find(_ name: String) -> (number: UInt32, partitions: Int)? {
         guard let number = broker.topicNumber(named: name) else { return nil }

@@ -3,6 +3,7 @@ import Bytes
 import GatewayCore
 import KafkaWire
 import Node
+import Records
 
 extension KafkaSession {
     /// With `acks=all` or `acks=1`, the response waits until the log entry is applied. If all topics allow it, `acks=1`
@@ -14,7 +15,7 @@ extension KafkaSession {
         }
         let throttle = link.chargeProduce(frame.count, isAnswered: request.acks != 0)
         isTransactional = request.transactionalId != nil
-        var task = ProduceTask(request, self)
+        var task = ProduceTask(request, version: header.apiVersion, self)
         let answer = task.run(header, frame: frame, throttleTimeMs: throttle)
         var gate = task.gate
         if request.acks == 1, !gate.isLeaderEnough { gateway.metrics.upgradedAcks += 1 }
@@ -72,6 +73,20 @@ extension KafkaSession {
         }
     }
 
+    /// Completes a request: topics get the names for their ids, and an empty transactional id becomes nil.
+    /// The name of an unknown id stays empty.
+    func complete(_ request: inout ProduceRequest) {
+        if request.transactionalId?.isEmpty == true { request.transactionalId = nil }
+        guard request.topics.first?.id != nil else { return }
+        request.nameTopics { id in
+            guard let number = gateway.broker.topicNumber(id: TopicID(id)) else { return .empty }
+            if let cached = topicCache, cached.number == number { return cached.name }
+            let name = ByteSlice(utf8: gateway.broker.name(ofTopic: number) ?? "")
+            topicCache = (name, number)
+            return name
+        }
+    }
+
     func topicNumber(_ name: ByteSlice) -> UInt32? {
         if let cached = topicCache, cached.name == name, gateway.broker.hasTopic(cached.number) {
             return cached.number
@@ -88,8 +103,7 @@ extension KafkaSession {
 extension KafkaSession {
     func failure(_ partition: Int32, _ error: BrokerError) -> ProduceResponse.Partition {
         var response = failure(partition, KafkaErrorCode(error), message: error.description)
-        // The response lists the records without a key, so that the producer can report them (KIP-467).
-        if case .keyMissing(let positions) = error { response.recordErrors = positions.map { .init(batchIndex: $0) } }
+        response.recordErrors = error.badRecords.map { .init(batchIndex: $0) }
         return response
     }
 
@@ -111,29 +125,25 @@ extension KafkaSession {
         for topic in request.topics {
             let partitions = request.partitions[topic.partitions].map { partition in
                 let origin = partition.records.flatMap { BatchOrigin($0) }
-                return failure(partition.index, noteGap(origin, topic.name, partition.index, code))
+                return failure(partition.index, noteGap(origin, topic, partition.index, code))
             }
-            response.append(topic: topic.name, partitions: partitions)
+            response.append(topic: topic.name, id: topic.id, partitions: partitions)
         }
         return response
     }
 
     /// Tells `gaps` whether a batch was stored or refused, and returns the error code for the client.
     func noteGap(
-        _ origin: BatchOrigin?, _ topic: ByteSlice, _ partition: Int32, _ code: KafkaErrorCode
+        _ origin: BatchOrigin?, _ topic: KafkaTopicRange, _ partition: Int32, _ code: KafkaErrorCode
     ) -> KafkaErrorCode {
-        guard !gaps.isEmpty || code.isRetriable || code == .unknownProducerId, let origin,
-            topic.count <= QueueName.maximumTopicLength
-        else { return code }
-        let place = ProduceGaps.Place(producer: origin.producer, topic: topic.text, partition: partition)
-        return gaps.answer(code, to: place, origin.sequence)
+        guard let origin, topic.name.count <= QueueName.maximumTopicLength else { return code }
+        return gaps.answer(code, to: origin, at: ProduceGaps.Place(origin, topic, partition))
     }
 
     /// Whether batches that the producer sent before this one may still arrive, as far as this connection knows.
-    func earlierBatches(_ origin: BatchOrigin?, _ topic: ByteSlice, _ partition: Int32) -> EarlierBatches {
+    func earlierBatches(_ origin: BatchOrigin?, _ topic: KafkaTopicRange, _ partition: Int32) -> EarlierBatches {
         guard !gaps.isEmpty, let origin else { return .unknown }
-        let place = ProduceGaps.Place(producer: origin.producer, topic: topic.text, partition: partition)
-        return gaps.earlier(than: origin.sequence, at: place)
+        return gaps.earlier(than: origin, at: ProduceGaps.Place(origin, topic, partition))
     }
 }
 
@@ -170,7 +180,7 @@ extension KafkaSession: ProposalWaiter {
     private func correct(index: UInt64, _ rejected: [RejectedItem]) {
         responses.changeGated(at: index) { answer in
             answer.failStored { [self] topic, partition, _ in
-                let exists = gateway.broker.topicNumber(named: topic.text) != nil
+                let exists = gateway.broker.topicNumber(named: topic.nameText) != nil
                 let isRejected = !exists || rejected.contains { $0.holds(partition.index, partition.baseOffset) }
                 return isRejected ? failure(partition.index, .unknownTopicOrPartition) : nil
             }
@@ -211,7 +221,7 @@ extension KafkaSession: ProposalWaiter {
                 if code != .notEnoughReplicasAfterAppend {
                     return failure(partition.index, noteGap(origin, topic, partition.index, code))
                 }
-                return hasCopies(topic, gate.index) ? nil : failure(partition.index, code)
+                return hasCopies(topic.name, gate.index) ? nil : failure(partition.index, code)
             }
         }
     }
@@ -222,6 +232,24 @@ extension KafkaSession: ProposalWaiter {
         let minimum = number.map { gateway.broker.settings(ofTopic: $0).minimumInsyncReplicas } ?? 1
         let copies = replica.copiesBeyondMajority(minimum)
         return copies == 0 || replica.hasCopies(copies, of: index)
+    }
+}
+
+extension BrokerError {
+    /// Positions in the batch of the records that have caused this error. The producer reports them (KIP-467).
+    fileprivate var badRecords: [Int32] {
+        switch self {
+        case .keyMissing(let positions), .timestampOutOfRange(_, _, let positions): positions
+        case .invalidBatch(.malformedRecord(let index, _)), .invalidBatch(.recordOutOfRange(let index)):
+            [Int32(clamping: index)]
+        default: []
+        }
+    }
+}
+
+extension ProduceGaps.Place {
+    fileprivate init(_ origin: BatchOrigin, _ topic: KafkaTopicRange, _ partition: Int32) {
+        self.init(producer: origin.producer, topic: topic.id?.description ?? topic.nameText, partition: partition)
     }
 }
 

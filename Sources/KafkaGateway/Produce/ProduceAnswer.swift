@@ -2,7 +2,7 @@ import Bytes
 import KafkaWire
 
 /// Answer to a produce request that waits for its log entries. It is encoded when it is sent, because batches may be
-/// refused until then. To save memory, an answer for one partition has no arrays, only the request's frame.
+/// refused until then. To save memory, an answer for one partition has no arrays.
 struct ProduceAnswer {
     /// Result for one partition whose batches were accepted.
     struct Appended {
@@ -31,29 +31,29 @@ struct ProduceAnswer {
         }
     }
 
-    /// Request frame. The response refers to the names in it.
-    private let request: ByteSlice
+    /// Size of the request's frame, in bytes. The frame stays in memory, because the answer refers to names in it.
+    private let requestBytes: Int32
     private let version: Int16
     private let correlationId: Int32
     private let throttleTimeMs: Int32
-    /// Position of the topic's name in `request`; empty if `full` is set.
-    private let topic: Range<Int32>
+    /// Name and id of the topic; unused if `full` is set.
+    private let topicName: ByteSlice
+    private let topicID: KafkaUUID?
     private let appended: Appended
     private let origin: BatchOrigin?
     /// Complete response; nil if the answer is success for the request's only partition.
     private var full: Full?
 
-    /// Success for a request with one partition. `topic` must be a slice of `request`.
+    /// Success for a request with one partition.
     init(
-        to request: ByteSlice, _ header: KafkaRequestHeader, topic: ByteSlice, _ appended: Appended,
+        to request: ByteSlice, _ header: KafkaRequestHeader, topic: KafkaTopicRange, _ appended: Appended,
         _ origin: BatchOrigin?, throttleTimeMs: Int32
     ) {
-        self.request = request
+        requestBytes = Int32(clamping: request.count)
         version = header.apiVersion
         correlationId = header.correlationId
         self.throttleTimeMs = throttleTimeMs
-        let position = Int32(request.position(of: topic))
-        self.topic = position..<position + Int32(topic.count)
+        (topicName, topicID) = (topic.name, topic.id)
         self.appended = appended
         self.origin = origin
     }
@@ -62,11 +62,11 @@ struct ProduceAnswer {
     init(
         to request: ByteSlice, _ header: KafkaRequestHeader, _ response: ProduceResponse, _ origins: [BatchOrigin?]
     ) {
-        self.request = request
+        requestBytes = Int32(clamping: request.count)
         version = header.apiVersion
         correlationId = header.correlationId
         throttleTimeMs = response.throttleTimeMs
-        topic = 0..<0
+        (topicName, topicID) = (.empty, nil)
         appended = Appended(-1, -1, -1, -1)
         origin = nil
         full = Full(response, origins)
@@ -76,30 +76,28 @@ struct ProduceAnswer {
 
     var heldBytes: Int {
         let partitions = full?.response.partitions.count ?? 0
-        return request.count + MemoryLayout<Self>.size + partitions * MemoryLayout<ProduceResponse.Partition>.size
+        return Int(requestBytes) + MemoryLayout<Self>.size + partitions * MemoryLayout<ProduceResponse.Partition>.size
     }
-
-    private var topicName: ByteSlice { request.slice(Int(topic.lowerBound), topic.count) }
 
     var response: ProduceResponse {
         if let full { return full.response }
         var response = ProduceResponse(throttleTimeMs: throttleTimeMs)
-        response.append(topic: topicName, partitions: [ProduceResponse.Partition(appended)])
+        response.append(topic: topicName, id: topicID, partitions: [ProduceResponse.Partition(appended)])
         return response
     }
 
     /// Replaces the success of a partition by the error that `failure` returns for it; nil keeps the success.
     mutating func failStored(
-        _ failure: (_ topic: ByteSlice, ProduceResponse.Partition, BatchOrigin?) -> ProduceResponse.Partition?
+        _ failure: (KafkaTopicRange, ProduceResponse.Partition, BatchOrigin?) -> ProduceResponse.Partition?
     ) {
         let old = response
         let origins = full?.origins ?? [origin]
         var new = ProduceResponse(throttleTimeMs: throttleTimeMs)
         for topic in old.topics {
-            new.append(topic: topic.name, partitions: topic.partitions.map { position in
+            new.append(topic: topic.name, id: topic.id, partitions: topic.partitions.map { position in
                 let partition = old.partitions[position]
                 return partition.errorCode.isError
-                    ? partition : failure(topic.name, partition, origins[position]) ?? partition
+                    ? partition : failure(topic, partition, origins[position]) ?? partition
             })
         }
         full = Full(new, origins)
@@ -110,7 +108,7 @@ struct ProduceAnswer {
             full.response.encodeFrame(into: &writer, version: version, correlationId: correlationId)
         } else {
             ProduceResponse.encodeFrame(
-                into: &writer, version: version, correlationId: correlationId, topic: topicName,
+                into: &writer, version: version, correlationId: correlationId, topic: topicName, id: topicID,
                 partition: ProduceResponse.Partition(appended), throttleTimeMs: throttleTimeMs)
         }
     }

@@ -1,9 +1,12 @@
 import Broker
 import KafkaWire
 
-/// Refused batches of idempotent producers that the client must send again, and has not sent again yet.
+/// Refused batches of idempotent producers on one connection, after which no batch of the producer was stored yet.
 ///
-/// A client sends up to five batches of a partition without waiting for answers:
+/// A batch is stored only if each earlier sequence number of its epoch is stored, or was refused for good. So the order
+/// of the records does not depend on how a client retries.
+///
+/// The gaps also decide the error code. A client sends up to five batches of a partition without waiting for answers:
 /// 1. Batch A is refused with a retriable error. Batches B and C are on their way.
 /// 2. The reason for the error has gone. B and C arrive, and A is missing before them.
 /// 3. If B got the error "out of order", the client would begin a new epoch and send all unacknowledged batches again.
@@ -11,7 +14,7 @@ import KafkaWire
 struct ProduceGaps {
     struct Place: Hashable {
         let producer: Int64
-        /// Name of the topic. Not its internal number, which a node that has just started may not know yet.
+        /// The topic as the request names it. A node that has just started may not know its internal number yet.
         let topic: String
         let partition: Int32
     }
@@ -20,8 +23,13 @@ struct ProduceGaps {
     private static let maximum = 10_000
 
     private struct Gap {
+        let epoch: Int16
         /// Sequence number of the first record in the earliest refused batch.
-        var first: Int32
+        var first: Int32 { didSet { refusedEnd = first } }
+        /// The records from `first` up to this sequence number were refused for good, but not this one.
+        var refusedEnd: Int32
+        /// Whether the client was asked to send one of the refused batches again.
+        var awaitsRetry = false
         /// Sequence number of the newest batch refused because earlier batches were missing; -1 if there is none.
         var newest: Int32 = -1
 
@@ -33,38 +41,54 @@ struct ProduceGaps {
 
     var isEmpty: Bool { gaps.isEmpty }
 
-    /// Whether batches before the one that begins at `sequence` may still arrive. A client sends a refused batch again
-    /// only after each earlier batch was stored or given up. So if earlier batches are missing at the second attempt,
-    /// they will never arrive.
-    func earlier(than sequence: Int32, at place: Place) -> EarlierBatches {
-        guard let gap = gaps[place], !isAhead(gap.first, of: sequence) else { return .unknown }
-        if gap.hasRefused(sequence) { return .decided }
-        return sequence == gap.first ? .unknown : .toCome
+    /// The gap in the epoch of `batch`. If the gap is from another epoch, all earlier batches of this one are missing.
+    private func gap(_ place: Place, _ batch: BatchOrigin) -> Gap? {
+        gaps[place].map { $0.epoch == batch.epoch ? $0 : Gap(epoch: batch.epoch, first: 0, refusedEnd: 0) }
     }
 
-    /// Notes the broker's result `code` for the batch at `sequence`, and returns the error code for the client. If
-    /// earlier batches are missing, the first attempt gets a retriable error, and the second one gets `code`.
-    mutating func answer(_ code: KafkaErrorCode, to place: Place, _ sequence: Int32) -> KafkaErrorCode {
-        let gap = gaps[place]
-        let first = gap.map { isAhead(sequence, of: $0.first) ? $0.first : sequence } ?? sequence
-        switch code {
-        case .unknownProducerId:
-            guard gap != nil || gaps.count < Self.maximum else { return .outOfOrderSequenceNumber }
-            gaps[place] = Gap(first: first, newest: sequence)
-            return .notLeaderOrFollower
-        case .outOfOrderSequenceNumber:
-            guard let gap, !gap.hasRefused(sequence) else {
-                gaps[place] = nil
-                return code
-            }
-            gaps[place] = Gap(first: gap.first, newest: sequence)
-            return .notLeaderOrFollower
-        case _ where !code.isRetriable: gaps[place] = nil
-        case _ where gaps.count < Self.maximum: gaps[place] = Gap(first: first)
-        default: break
-        }
-        return code
+    /// This connection's knowledge of the batches before `batch`.
+    ///
+    /// Some clients go on with the next sequence number after their first batch was refused for good. Others give the
+    /// waiting batches new numbers, or split the refused one. So such a batch is accepted only at its second attempt:
+    /// the client has seen the refusal by then, and has kept the numbers.
+    func earlier(than batch: BatchOrigin, at place: Place) -> EarlierBatches {
+        guard let gap = gap(place, batch), isAhead(batch.sequence, of: gap.first) else { return .unknown }
+        let isNext = gap.refusedEnd == batch.sequence && gap.hasRefused(batch.sequence)
+        return isNext ? .refused(from: gap.first) : .missing
     }
+
+    /// Notes the broker's result `code` for `batch`, and returns the error code for the client. If earlier batches are
+    /// missing, the first attempt gets a retriable error, and the second one gets "out of order".
+    mutating func answer(_ code: KafkaErrorCode, to batch: BatchOrigin, at place: Place) -> KafkaErrorCode {
+        var gap = gap(place, batch) ?? Gap(epoch: batch.epoch, first: batch.sequence, refusedEnd: batch.sequence)
+        if isAhead(gap.first, of: batch.sequence) { gap.first = batch.sequence }
+        var answer = code
+        switch code {
+        case .unknownProducerId, .outOfOrderSequenceNumber:
+            guard code == .unknownProducerId || gap.awaitsRetry, !gap.hasRefused(batch.sequence), hasRoom(place) else {
+                // A partition that may have forgotten the producer would accept the next attempt without this note.
+                if code == .outOfOrderSequenceNumber { gaps[place] = nil }
+                return .outOfOrderSequenceNumber
+            }
+            gap.newest = batch.sequence
+            answer = .notLeaderOrFollower
+        case _ where code.isRetriable:
+            (gap.awaitsRetry, gap.newest) = (true, -1)
+            if isAhead(gap.refusedEnd, of: batch.sequence) { gap.refusedEnd = batch.sequence }
+        case .none, .duplicateSequenceNumber:
+            gaps[place] = nil
+            return code
+        default:
+            (gap.awaitsRetry, gap.newest) = (false, -1)
+            if !isAhead(batch.sequence, of: gap.refusedEnd) {
+                gap.refusedEnd = (batch.sequence &+ batch.recordCount) & Int32.max
+            }
+        }
+        if hasRoom(place) { gaps[place] = gap }
+        return answer
+    }
+
+    private func hasRoom(_ place: Place) -> Bool { gaps.count < Self.maximum || gaps[place] != nil }
 }
 
 /// Whether `sequence` comes after `other`. The largest sequence is followed by 0.

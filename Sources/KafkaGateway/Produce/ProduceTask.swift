@@ -11,6 +11,8 @@ struct ProduceTask {
     private let request: ProduceRequest
     /// Producer that owns the request's transactional id; -1 if no producer does; nil without a transactional id.
     private let owner: Int64?
+    /// Whether a transactional batch adds its partition to the transaction (transaction version 2).
+    private let mayJoin: Bool
     /// Position in `request.partitions` of the partition that is being added.
     private var position = 0
     /// Condition for sending the answer: enough disks have the log up to `gate.index`. At 0, it is sent at once.
@@ -21,7 +23,8 @@ struct ProduceTask {
         case refused(ProduceResponse.Partition)
     }
 
-    init(_ request: ProduceRequest, _ session: KafkaSession) {
+    init(_ request: ProduceRequest, version: Int16, _ session: KafkaSession) {
+        mayJoin = request.transactionalId != nil && version >= ProduceRequest.firstJoining
         self.request = request
         self.session = session
         owner = request.transactionalId.map { session.gateway.broker.transaction(named: $0)?.producer.id ?? -1 }
@@ -42,28 +45,30 @@ struct ProduceTask {
                 self.position = position
                 let partition = request.partitions[position]
                 let origin = partition.records.flatMap { BatchOrigin($0) }
-                switch append(partition, to: topic.name, origin) {
+                switch append(partition, to: topic, origin) {
                 case .stored(let place) where isSingle:
                     return ProduceAnswer(
-                        to: frame, header, topic: topic.name, place, origin, throttleTimeMs: throttleTimeMs)
+                        to: frame, header, topic: topic, place, origin, throttleTimeMs: throttleTimeMs)
                 case .stored(let place): results.append(ProduceResponse.Partition(place))
                 case .refused(let refusal): results.append(refusal)
                 }
                 origins.append(origin)
             }
-            response.append(topic: topic.name, partitions: results)
+            response.append(topic: topic.name, id: topic.id, partitions: results)
         }
         return ProduceAnswer(to: frame, header, response, origins)
     }
 
     /// Adds the batches of one partition to the log. If they are refused, `ProduceGaps` may change the error code.
     private mutating func append(
-        _ partition: ProduceRequest.Partition, to topic: ByteSlice, _ origin: BatchOrigin?
+        _ partition: ProduceRequest.Partition, to topic: KafkaTopicRange, _ origin: BatchOrigin?
     ) -> Outcome {
         let outcome: Outcome
-        if let refusal = refusal(of: partition, topic) {
+        if topic.id != nil, topic.name.isEmpty {
+            outcome = .refused(session.failure(partition.index, .unknownTopicId))
+        } else if let refusal = refusal(of: partition, topic.name) {
             outcome = .refused(refusal)
-        } else if let records = partition.records, let number = session.topicNumber(topic) {
+        } else if let records = partition.records, let number = session.topicNumber(topic.name) {
             outcome = append(records, PartitionKey(topic: number, partition: UInt32(partition.index)), topic, origin)
         } else {
             outcome = .refused(session.failure(partition.index, .unknownTopicOrPartition))
@@ -84,9 +89,9 @@ struct ProduceTask {
         if !rights.areUnlimited, let code = rights.refusal(.write, .topic, topic.text) {
             return session.failure(partition.index, code)
         }
-        if gateway.settings.publishesOffsets, topic == OffsetsPublisher.topicBytes {
+        if InternalTopics.contains(topic) {
             return session.failure(
-                partition.index, .invalidTopicException, message: "only the broker writes to this topic")
+                partition.index, .invalidTopicException, message: InternalTopics.refusal.message)
         }
         guard let records = partition.records else { return session.failure(partition.index, .invalidRecord) }
         if partition.index < 0 { return session.failure(partition.index, .unknownTopicOrPartition) }
@@ -95,13 +100,17 @@ struct ProduceTask {
         // The batch is in a transaction, but the request has no transactional id for which to check the rights.
         if owner == nil { return session.failure(partition.index, .transactionalIdAuthorizationFailed) }
         if writer == owner { return nil }
+        // The transaction has ended, and its last epoch was used up. Other errors would be fatal for the producer.
+        if request.transactionalId.flatMap({ gateway.broker.transaction(named: $0) })?.previous?.id == writer {
+            return session.failure(partition.index, .invalidProducerEpoch)
+        }
         return session.failure(
             partition.index, .invalidProducerIdMapping,
             message: "producer \(writer) does not have the request's transactional id")
     }
 
     private mutating func append(
-        _ records: ByteSlice, _ key: PartitionKey, _ topic: ByteSlice, _ origin: BatchOrigin?
+        _ records: ByteSlice, _ key: PartitionKey, _ topic: KafkaTopicRange, _ origin: BatchOrigin?
     ) -> Outcome {
         let partition = Int32(key.partition)
         gateway.metrics.producedBytes += UInt64(records.count)
@@ -112,13 +121,19 @@ struct ProduceTask {
             gate.copies = max(gate.copies, copies)
         }
         if gate.isLeaderEnough { gate.isLeaderEnough = Self.isLeaderEnough(for: records, settings) }
-        if settings.compacts || settings.isQueue, let refusal = session.recordCheck?.refusals[position] {
+        if let refusal = session.recordCheck?.refusals[position] {
+            // The leader's clock alone must not refuse a record. The client sends it again.
+            if case .timestampOutOfRange = refusal, session.recordCheck?.isTimeConfirmed == false {
+                return .refused(session.failure(partition, .notLeaderOrFollower))
+            }
             return .refused(session.failure(partition, refusal))
         }
         // A batch that is already applied may still lack copies, or wait in a spool.
         let duplicatesWait = copies > 0 || gateway.hub.holdsAcknowledgements
         defer { if owner == nil, gate.index > 0 { gateway.hub.hold?.awaited[key] = gate.index } }
-        switch replica.admit(records, to: key, earlier: session.earlierBatches(origin, topic, partition)) {
+        // In transaction version 2, each transaction has its own epoch. Its sequence numbers begin at 0.
+        let earlier = mayJoin ? .missing : session.earlierBatches(origin, topic, partition)
+        switch replica.admit(records, to: key, earlier: earlier, mayJoin: mayJoin) {
         case nil: return .refused(session.failure(partition, .notLeaderOrFollower))
         case .accepted(let baseOffset, let appendTime, let logStart):
             gate.index = replica.openEntryIndex
@@ -158,16 +173,20 @@ struct ProduceTask {
     }
 }
 
-/// Idempotent producer of a batch, and the sequence of its first record.
+/// Idempotent producer of a batch, and the sequence numbers of its records.
 struct BatchOrigin {
     let producer: Int64
     let sequence: Int32
+    let recordCount: Int32
+    let epoch: Int16
 
     /// Reads only the first batch; nil if no idempotent producer wrote it. `Replica.admit` checks all batches.
     init?(_ records: ByteSlice) {
         guard records.count >= RecordBatchHeader.size else { return nil }
         producer = records.int64(at: 43)
+        epoch = records.int16(at: 51)
         sequence = records.int32(at: 53)
+        recordCount = records.int32(at: 57)
         if producer < 0 { return nil }
     }
 

@@ -3,8 +3,8 @@ import Bytes
 import Compression
 import Records
 
-/// Looks into the records of a produce request. Compressed records for a compacted topic must have keys;
-/// `Replica.admit` checks uncompressed ones. All records for a queue must be fit to become messages.
+/// Looks into the records of a produce request. Records for a compacted topic must have keys, records for a queue must
+/// be fit to become messages, and timestamps must be within the topic's limits.
 /// Only small, uncompressed requests may be inspected on the event loop. All clients share one thread for the others,
 /// so the amount per request is limited.
 struct RecordInspector {
@@ -16,21 +16,21 @@ struct RecordInspector {
     /// Decompressed bytes that are still allowed for this request.
     private var left = Self.maximumRequest
 
-    /// Error if records are unreadable or unfit. Batches above `maximumBytes` are left to `admit`. `maximumBody` is the
-    /// limit for the value of a record for a queue, in bytes; nil for a compacted topic.
-    mutating func refusal(of field: ByteSlice, maximumBytes: Int, maximumBody: Int? = nil) -> BrokerError? {
+    /// Maximum number of records that an error names.
+    private static let maximumNamed = 1_000
+    /// Range that contains the present time, in milliseconds since 1970.
+    private let now: ClosedRange<Int64>
+
+    init(now: ClosedRange<Int64>) { self.now = now }
+
+    /// Error if records are unreadable or unfit. Batches above `rules.maximumBytes` are left to `admit`.
+    mutating func refusal(of field: ByteSlice, _ rules: RecordCheck.Item) -> BrokerError? {
         var rest = field
         do {
             while !rest.isEmpty {
                 let header = try RecordBatch.validateFirst(rest)
-                if header.totalLength > maximumBytes { return nil }
-                if let maximumBody {
-                    if let refusal = try refusalOfMessages(rest, header, maximumBody: maximumBody) { return refusal }
-                } else if header.codec != CompressionCodec.none {
-                    var records = RecordIterator(header: header, body: try body(of: rest, header), skipsHeaders: true)
-                    let unkeyed = try records.positionsWithoutKey()
-                    if !unkeyed.isEmpty { return .keyMissing(at: unkeyed) }
-                }
+                if header.totalLength > rules.maximumBytes { return nil }
+                if let refusal = try refusal(ofBatch: rest, header, rules) { return refusal }
                 rest = rest.dropFirst(header.totalLength)
             }
             return nil
@@ -44,20 +44,31 @@ struct RecordInspector {
         }
     }
 
-    private mutating func refusalOfMessages(
-        _ batch: ByteSlice, _ header: RecordBatchHeader, maximumBody: Int
+    private mutating func refusal(
+        ofBatch batch: ByteSlice, _ header: RecordBatchHeader, _ rules: RecordCheck.Item
     ) throws -> BrokerError? {
-        var records = RecordIterator(header: header, body: try body(of: batch, header))
-        records.maximumHeaderBytes = QueueMessage.maximumHeaderBytes
+        let isQueue = rules.maximumBody != nil
+        var records = RecordIterator(header: header, body: try body(of: batch, header), skipsHeaders: !isQueue)
+        if isQueue { records.maximumHeaderBytes = QueueMessage.maximumHeaderBytes }
+        var (unkeyed, untimely): ([Int32], [Int32]) = ([], [])
+        var firstUntimely: Int64?
+        var position: Int32 = 0
         while let record = try records.next() {
+            defer { position += 1 }
             if records.headerBytes > records.maximumHeaderBytes {
                 return .headersTooLarge(size: records.headerBytes, limit: records.maximumHeaderBytes)
             }
-            if let size = record.value?.count, size > maximumBody {
-                return .messageTooLarge(size: size, limit: maximumBody)
+            if let size = record.value?.count, let limit = rules.maximumBody, size > limit {
+                return .messageTooLarge(size: size, limit: limit)
+            }
+            if rules.needsKeys, record.key == nil, unkeyed.count < Self.maximumNamed { unkeyed.append(position) }
+            if rules.timestamps?.refusal(of: record.timestamp, at: now) != nil, untimely.count < Self.maximumNamed {
+                firstUntimely = firstUntimely ?? record.timestamp
+                untimely.append(position)
             }
         }
-        return nil
+        if let firstUntimely { return rules.timestamps?.refusal(of: firstUntimely, at: now, positions: untimely) }
+        return unkeyed.isEmpty ? nil : .keyMissing(at: unkeyed)
     }
 
     private mutating func body(of batch: ByteSlice, _ header: RecordBatchHeader) throws -> ByteSlice {

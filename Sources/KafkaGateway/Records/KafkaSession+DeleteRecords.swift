@@ -39,6 +39,7 @@ private struct RecordDeletion {
         var named = 0
         for topic in request.topics {
             let refusal = rights.refusal(.delete, .topic, topic.name)
+                ?? (InternalTopics.contains(topic.name) ? .invalidTopicException : nil)
             let found = gateway.broker.topic(named: topic.name)
             var steps: [Step] = []
             for asked in topic.partitions {

@@ -7,6 +7,12 @@ import Node
 extension KafkaSession {
     /// Confirms leadership first: a deposed leader may lack newer records, and report an end offset that is too low.
     func listOffsets(_ header: KafkaRequestHeader, _ request: ListOffsetsRequest) {
+        if request.replicaId == KafkaGateway.debuggingReplica {
+            let ticket = reserve(holding: 0)
+            return OffsetLookup(for: self, version: header.apiVersion, request: request) { response in
+                self.fill(ticket, header, response)
+            }.run()
+        }
         guard replica.admission != nil else {
             return respond(header, OffsetLookup.failing(request, .notLeaderOrFollower))
         }
@@ -64,9 +70,13 @@ enum PartitionLookup {
 }
 
 extension KafkaGateway {
-    /// Finds a partition. Fails if this node does not lead, or if the client's leader epoch is not the current one.
-    func find(_ partition: Int32, of topic: UInt32?, leaderEpoch: Int32) -> PartitionLookup {
-        guard replica.admission != nil else { return .failed(.notLeaderOrFollower) }
+    /// Replica id with which a tool asks a node about its own copy, whether that node leads or not.
+    static let debuggingReplica: Int32 = -2
+
+    /// Finds a partition. Fails if the client's leader epoch is not the current one, or if this node does not lead and
+    /// the request is not for its `ownCopy`.
+    func find(_ partition: Int32, of topic: UInt32?, leaderEpoch: Int32, ownCopy: Bool = false) -> PartitionLookup {
+        guard ownCopy || replica.admission != nil else { return .failed(.notLeaderOrFollower) }
         guard let topic, partition >= 0,
             let state = broker.partition(PartitionKey(topic: topic, partition: UInt32(partition)))
         else { return .failed(.unknownTopicOrPartition) }

@@ -82,12 +82,13 @@ final class OffsetLookup {
         }
         let state: PartitionState
         let key = PartitionKey(topic: number ?? 0, partition: UInt32(bitPattern: index))
-        switch gateway.find(index, of: number, leaderEpoch: asked.currentLeaderEpoch) {
+        let ownCopy = request.replicaId == KafkaGateway.debuggingReplica
+        switch gateway.find(index, of: number, leaderEpoch: asked.currentLeaderEpoch, ownCopy: ownCopy) {
         case .failed(let code): return .answer(.init(partitionIndex: index, errorCode: code))
         case .found(let found): state = found
         }
         switch asked.timestamp {
-        case -3 where version < 7, -4 where version < 8:
+        case -3 where version < 7, -4 where version < 8, -5 where version < 9, -6 where version < 11:
             return .answer(.init(partitionIndex: index, errorCode: .unsupportedVersion))
         case -1:
             return .answer(
@@ -96,6 +97,8 @@ final class OffsetLookup {
         case -2, -4:
             let start = state.logStartOffset
             return .answer(.init(partitionIndex: index, offset: start, leaderEpoch: epoch(at: start, state)))
+        // Timestamps -5 and -6 ask about remote storage, which has no records.
+        case -5, -6: return .answer(.init(partitionIndex: index))
         case (-3)...: return .search(key, reaching: asked.timestamp == -3 ? nil : asked.timestamp)
         default: return .answer(.init(partitionIndex: index, errorCode: .unsupportedVersion))
         }

@@ -85,13 +85,15 @@ extension KafkaSession {
     private func findDeletable(_ asked: DeleteTopicsRequest.Topic) -> Result<TopicReference, Refusal> {
         let found = find(asked)
         // To learn that a topic id is unknown, a client needs no rights, because this reveals nothing.
-        guard let name = if case .success(let topic) = found { topic.name } else { asked.name } else { return found }
+        guard let name = if case .success(let topic) = found { topic.name } else { asked.name }, !name.isEmpty else {
+            return found
+        }
         guard let refusal = rights.refusal(.delete, .topic, name) else { return found }
         return .failure(Refusal(unauthorized: refusal))
     }
 
     private func find(_ asked: DeleteTopicsRequest.Topic) -> Result<TopicReference, Refusal> {
-        if let name = asked.name {
+        if let name = asked.name, !name.isEmpty || asked.topicId == .zero {
             if asked.topicId != .zero {
                 return .failure(Refusal(.invalidRequest, "name the topic by its name or by its id, not by both"))
             }

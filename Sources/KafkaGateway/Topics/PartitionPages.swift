@@ -73,7 +73,7 @@ struct PartitionPages {
                 topicName: name, partitionIndex: Int32(clamping: range.upperBound))
         }
         response.topics.append(.init(
-            name: name, topicId: KafkaUUID(topic.id), isInternal: name == OffsetsPublisher.topic,
+            name: name, topicId: KafkaUUID(topic.id), isInternal: InternalTopics.contains(name),
             partitions: range.map(partition),
             topicAuthorizedOperations: rights.topicOperations(name)))
         room -= max(range.count, 1)

@@ -18,6 +18,7 @@ struct TopicPlan {
         if let fault = TopicName.fault(of: topic.name) {
             return .failure(Refusal(.invalidTopicName(topic.name, fault)))
         }
+        if InternalTopics.contains(topic.name) { return .failure(InternalTopics.refusal) }
         // Answer without a command, so that repeated requests do not fill the log.
         if gateway.broker.topicNumber(named: topic.name) != nil {
             return .failure(Refusal(.topicExists(name: topic.name)))
@@ -31,7 +32,7 @@ struct TopicPlan {
         return .success(TopicPlan(
             name: topic.name, id: gateway.newTopicID(), partitionCount: UInt32(clamping: count),
             configs: topic.configs.compactMap { config in
-                config.value.map { ConfigEntry(name: config.name, value: $0) }
+                config.value.map { ConfigEntry(name: config.name, value: ConfigCatalog.all.plain($0, of: config.name)) }
             }))
     }
 
@@ -40,7 +41,8 @@ struct TopicPlan {
         for config in topic.configs {
             if !seen.insert(config.name).inserted { return Refusal(.duplicateConfig(name: config.name)) }
             if let value = config.value {
-                if let error = ConfigCatalog.refusal(of: config.name, value: value) { return Refusal(error) }
+                let plain = ConfigCatalog.all.plain(value, of: config.name)
+                if let error = ConfigCatalog.refusal(of: config.name, value: plain) { return Refusal(error) }
             } else if ConfigCatalog.all.definition(of: config.name) == nil {
                 return Refusal(.unknownConfig(name: config.name))
             }
@@ -78,19 +80,26 @@ struct TopicPlan {
             numPartitions: Int32(clamping: partitionCount), replicationFactor: Int16(clamping: gateway.voters.count),
             configs: TopicConfig.all(overrides: configs, brokers: gateway.broker.configs.brokers).map {
                 .init(
-                    name: $0.definition.name, value: $0.value, readOnly: false, configSource: $0.source.rawValue,
-                    isSensitive: false)
+                    name: $0.definition.name, value: $0.definition.type.javaText($0.value), readOnly: false,
+                    configSource: $0.source.rawValue, isSensitive: false)
             })
     }
 }
 
 extension KafkaGateway {
-    /// Each list must name all voters, in order of their ids: every voter has every partition.
+    /// Each list must name distinct brokers. It has no effect, because every voter has every partition.
     func refusal(ofReplicas lists: [[Int32]]) -> Refusal? {
-        let replicas = voters.map(brokerID)
-        guard let other = lists.first(where: { $0 != replicas }) else { return nil }
-        return Refusal(
-            .invalidReplicaAssignment, "every partition has the replicas \(replicas), in this order, not \(other)")
+        let known = voters.map(brokerID)
+        for list in lists {
+            if list.isEmpty { return Refusal(.invalidReplicaAssignment, "a list of replicas is empty") }
+            if let other = list.first(where: { !known.contains($0) }) {
+                return Refusal(.invalidReplicaAssignment, "there is no broker \(other), only \(known)")
+            }
+            if Set(list).count < list.count {
+                return Refusal(.invalidReplicaAssignment, "a list of replicas names a broker twice")
+            }
+        }
+        return nil
     }
 
     /// Random id for a new topic. Its `high` is never 0, because Kafka reserves the ids 0 and 1.

@@ -7,8 +7,7 @@ import NamePatterns
 extension KafkaSession {
     /// Clients ask every node and combine the answers. So the leader lists all transactions, and other nodes list none.
     func listTransactions(_ header: KafkaRequestHeader, _ request: ListTransactionsRequest) {
-        if let refusal = gateway.coordinator.refusal {
-            let code = refusal == .notCoordinator ? KafkaErrorCode.none : refusal
+        if let code = gateway.coordinator.codeOfEmptyList {
             return respond(header, ListTransactionsResponse(errorCode: code))
         }
         let unknown = request.stateFilters.filter { !Transaction.kafkaStates.contains($0) }
@@ -66,7 +65,7 @@ extension KafkaSession {
         respond(header, DescribeTransactionsResponse(transactionStates: states))
     }
 
-    /// DescribeProducers (key 61). Only the leader answers.
+    /// DescribeProducers (key 61). Each node answers about its own copy, as in Kafka.
     func describeProducers(_ header: KafkaRequestHeader, _ request: DescribeProducersRequest) {
         var left = gateway.settings.maximumItemsPerRequest
         let topics = request.topics.once(by: \.name).map { topic -> DescribeProducersResponse.Topic in
@@ -78,7 +77,7 @@ extension KafkaSession {
                 if let unauthorized {
                     return .init(partitionIndex: index, errorCode: unauthorized, activeProducers: [])
                 }
-                switch gateway.find(index, of: number, leaderEpoch: -1) {
+                switch gateway.find(index, of: number, leaderEpoch: -1, ownCopy: true) {
                 case .failed(let code): return .init(partitionIndex: index, errorCode: code, activeProducers: [])
                 case .found(let state):
                     return .init(partitionIndex: index, activeProducers: gateway.describeProducers(of: state))

@@ -5,23 +5,25 @@ import KafkaWire
 extension KafkaSession {
     /// TxnOffsetCommit (key 28): stores offsets that take effect when the transaction commits.
     func txnOffsetCommit(_ header: KafkaRequestHeader, _ request: TxnOffsetCommitRequest) {
-        if let refusal = refusal(of: request, version: header.apiVersion) {
+        let (offsets, refused) = split(request)
+        if let refusal = refusal(of: request, offsets.map(\.key)) {
             return respond(header, request.answer { _, _ in refusal })
         }
-        let (offsets, refused) = split(request)
         guard !offsets.isEmpty else {
             return respond(header, request.answer { refused[Place(topic: $0, partition: $1)] ?? .none })
         }
         let ticket = reserve(holding: 0)
-        let command = Command.transactions(.addOffsets(
-            name: request.transactionalId,
-            producer: ProducerIdentity(id: request.producerId, epoch: request.producerEpoch),
-            group: request.groupId, offsets: offsets))
-        gateway.hub.propose([command]) { [weak self] outcomes in
+        let (name, group) = (request.transactionalId, request.groupId)
+        let producer = ProducerIdentity(id: request.producerId, epoch: request.producerEpoch)
+        let joins = header.apiVersion >= TxnOffsetCommitRequest.firstJoining
+        var commands = [TransactionCommand.addOffsets(name: name, producer: producer, group: group, offsets: offsets)]
+        if joins { commands.insert(.add(name: name, producer: producer, partitions: [], group: group), at: 0) }
+        gateway.hub.propose(commands.map { .transactions($0) }) { [weak self] outcomes in
             guard let self else { return }
-            let code = outcomes[0].coordinatorCode
+            var code = outcomes.map(\.coordinatorCode).first { $0.isError } ?? .none
+            if joins, gateway.transactions.isAbortable(name, producer, after: code) { code = .transactionAbortable }
             var unknown: Set<PartitionKey> = []
-            if case .applied(.offsetsCommitted(let keys)) = outcomes[0] { unknown = Set(keys) }
+            if case .applied(.offsetsCommitted(let keys)) = outcomes.last { unknown = Set(keys) }
             fill(ticket, header, request.answer { topic, partition in
                 if let refusal = refused[Place(topic: topic, partition: partition)] { return refusal }
                 let key = self.gateway.key(self.gateway.broker.topicNumber(named: topic), partition)
@@ -33,7 +35,7 @@ extension KafkaSession {
     }
 
     /// As in Kafka, membership is checked only if the request names a member, which versions below 3 cannot (KIP-447).
-    private func refusal(of request: TxnOffsetCommitRequest, version: Int16) -> KafkaErrorCode? {
+    private func refusal(of request: TxnOffsetCommitRequest, _ keys: [PartitionKey]) -> KafkaErrorCode? {
         let refusal = rights.refusal(.write, .transactionalID, request.transactionalId)
             ?? rights.refusal(.read, .group, request.groupId) ?? gateway.coordinator.refusal
         if let refusal { return refusal }
@@ -45,7 +47,7 @@ extension KafkaSession {
             groupId: request.groupId, generationIdOrMemberEpoch: request.generationId, memberId: request.memberId,
             groupInstanceId: request.groupInstanceId, topics: [])
         let newest = SupportedApis[.offsetCommit].maximum
-        let code = group.checkCommit(commit, version: newest, now: gateway.hub.now)
+        let code = group.checkCommit(commit, of: keys, version: newest, now: gateway.hub.now)
         // Clients do not expect STALE_MEMBER_EPOCH in this response.
         if code == .staleMemberEpoch { return .illegalGeneration }
         return code.isError ? code : nil

@@ -42,7 +42,9 @@ extension KafkaSession {
                 if let key = gateway.key(number, partition) { keys.append(key) } else { isComplete = false }
             }
         }
-        let unauthorized = Set(request.topics.map(\.name).filter { !rights.allow(.write, .topic, $0) })
+        let unauthorized = Set(request.topics.map(\.name).filter {
+            InternalTopics.contains($0) || !rights.allow(.write, .topic, $0)
+        })
         if let refusal = transactionRefusal(request.transactionalId, producer) {
             return respond(header, request.answer { _, _ in refusal })
         }
@@ -87,13 +89,18 @@ extension KafkaSession {
             }
         }
         let ticket = reserve(holding: 0)
-        gateway.transactions.end(
-            request.transactionalId, ProducerIdentity(id: request.producerId, epoch: request.producerEpoch),
-            commits: request.committed
-        ) { [weak self, hub = gateway.hub] outcome in
-            hub.whenReleased(hub.replica.appliedIndex) { [weak self] in
-                self?.fill(ticket, header, EndTxnResponse(errorCode: outcome.transactionCode(fencedFrom: 2, header)))
+        let (name, coordinator) = (request.transactionalId, gateway.transactions)
+        let producer = ProducerIdentity(id: request.producerId, epoch: request.producerEpoch)
+        let bumps = header.apiVersion >= EndTxnRequest.firstBumping && gateway.broker.level >= .fourth
+        coordinator.end(name, producer, commits: request.committed, bumps: bumps) {
+            [weak self, hub = gateway.hub] outcome in
+            var response = EndTxnResponse(errorCode: outcome.transactionCode(fencedFrom: 2, header))
+            if bumps, case .applied(.producer(let next)) = outcome {
+                (response.producerId, response.producerEpoch) = (next.id, next.epoch)
+            } else if bumps, request.committed, coordinator.isAbortable(name, producer, after: response.errorCode) {
+                response.errorCode = .transactionAbortable
             }
+            hub.whenReleased(hub.replica.appliedIndex) { [weak self] in self?.fill(ticket, header, response) }
         }
     }
 

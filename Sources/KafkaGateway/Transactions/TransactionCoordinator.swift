@@ -12,6 +12,10 @@ final class TransactionCoordinator {
     /// Whether the end of this producer's transaction is proposed but not applied yet.
     func isEnding(_ producer: Int64) -> Bool { gateway.replica.admission?.isEnding(producer) ?? false }
 
+    private func isOpen(_ transaction: Transaction) -> Bool {
+        gateway.replica.admission?.isOpen(transaction) ?? false
+    }
+
     /// Answers InitProducerId: gives the producer its id and epoch for the transactional id `name`. If the previous
     /// producer with this name left a transaction open, one log entry both aborts it and assigns the id and epoch.
     func initialize(
@@ -19,11 +23,11 @@ final class TransactionCoordinator {
         completion: @escaping (CommandBatch.Outcome) -> Void
     ) {
         let open = gateway.broker.transaction(named: name)
-        // The producer has already begun a transaction with the next epoch, so this request is an old one.
-        if let open, let expected, expected.epoch == open.lastEpoch, open.phase != .empty {
+        // The producer has already used its next epoch, so this request is an old one.
+        if let open, let expected, expected == open.previous, isOpen(open) || open.phase == .committed {
             return completion(.applied(.refused(.producerFenced)))
         }
-        guard let open, open.isOngoing, open.refusalToRenew(expected) == nil else {
+        guard let open, isOpen(open), open.refusalToRenew(expected) == nil else {
             let command = Command.transactions(.initialize(
                 name: name, timeoutMilliseconds: timeoutMilliseconds, expected: expected))
             return gateway.hub.propose([command]) { completion($0[0]) }
@@ -33,25 +37,39 @@ final class TransactionCoordinator {
     }
 
     /// Commits or aborts a transaction. If this was already done, reports success: the client missed the first answer.
+    /// With `bumps`, the producer gets its next epoch, also if it aborts without having begun a transaction (KIP-890).
     func end(
-        _ name: String, _ producer: ProducerIdentity, commits: Bool,
+        _ name: String, _ producer: ProducerIdentity, commits: Bool, bumps: Bool,
         completion: @escaping (CommandBatch.Outcome) -> Void
     ) {
-        if let open = gateway.broker.transaction(named: name), open.isOngoing, open.refusal(of: producer) == nil {
-            return end(open, commits: commits, next: .keep, completion: completion)
+        let endIfOpen = { [unowned self] () -> Bool in
+            guard let found = gateway.broker.transaction(named: name), found.producer == producer,
+                isOpen(found) || bumps && !commits && gateway.replica.admission != nil
+            else { return false }
+            end(found, commits: commits, next: bumps ? .bump : .keep, completion: completion)
+            return true
         }
+        if endIfOpen() { return }
         // Confirm leadership first: a deposed leader may not know that the transaction has begun.
         gateway.replica.readBarrier { [unowned self] isCurrent in
             guard isCurrent, gateway.replica.admission != nil else { return completion(.notLeading) }
+            if endIfOpen() { return }
             guard let found = gateway.broker.transaction(named: name) else {
                 return completion(.applied(.refused(.unknownTransaction)))
             }
-            if let refusal = found.refusal(of: producer) { return completion(.applied(.refused(refusal))) }
-            if found.isOngoing { return end(found, commits: commits, next: .keep, completion: completion) }
-            let isDone = found.phase == (commits ? .committed : .aborted)
-            completion(
-                .applied(isDone ? .producer(producer) : .refused(.invalidTransactionState)))
+            let hasEnded = found.phase == (commits ? .committed : .aborted)
+            if hasEnded, producer == (bumps ? found.previous : found.producer) {
+                return completion(.applied(.producer(found.producer)))
+            }
+            completion(.applied(.refused(found.refusal(of: producer) ?? .invalidTransactionState)))
         }
+    }
+
+    /// Whether a refused request belongs to a transaction that was aborted, for example by its timeout. In transaction
+    /// version 2, the producer can then abort, too, and go on.
+    func isAbortable(_ name: String, _ producer: ProducerIdentity, after code: KafkaErrorCode) -> Bool {
+        guard code == .producerFenced || code == .invalidProducerIdMapping else { return false }
+        return gateway.broker.transaction(named: name)?.hasAborted(producer) ?? false
     }
 
     private func end(

@@ -5,9 +5,12 @@ package struct DescribeClusterRequest: KafkaRequestBody {
     package var includeClusterAuthorizedOperations = false
     /// 1: brokers, 2: controllers (KIP-919).
     package var endpointType: Int8 = 1
+    /// Whether to list brokers that are offline, too (KIP-1073).
+    package var includeFencedBrokers = false
 
     package init() {}
-    package init(includeClusterAuthorizedOperations: Bool, endpointType: Int8 = 1) {
+    package init(includeClusterAuthorizedOperations: Bool, endpointType: Int8 = 1, includeFencedBrokers: Bool = false) {
+        self.includeFencedBrokers = includeFencedBrokers
         self.includeClusterAuthorizedOperations = includeClusterAuthorizedOperations
         self.endpointType = endpointType
     }
@@ -15,6 +18,7 @@ package struct DescribeClusterRequest: KafkaRequestBody {
     package mutating func fields(_ coder: inout some KafkaCoder) {
         coder.field(&includeClusterAuthorizedOperations)
         coder.field(&endpointType, from: 1)
+        coder.field(&includeFencedBrokers, from: 2)
     }
 }
 
@@ -65,13 +69,16 @@ package struct DescribeClusterResponse: KafkaResponseBody {
         package var host = ""
         package var port: Int32 = 0
         package var rack: String?
+        /// Whether the broker is offline.
+        package var isFenced = false
 
         package init() {}
-        package init(brokerId: Int32, host: String, port: Int32, rack: String? = nil) {
+        package init(brokerId: Int32, host: String, port: Int32, rack: String? = nil, isFenced: Bool = false) {
             self.brokerId = brokerId
             self.host = host
             self.port = port
             self.rack = rack
+            self.isFenced = isFenced
         }
 
         package mutating func fields(_ coder: inout some KafkaCoder) {
@@ -79,6 +86,7 @@ package struct DescribeClusterResponse: KafkaResponseBody {
             coder.field(&host)
             coder.field(&port)
             coder.field(&rack)
+            coder.field(&isFenced, from: 2)
         }
     }
 }

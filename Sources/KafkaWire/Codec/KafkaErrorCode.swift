@@ -81,6 +81,7 @@ package struct KafkaErrorCode: RawRepresentable, Hashable, Sendable {
     package static let duplicateResource = KafkaErrorCode(rawValue: 92)
     package static let unacceptableCredential = KafkaErrorCode(rawValue: 93)
     package static let unknownTopicId = KafkaErrorCode(rawValue: 100)
+    package static let transactionAbortable = KafkaErrorCode(rawValue: 120)
     package static let transactionalIdNotFound = KafkaErrorCode(rawValue: 105)
     package static let fencedMemberEpoch = KafkaErrorCode(rawValue: 110)
     package static let unreleasedInstanceId = KafkaErrorCode(rawValue: 111)

@@ -58,7 +58,7 @@ package struct KafkaRequest: Equatable, Sendable {
     }
 
     package let header: KafkaRequestHeader
-    package let body: Body
+    package var body: Body
 
     /// Maximum array elements in one request: enough to name 100,000 topics and 200,000 partitions of a full cluster.
     package static let maximumElements = 400_000

@@ -37,6 +37,7 @@ package struct DescribeGroupsResponse: KafkaResponseBody {
 
     package struct Group: KafkaStructure {
         package var errorCode: KafkaErrorCode = .none
+        package var errorMessage: String?
         package var groupId = ""
         /// "Stable", "Empty" and so on; empty on error.
         package var groupState = ""
@@ -49,10 +50,12 @@ package struct DescribeGroupsResponse: KafkaResponseBody {
 
         package init() {}
         package init(
-            errorCode: KafkaErrorCode = .none, groupId: String, groupState: String = "", protocolType: String = "",
-            protocolData: String = "", members: [Member] = [], authorizedOperations: Int32 = Int32.min
+            errorCode: KafkaErrorCode = .none, errorMessage: String? = nil, groupId: String, groupState: String = "",
+            protocolType: String = "", protocolData: String = "", members: [Member] = [],
+            authorizedOperations: Int32 = Int32.min
         ) {
             self.errorCode = errorCode
+            self.errorMessage = errorMessage
             self.groupId = groupId
             self.groupState = groupState
             self.protocolType = protocolType
@@ -63,6 +66,7 @@ package struct DescribeGroupsResponse: KafkaResponseBody {
 
         package mutating func fields(_ coder: inout some KafkaCoder) {
             coder.field(&errorCode)
+            coder.field(&errorMessage, from: 6)
             coder.field(&groupId)
             coder.field(&groupState)
             coder.field(&protocolType)

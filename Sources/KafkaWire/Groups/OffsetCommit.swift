@@ -27,6 +27,10 @@ package struct OffsetCommitRequest: KafkaRequestBody, KafkaOffsetCommitKind {
         self.topics = topics
     }
 
+    package var newestVersion: Int16 {
+        topics.contains { $0.topicId == nil } ? Topic.firstWithID - 1 : SupportedApis[.offsetCommit].maximum
+    }
+
     package mutating func fields(_ coder: inout some KafkaCoder) {
         coder.field(&groupId)
         coder.field(&generationIdOrMemberEpoch)
@@ -36,7 +40,7 @@ package struct OffsetCommitRequest: KafkaRequestBody, KafkaOffsetCommitKind {
         coder.field(&topics)
     }
 
-    package typealias Topic = KafkaTopic<Partition>
+    package typealias Topic = KafkaOffsetTopic<Partition>
 
     package typealias Partition = KafkaOffsetCommitPartition<OffsetCommitRequest>
 }
@@ -92,6 +96,6 @@ package struct OffsetCommitResponse: KafkaResponseBody {
         coder.field(&topics)
     }
 
-    package typealias Topic = KafkaTopic<Partition>
+    package typealias Topic = KafkaOffsetTopic<Partition>
     package typealias Partition = KafkaPartitionCode
 }

@@ -14,6 +14,12 @@ package struct OffsetFetchRequest: KafkaRequestBody {
         self.requireStable = requireStable
     }
 
+    /// A request for all topics gets their names.
+    package var newestVersion: Int16 {
+        let hasIDs = groups.allSatisfy { $0.topics?.allSatisfy { $0.topicId != nil } ?? false }
+        return hasIDs ? SupportedApis[.offsetFetch].maximum : Topic.firstWithID - 1
+    }
+
     package mutating func fields(_ coder: inout some KafkaCoder) {
         if coder.version < 8 {
             coder.field(&groups.only.groupId)
@@ -47,7 +53,7 @@ package struct OffsetFetchRequest: KafkaRequestBody {
         }
     }
 
-    package typealias Topic = KafkaTopicIndexes
+    package typealias Topic = KafkaOffsetTopic<Int32>
 }
 
 package struct OffsetFetchResponse: KafkaResponseBody {
@@ -92,7 +98,7 @@ package struct OffsetFetchResponse: KafkaResponseBody {
         }
     }
 
-    package typealias Topic = KafkaTopic<Partition>
+    package typealias Topic = KafkaOffsetTopic<Partition>
 
     package struct Partition: KafkaStructure {
         package var partitionIndex: Int32 = 0

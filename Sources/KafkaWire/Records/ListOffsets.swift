@@ -2,23 +2,27 @@
 package struct ListOffsetsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.listOffsets
 
-    /// -1 for a consumer.
+    /// -1 for a consumer; -2 for a tool that asks about the copy of any broker.
     package var replicaId: Int32 = 0
     /// 0: read all records, 1: only committed ones.
     package var isolationLevel: Int8 = 0
     package var topics: [Topic] = []
+    /// Time limit for lookups in remote storage (KIP-1075).
+    package var timeoutMs: Int32 = 0
 
     package init() {}
-    package init(replicaId: Int32, isolationLevel: Int8 = 0, topics: [Topic]) {
+    package init(replicaId: Int32, isolationLevel: Int8 = 0, topics: [Topic], timeoutMs: Int32 = 0) {
         self.replicaId = replicaId
         self.isolationLevel = isolationLevel
         self.topics = topics
+        self.timeoutMs = timeoutMs
     }
 
     package mutating func fields(_ coder: inout some KafkaCoder) {
         coder.field(&replicaId)
         coder.field(&isolationLevel, from: 2)
         coder.field(&topics)
+        coder.field(&timeoutMs, from: 10)
     }
 
     package typealias Topic = KafkaTopic<Partition>
@@ -28,7 +32,8 @@ package struct ListOffsetsRequest: KafkaRequestBody {
         /// Newest leader epoch that the client knows; -1 if unknown. A leader of an older epoch refuses the request.
         package var currentLeaderEpoch: Int32 = -1
         /// Milliseconds since 1970. -1 asks for the end of the log, -2 for its start, -3 for the record with the
-        /// largest timestamp, -4 for the start of the part on the broker's own disk.
+        /// largest timestamp, -4 for the start of the part on the broker's own disk. -5 and -6 ask for the
+        /// last offset in remote storage, and for the first one that waits for its upload.
         package var timestamp: Int64 = 0
 
         package init() {}

@@ -3,6 +3,10 @@ import Bytes
 /// Appends record batches to partitions. Topic names and records are slices of the frame, not copies.
 package struct ProduceRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.produce
+    /// First version in which a transactional batch adds its partition to the transaction (KIP-890).
+    package static let firstJoining: Int16 = 12
+    /// First version that has topic ids instead of names (KIP-516).
+    package static let firstWithIDs: Int16 = 13
 
     /// nil unless the batches belong to a transaction.
     package var transactionalId: String?
@@ -20,16 +24,30 @@ package struct ProduceRequest: KafkaRequestBody {
         self.timeoutMs = timeoutMs
     }
 
-    package mutating func append(topic name: ByteSlice, partitions added: [Partition]) {
-        topics.append(KafkaTopicRange(name: name, partitions: partitions.count..<partitions.count + added.count))
+    package mutating func append(topic name: ByteSlice, id: KafkaUUID? = nil, partitions added: [Partition]) {
+        let range = partitions.count..<partitions.count + added.count
+        topics.append(KafkaTopicRange(name: name, id: id, partitions: range))
         partitions += added
+    }
+
+    /// Gives each topic that has an id the name for this id.
+    package mutating func nameTopics(_ name: (KafkaUUID) -> ByteSlice) {
+        for position in topics.indices {
+            if let id = topics[position].id { topics[position].name = name(id) }
+        }
+    }
+
+    /// Without topic ids, a request for transaction version 2 must choose `firstJoining` itself.
+    package var newestVersion: Int16 {
+        if !topics.contains(where: { $0.id == nil }) { return SupportedApis[.produce].maximum }
+        return (transactionalId == nil ? Self.firstWithIDs : Self.firstJoining) - 1
     }
 
     package mutating func fields(_ coder: inout some KafkaCoder) {
         coder.field(&transactionalId)
         coder.field(&acks)
         coder.field(&timeoutMs)
-        coder.topics(&topics, &partitions, byID: false)
+        coder.topics(&topics, &partitions, byID: coder.version >= Self.firstWithIDs)
     }
 
     package struct Partition: KafkaStructure {

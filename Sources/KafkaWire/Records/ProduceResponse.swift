@@ -17,32 +17,38 @@ package struct ProduceResponse: KafkaResponseBody {
         self.nodeEndpoints = nodeEndpoints
     }
 
-    package mutating func append(topic name: ByteSlice, partitions added: [Partition]) {
-        topics.append(KafkaTopicRange(name: name, partitions: partitions.count..<partitions.count + added.count))
+    package mutating func append(topic name: ByteSlice, id: KafkaUUID? = nil, partitions added: [Partition]) {
+        let range = partitions.count..<partitions.count + added.count
+        topics.append(KafkaTopicRange(name: name, id: id, partitions: range))
         partitions += added
     }
 
     package mutating func fields(_ coder: inout some KafkaCoder) {
-        coder.topics(&topics, &partitions, byID: false)
+        coder.topics(&topics, &partitions, byID: coder.version >= ProduceRequest.firstWithIDs)
         coder.field(&throttleTimeMs)
         coder.field(&nodeEndpoints, tag: 0, default: [], from: 10)
     }
 
     /// Appends the frame of a response for one partition. This case is frequent, so no arrays are created for it.
     package static func encodeFrame(
-        into writer: inout ByteWriter, version: Int16, correlationId: Int32, topic: ByteSlice, partition: Partition,
-        throttleTimeMs: Int32 = 0
+        into writer: inout ByteWriter, version: Int16, correlationId: Int32, topic: ByteSlice, id: KafkaUUID? = nil,
+        partition: Partition, throttleTimeMs: Int32 = 0
     ) {
         guard partition.recordErrors.isEmpty && partition.currentLeader == nil else {
             var response = ProduceResponse(throttleTimeMs: throttleTimeMs)
-            response.append(topic: topic, partitions: [partition])
+            response.append(topic: topic, id: id, partitions: [partition])
             return response.encodeFrame(into: &writer, version: version, correlationId: correlationId)
         }
         // Writes the same bytes as an encoder with `fields` would, but in less time.
         let isFlexible = SupportedApis[.produce].isFlexible(version)
         let start = KafkaFrame.beginResponse(.produce, version: version, correlationId: correlationId, into: &writer)
         writer.kafkaCount(1, flexible: isFlexible)
-        writer.kafkaName(topic, flexible: isFlexible)
+        if version >= ProduceRequest.firstWithIDs {
+            writer.uint64(id?.high ?? 0)
+            writer.uint64(id?.low ?? 0)
+        } else {
+            writer.kafkaName(topic, flexible: isFlexible)
+        }
         writer.kafkaCount(1, flexible: isFlexible)
         writer.int32(partition.index)
         writer.int16(partition.errorCode.rawValue)

@@ -17,6 +17,34 @@ package struct KafkaTopic<Partition: KafkaStructure>: KafkaStructure {
     }
 }
 
+/// A topic of an OffsetCommit or OffsetFetch message. From version 10 on, these have its id instead of its name.
+package struct KafkaOffsetTopic<Partition: KafkaElement & Equatable & Sendable>: KafkaStructure {
+    package static var firstWithID: Int16 { 10 }
+
+    package var name = ""
+    /// Nil in the versions that have the name.
+    package var topicId: KafkaUUID?
+    package var partitions: [Partition] = []
+
+    package init() {}
+    package init(name: String, topicId: KafkaUUID? = nil, partitions: [Partition]) {
+        self.name = name
+        self.topicId = topicId
+        self.partitions = partitions
+    }
+
+    package mutating func fields(_ coder: inout some KafkaCoder) {
+        if coder.version >= Self.firstWithID {
+            var id = topicId ?? .zero
+            coder.field(&id)
+            topicId = id
+        } else {
+            coder.field(&name)
+        }
+        coder.field(&partitions)
+    }
+}
+
 /// A topic by its name, with partition numbers.
 package struct KafkaTopicIndexes: KafkaStructure {
     package var name = ""

@@ -35,8 +35,11 @@ package struct MetadataRequest: KafkaRequestBody {
     package struct Topic: KafkaStructure {
         /// Zero if the topic is given by its name.
         package var topicId: KafkaUUID = .zero
-        /// nil if the topic is given by its id.
+        /// If the topic is given by its id, some clients send null here, and others the empty string.
         package var name: String?
+
+        /// Name by which the topic is to be found; nil if it is to be found by its id.
+        package var wantedName: String? { topicId == .zero ? name : nil }
 
         package init() {}
         package init(topicId: KafkaUUID = .zero, name: String?) {

@@ -1,6 +1,8 @@
 /// Commits or aborts a transaction (KIP-98).
 package struct EndTxnRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.endTxn
+    /// First version after which the producer has its next epoch (transaction version 2, KIP-890).
+    package static let firstBumping: Int16 = 5
 
     package var transactionalId = ""
     package var producerId: Int64 = 0
@@ -15,6 +17,9 @@ package struct EndTxnRequest: KafkaRequestBody {
         self.committed = committed
     }
 
+    /// A request for transaction version 2 must choose `firstBumping` itself.
+    package var newestVersion: Int16 { Self.firstBumping - 1 }
+
     package mutating func fields(_ coder: inout some KafkaCoder) {
         coder.field(&transactionalId)
         coder.field(&producerId)
@@ -28,15 +33,24 @@ package struct EndTxnResponse: KafkaResponseBody {
 
     package var throttleTimeMs: Int32 = 0
     package var errorCode: KafkaErrorCode = .none
+    /// Id and epoch for the producer's next transaction; -1 if they stay the same.
+    package var producerId: Int64 = -1
+    package var producerEpoch: Int16 = -1
 
     package init() {}
-    package init(throttleTimeMs: Int32 = 0, errorCode: KafkaErrorCode = .none) {
+    package init(
+        throttleTimeMs: Int32 = 0, errorCode: KafkaErrorCode = .none, producerId: Int64 = -1, producerEpoch: Int16 = -1
+    ) {
         self.throttleTimeMs = throttleTimeMs
         self.errorCode = errorCode
+        self.producerId = producerId
+        self.producerEpoch = producerEpoch
     }
 
     package mutating func fields(_ coder: inout some KafkaCoder) {
         coder.field(&throttleTimeMs)
         coder.field(&errorCode)
+        coder.field(&producerId, from: EndTxnRequest.firstBumping)
+        coder.field(&producerEpoch, from: EndTxnRequest.firstBumping)
     }
 }

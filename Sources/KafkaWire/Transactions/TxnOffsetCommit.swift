@@ -2,6 +2,8 @@
 package struct TxnOffsetCommitRequest: KafkaRequestBody, KafkaOffsetCommitKind {
     package static let apiKey = ApiKey.txnOffsetCommit
     package static let firstLeaderEpoch: Int16 = 2
+    /// First version that also adds the group to the transaction (transaction version 2, KIP-890).
+    package static let firstJoining: Int16 = 5
 
     package var transactionalId = ""
     package var groupId = ""
@@ -27,6 +29,9 @@ package struct TxnOffsetCommitRequest: KafkaRequestBody, KafkaOffsetCommitKind {
         self.groupInstanceId = groupInstanceId
         self.topics = topics
     }
+
+    /// A request for transaction version 2 must choose `firstJoining` itself.
+    package var newestVersion: Int16 { Self.firstJoining - 1 }
 
     package mutating func fields(_ coder: inout some KafkaCoder) {
         coder.field(&transactionalId)

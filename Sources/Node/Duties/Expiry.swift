@@ -20,7 +20,7 @@ struct Expiry {
             if replica.broker.hasExpiredTransactions(before: oldest) {
                 commands.append(.transactions(.expire(before: oldest)))
             }
-            let oldestProducer = time - ProducerIdentity.expirationMilliseconds
+            let oldestProducer = time - settings.producerExpirationMilliseconds
             if replica.broker.hasExpiredProducers(before: oldestProducer) {
                 commands.append(.producers(.expire(before: oldestProducer)))
             }

@@ -9,6 +9,9 @@ package struct DutySettings: Sendable {
     package var offsetCheckMilliseconds = 600_000
     /// Time that an idle transactional id is kept (`transactional.id.expiration.ms`).
     package var transactionExpirationMilliseconds: Int64 = 7 * 86_400_000
+    /// Time that a producer id is kept after it was given out (`producer.id.expiration.ms`). A partition counts this
+    /// time from the producer's last batch.
+    package var producerExpirationMilliseconds: Int64 = 86_400_000
     /// Interval between two searches for expired transactional ids and idempotent producers.
     package var expirationCheckMilliseconds = 3_600_000
 

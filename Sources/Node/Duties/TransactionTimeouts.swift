@@ -1,7 +1,7 @@
 import Broker
 import Bytes
 
-/// Aborts transactions that exceed their timeout, and fences their producers: requests with the old epoch are refused.
+/// Aborts transactions that exceed their timeout. The epoch rises, so that late batches of the producer are refused.
 /// After a change of leader, the whole timeout begins again.
 struct TransactionTimeouts {
     /// If a transaction is still open this many nanoseconds after its abort was proposed, the abort is proposed again.
@@ -27,6 +27,7 @@ struct TransactionTimeouts {
     mutating func due(_ replica: Replica, now: UInt64) -> [TransactionEnd] {
         let names = replica.broker.ongoingTransactions
         let start = cursor.map { cursor in names.lowerBound { $0 <= cursor } } ?? 0
+        let next: TransactionEnd.Next = replica.broker.level >= .fourth ? .bump : .fence
         var due: [TransactionEnd] = []
         for (number, name) in names[start...].enumerated() {
             guard number < Self.looksAtOnce, due.count < Self.abortsAtOnce else { return due }
@@ -38,7 +39,7 @@ struct TransactionTimeouts {
             if watch.deadline <= now, !replica.isCongested {
                 watch.deadline = now + Self.retryNanoseconds
                 if replica.admission?.isEnding(open.producer.id) == false {
-                    due.append(TransactionEnd(name: open.name, producer: open.producer, commits: false, next: .fence))
+                    due.append(TransactionEnd(name: open.name, producer: open.producer, commits: false, next: next))
                 }
             }
             watches[name] = watch

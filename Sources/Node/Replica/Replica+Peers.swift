@@ -34,6 +34,7 @@ extension Replica {
         case .clock(let milliseconds):
             if !members.isStranger(peer) { clocks.note(milliseconds, of: peer, now: clock.monotonicNanoseconds) }
         case .space(let report): if !members.isStranger(peer) { room.note(report, of: peer) }
+        case .voters(let status): if peer == leader { voterMonitor.status = status }
         case .introduction(let introduction): introduced(peer, as: introduction)
         case .starts(let report): onStarts(report, from: peer)
         case .level(let level): requireSupport(of: level)
@@ -167,5 +168,6 @@ extension Replica {
         perform(download.interrupt(from: peer))
         raft.onPeerDisconnected(peer.rawValue)
         drain()
+        watchVoters()
     }
 }

@@ -35,6 +35,7 @@ extension Replica {
         guard admission != nil, case .accepted(let position, _) = raft.propose(count: 1) else {
             return .notLeading(leader: leader)
         }
+        admission?.onProposed(command, index: position.index)
         waiters.add(.init(index: position.index, ticket: ticket, target: waiter))
         appendOwn(kind: .command, payload: [payload], at: position)
         drain()
@@ -60,7 +61,7 @@ extension Replica {
     /// Offers the records for one partition of a produce request to the leader's `admission`. After `.accepted`, `wait`
     /// for the entry at `openEntryIndex`, which will have them. If the result is nil, the client must send them again.
     package func admit(
-        _ batches: ByteSlice, to key: PartitionKey, earlier: EarlierBatches = .unknown
+        _ batches: ByteSlice, to key: PartitionKey, earlier: EarlierBatches = .unknown, mayJoin: Bool = false
     ) -> AdmissionOutcome? {
         guard admission != nil, raft.transferTarget == nil else { return nil }
         if batches.count > settings.maximumProposalBytes {
@@ -73,12 +74,13 @@ extension Replica {
             guard desk.takesRecords(at: key) else { return .rejected(.queueFull) }
             now = max(now, desk.arrivalTime)
         }
-        let outcome = admission?.admit(batches, to: key, broker: broker, now: now, earlier: earlier)
+        let outcome = admission?.admit(batches, to: key, broker: broker, now: now, earlier: earlier, mayJoin: mayJoin)
         guard case .rejected(.timestampOutOfRange) = outcome else { return outcome }
         // The leader's clock alone must not refuse a record for its timestamp. If too few other clocks are known, the
         // client has to send the record again.
         guard let time = plausibleMilliseconds else { return nil }
-        return admission?.admit(batches, to: key, broker: broker, now: now, time: time, earlier: earlier)
+        return admission?.admit(
+            batches, to: key, broker: broker, now: now, time: time, earlier: earlier, mayJoin: mayJoin)
     }
 
     /// Log index of the last entry, including the one that is still being filled with records.

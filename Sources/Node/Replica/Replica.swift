@@ -64,6 +64,7 @@ package final class Replica {
     var restart = ProcessRestart.notNeeded
     var scrub = Scrub()
     var clocks = PeerClocks()
+    var voterMonitor = VoterMonitor()
     var room: DiskRoom
     var idleness = Idleness()
     private lazy var rewriter = Rewriter(self)
@@ -160,6 +161,7 @@ package final class Replica {
         fetchMissingState()
         tickScrub()
         tickClock()
+        watchVoters()
         tickRoom()
         tickBacklog()
         rewriter.tick()

@@ -25,7 +25,7 @@ extension Replica {
 
     /// Times that no majority of the voters' clocks contradicts; nil if too few are known. With an even number of
     /// voters, the range ends after `latestMilliseconds`: half of the clocks may be slow.
-    var plausibleMilliseconds: ClosedRange<Int64>? {
+    package var plausibleMilliseconds: ClosedRange<Int64>? {
         knownTimes.map { times, needed in times[times.count - needed]...times[needed - 1] }
     }
 

@@ -108,6 +108,8 @@ package final class GroupHistory {
         var newestEpoch: Int32 = -1
         /// Newest epoch that each member has received, by member id.
         var epochs: [String: Int32] = [:]
+        /// For each member, the last epoch in which it was told to give up a partition, by partition.
+        var revocations: [String: [Int: Int32]] = [:]
         var successions: [Succession] = []
     }
 
@@ -196,6 +198,13 @@ package final class GroupHistory {
         return nil
     }
 
+    /// Notes that a member of the consumer protocol was told to give up partitions.
+    package func revoked(_ claim: Claim, _ partitions: [Int]) {
+        for partition in partitions {
+            groups[claim.group].revocations[claim.member, default: [:]][partition] = claim.generation
+        }
+    }
+
     // MARK: Reading
 
     /// Notes that a member has processed the records at `from..<to`.
@@ -213,7 +222,7 @@ package final class GroupHistory {
     package func commits(
         _ claim: Claim, _ partition: Int, _ offset: Int64, tenure: Int, inTransaction: Bool = false
     ) -> Attempt {
-        let objection = objection(claim)
+        let objection = objection(claim, partition)
         if objection == nil, !inTransaction {
             groups[claim.group].partitions[partition].possible[offset, default: 0] += 1
         }
@@ -223,10 +232,13 @@ package final class GroupHistory {
     }
 
     /// Returns why a commit that is sent now must be refused; nil if it may be accepted.
-    package func objection(_ claim: Claim) -> String? {
+    package func objection(_ claim: Claim, _ partition: Int) -> String? {
         let group = groups[claim.group]
-        if let newest = group.epochs[claim.member], claim.generation < newest {
-            return "\(claim.member) was already in \(newest)"
+        // An old epoch is valid for a partition that the member has kept (KIP-1251).
+        if let newest = group.epochs[claim.member], let revoked = group.revocations[claim.member]?[partition],
+            claim.generation <= revoked, revoked < newest
+        {
+            return "\(claim.member) had given up the partition, and was already in \(newest)"
         }
         if claim.generation < group.newestGeneration {
             return "classic generation \(group.newestGeneration) had begun"

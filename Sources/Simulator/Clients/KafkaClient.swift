@@ -27,10 +27,10 @@ class KafkaClient {
 
     /// Sends `request` to a machine. `then` gets nil without a response; the request may still have been carried out.
     func call<Response: KafkaResponseBody>(
-        _ request: some KafkaRequestBody, to machine: Int, extraTime: UInt64 = 0, as type: Response.Type,
-        then: @escaping (Response?) -> Void
+        _ request: some KafkaRequestBody, to machine: Int, version: Int16? = nil, extraTime: UInt64 = 0,
+        as type: Response.Type, then: @escaping (Response?) -> Void
     ) {
-        let version = request.newestVersion
+        let version = version ?? request.newestVersion
         let socket = openSocket(to: machine)
         let correlation = nextCorrelation
         socket.expect(correlation) { [unowned self] frame in
@@ -89,18 +89,19 @@ class KafkaClient {
 
     /// Repeats `request` to the leader until the answer is no retriable error, or `isWanted` returns false.
     func askLeader<Response: KafkaResponseBody>(
-        _ request: some KafkaRequestBody, as type: Response.Type, while isWanted: @escaping () -> Bool = { true },
-        code: @escaping (Response) -> KafkaErrorCode, then: @escaping (Response, KafkaErrorCode) -> Void
+        _ request: some KafkaRequestBody, version: Int16? = nil, as type: Response.Type,
+        while isWanted: @escaping () -> Bool = { true }, code: @escaping (Response) -> KafkaErrorCode,
+        then: @escaping (Response, KafkaErrorCode) -> Void
     ) {
         guard isWanted() else { return }
         let again = { [unowned self] in
             self.simulation.after(self.random.between(10_000...80_000)) { [unowned self] in
-                self.askLeader(request, as: type, while: isWanted, code: code, then: then)
+                self.askLeader(request, version: version, as: type, while: isWanted, code: code, then: then)
             }
         }
         findLeader { [unowned self] in
             guard let leader = self.leader else { return again() }
-            self.call(request, to: leader, as: type) { [unowned self] response in
+            self.call(request, to: leader, version: version, as: type) { [unowned self] response in
                 let answer = response.map(code) ?? .networkException
                 if let response, !answer.isRetriable { return then(response, answer) }
                 if answer != .concurrentTransactions { self.forgetLeader() }

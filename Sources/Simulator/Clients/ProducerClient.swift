@@ -5,12 +5,20 @@ import SimulatedIO
 
 /// Producer of the workload. An *idempotent* one numbers its batches, and repeats them until they are acknowledged. A
 /// *plain* one repeats them, too, and may store a batch twice. A *careless* one asks for no acknowledgement (`acks=0`).
+/// A *renumbering* one is idempotent, and sends some invalid batches. Like Kafka's Java client, it then begins a new
+/// epoch and gives new numbers to the waiting batches, also to those that are under way.
 final class ProducerClient: KafkaClient {
-    enum Style { case idempotent, plain, careless }
+    enum Style {
+        case idempotent, renumbering, plain, careless
+
+        var isIdempotent: Bool { self == .idempotent || self == .renumbering }
+    }
 
     private struct Batch {
         let values: [History.Value]
-        let sequence: Int32
+        var sequence: Int32
+        var epoch: Int16
+        let isInvalid: Bool
         var attempts = 0
     }
 
@@ -21,13 +29,14 @@ final class ProducerClient: KafkaClient {
         /// Number of batches under way. These are the first ones in `batches`.
         var inFlight = 0
         var nextSequence: Int32 = 0
+        var epoch: Int16 = 0
         /// True after a failed request. All batches are sent again when no request is under way any more.
         var mustRepeat = false
     }
 
     private let style: Style
     private var lanes: [Lane] = []
-    private var identity: (id: Int64, epoch: Int16)?
+    private var producerId: Int64?
     /// Producer number in `History`; a new one for each process.
     private var author: Int
     /// Number of the current process. Answers to earlier ones are ignored.
@@ -40,12 +49,12 @@ final class ProducerClient: KafkaClient {
 
     init(name: String, simulation: Simulation, random: SimulationRandom, style: Style) {
         self.style = style
-        author = simulation.history.addProducer(isIdempotent: style == .idempotent)
+        author = simulation.history.addProducer(isIdempotent: style.isIdempotent)
         super.init(name: name, simulation: simulation, random: random)
     }
 
     func begin() {
-        if style == .idempotent { identify() }
+        if style.isIdempotent { identify() }
         scheduleStep()
     }
 
@@ -63,9 +72,9 @@ final class ProducerClient: KafkaClient {
         closeAll()
         life += 1
         lanes = []
-        identity = nil
-        author = simulation.history.addProducer(isIdempotent: style == .idempotent)
-        if style == .idempotent { identify() }
+        producerId = nil
+        author = simulation.history.addProducer(isIdempotent: style.isIdempotent)
+        if style.isIdempotent { identify() }
     }
 
     func stall(until time: UInt64) { stalledUntil = max(stalledUntil, time) }
@@ -87,21 +96,39 @@ final class ProducerClient: KafkaClient {
     }
 
     private func addBatch(to stream: Int) {
-        let place = History.Partition(stream: stream, partition: random.below(simulation.plan.partitions))
+        addBatch(to: History.Partition(stream: stream, partition: random.below(simulation.plan.partitions)))
+    }
+
+    private func addBatch(to place: History.Partition) {
         let position = lanes.firstIndex { $0.place == place } ?? lanes.count
         if position == lanes.count { lanes.append(Lane(place: place)) }
         // The buffer of a producer is limited.
         guard lanes[position].batches.count < 50 else { return }
         let values = (0..<(1 + random.below(3))).map { _ in simulation.history.invoke(producer: author, to: place) }
-        lanes[position].batches.append(Batch(values: values, sequence: lanes[position].nextSequence))
+        let (sequence, epoch) = (lanes[position].nextSequence, lanes[position].epoch)
+        let isInvalid = style == .renumbering && random.chance(perMille: sequence == 0 && epoch == 0 ? 500 : 10)
+        lanes[position].batches.append(Batch(values: values, sequence: sequence, epoch: epoch, isInvalid: isInvalid))
         lanes[position].nextSequence += Int32(values.count)
+        if isInvalid { addBatch(to: place) }
+    }
+
+    /// Begins a new epoch, in which the first waiting batch has the sequence number 0.
+    private func renumber(_ position: Int) {
+        lanes[position].epoch += 1
+        lanes[position].nextSequence = 0
+        for number in lanes[position].batches.indices {
+            lanes[position].batches[number].epoch = lanes[position].epoch
+            lanes[position].batches[number].sequence = lanes[position].nextSequence
+            lanes[position].nextSequence += Int32(lanes[position].batches[number].values.count)
+        }
     }
 
     private func encode(_ batch: Batch) -> ByteSlice {
         let timestamp = 1_700_000_000_000 + Int64(simulation.now / 1000)
         var builder = RecordBatchBuilder(
-            producerId: identity?.id ?? -1, producerEpoch: identity?.epoch ?? -1,
-            baseSequence: identity == nil ? -1 : batch.sequence)
+            producerId: producerId ?? -1, producerEpoch: producerId == nil ? -1 : batch.epoch,
+            baseSequence: producerId == nil ? -1 : batch.sequence,
+            attributes: batch.isInvalid ? RecordBatch.controlBit : 0)
         for value in batch.values {
             var writer = ByteWriter(capacity: 64)
             writer.uint64(value.word)
@@ -126,14 +153,14 @@ final class ProducerClient: KafkaClient {
                     if life == self.life { self.identify() }
                 }
             }
-            self.identity = (response.producerId, response.producerEpoch)
+            self.producerId = response.producerId
             self.pump()
         }
     }
 
     /// Sends waiting batches, up to the largest number that may be under way.
     private func pump() {
-        guard !isPumping, simulation.now >= stalledUntil, style != .idempotent || identity != nil else { return }
+        guard !isPumping, simulation.now >= stalledUntil, !style.isIdempotent || producerId != nil else { return }
         guard lanes.contains(where: { !$0.batches.isEmpty }) else { return }
         guard let leader else {
             isPumping = true
@@ -142,7 +169,7 @@ final class ProducerClient: KafkaClient {
                 self.pump()
             }
         }
-        let limit = style == .idempotent ? 5 : 1
+        let limit = style.isIdempotent ? 5 : 1
         for position in lanes.indices {
             if lanes[position].mustRepeat {
                 guard lanes[position].inFlight == 0 else { continue }
@@ -197,10 +224,18 @@ final class ProducerClient: KafkaClient {
         case .none where isByLeader:
             simulation.coverage[.acknowledgedByLeader] += 1
             for value in batch.values { simulation.history.acknowledgedByLeader(value) }
-            lanes[position].batches.removeAll { $0.sequence == batch.sequence }
+            lanes[position].batches.removeAll { $0.values == batch.values }
         case .none, .duplicateSequenceNumber:
             acknowledged(batch, code == .none ? answer?.baseOffset : nil)
-            lanes[position].batches.removeAll { $0.sequence == batch.sequence }
+            lanes[position].batches.removeAll { $0.values == batch.values }
+            // A partition that may have forgotten the producer accepts any number. The new numbers then have a gap.
+            if batch.epoch != lanes[position].epoch { renumber(position) }
+        case .invalidRecord where batch.isInvalid && lanes[position].batches.first?.values == batch.values:
+            lanes[position].batches.removeFirst()
+            renumber(position)
+            // The application sends its next record at once, before the batches under way are answered.
+            if !simulation.workload.isClosing, simulation.workload.current == place.stream { addBatch(to: place) }
+            return pump()
         default: refused(position, batch, code)
         }
         simulation.after(code == .none ? 0 : random.between(5_000...60_000)) { [unowned self] in self.pump() }
@@ -215,8 +250,11 @@ final class ProducerClient: KafkaClient {
     }
 
     private func refused(_ position: Int, _ batch: Batch, _ code: KafkaErrorCode) {
-        let isGap = code == .outOfOrderSequenceNumber && style == .idempotent
-        guard code.isRetriable || isGap else {
+        let isRenumbered = batch.epoch != lanes[position].epoch
+        let isGap = code == .outOfOrderSequenceNumber && style.isIdempotent
+        // An invalid batch is given up only when all batches before it are acknowledged.
+        let isExpected = batch.isInvalid ? code == .invalidRecord : code == .invalidProducerEpoch && isRenumbered
+        guard code.isRetriable || isGap || isExpected else {
             return simulation.fail("\(name): a produce request was refused for good with \(code.name)")
         }
         forgetLeader()

@@ -5,6 +5,7 @@ import SimulatedIO
 
 /// Process of a transactional producer. Each transaction has records in some partitions, and an offset of the
 /// producer's own group. If another process takes over the transactional id, this one goes on until it is refused.
+/// Half of the processes use transaction version 2 (KIP-890), if the cluster has it.
 final class TransactionClient: KafkaClient {
     let author: Int
     /// Separate client for batches that the producer does not wait for.
@@ -16,6 +17,7 @@ final class TransactionClient: KafkaClient {
     private(set) var isIdle = false
     private var transaction = 0
     private var partitions: [Int] = []
+    private var usesVersion2 = false
 
     static let topic = "transactions"
     static let partitionCount = 3
@@ -31,7 +33,18 @@ final class TransactionClient: KafkaClient {
         super.init(name: name, simulation: simulation, random: random)
     }
 
-    func begin() { initialize(expected: nil) }
+    func begin() {
+        guard random.chance(perMille: 500) else { return initialize(expected: nil) }
+        askLeader(ApiVersionsRequest(), as: ApiVersionsResponse.self, code: { $0.errorCode }, then: {
+            [unowned self] response, _ in
+            let feature = response.finalizedFeatures.first { $0.name == "transaction.version" }
+            self.usesVersion2 = feature?.maxVersionLevel == 2
+            self.initialize(expected: nil)
+        })
+    }
+
+    /// Version of a request that has another meaning in transaction version 2; nil for the usual one.
+    private func version(_ second: Int16) -> Int16? { usesVersion2 ? second : nil }
 
     // MARK: Identity
 
@@ -39,6 +52,10 @@ final class TransactionClient: KafkaClient {
     private func isFenced(_ code: KafkaErrorCode, _ what: String) -> Bool {
         switch code {
         case .none, .duplicateSequenceNumber: return false
+        case .transactionAbortable where usesVersion2, .invalidProducerEpoch where usesVersion2,
+            .invalidTxnState where usesVersion2 && what == "Produce":
+            // The timeout may have aborted the transaction. The producer then aborts it, too, and goes on.
+            end(commits: false) { [unowned self] in self.next() }
         case .producerFenced, .invalidProducerEpoch, .invalidProducerIdMapping, .invalidTxnState:
             simulation.note(name, "is fenced", "\(what): \(code.name)")
             startAnew()
@@ -93,6 +110,7 @@ final class TransactionClient: KafkaClient {
         transaction = log.begin(author, identity)
         partitions = (0..<Self.partitionCount).filter { _ in random.chance(perMille: 600) }
         if partitions.isEmpty { partitions = [random.below(Self.partitionCount)] }
+        if usesVersion2 { return random.chance(perMille: 200) ? abandon() : produce(0) }
         let request = AddPartitionsToTxnRequest(
             transactionalId: transactionalId, producerId: identity.id, producerEpoch: identity.epoch,
             topics: [.init(name: Self.topic, partitions: partitions.map(Int32.init))])
@@ -127,11 +145,12 @@ final class TransactionClient: KafkaClient {
     }
 
     private func produce(_ position: Int) {
-        guard position < partitions.count else { return addOffsets() }
+        guard position < partitions.count else { return usesVersion2 ? commitOffsets() : addOffsets() }
         let partition = partitions[position]
         let (request, count) = batch(partition)
         let code = { (response: ProduceResponse) in response.partitions.first?.errorCode ?? .unknownServerError }
-        askLeader(request, as: ProduceResponse.self, code: code) { [unowned self] _, code in
+        askLeader(request, version: version(ProduceRequest.firstJoining), as: ProduceResponse.self, code: code) {
+            [unowned self] _, code in
             if self.isFenced(code, "Produce") { return }
             self.sequences[partition] += count
             self.produce(position + 1)
@@ -160,7 +179,8 @@ final class TransactionClient: KafkaClient {
         let code = { (response: TxnOffsetCommitResponse) in
             response.topics.first?.partitions.first?.errorCode ?? .unknownServerError
         }
-        askLeader(request, as: TxnOffsetCommitResponse.self, code: code) { [unowned self] _, code in
+        let version = version(TxnOffsetCommitRequest.firstJoining)
+        askLeader(request, version: version, as: TxnOffsetCommitResponse.self, code: code) { [unowned self] _, code in
             if self.isFenced(code, "TxnOffsetCommit") { return }
             self.end(commits: self.random.chance(perMille: 700)) { [unowned self] in self.next() }
         }
@@ -173,15 +193,22 @@ final class TransactionClient: KafkaClient {
         let request = EndTxnRequest(
             transactionalId: transactionalId, producerId: identity.id, producerEpoch: identity.epoch,
             committed: commits)
-        askLeader(request, as: EndTxnResponse.self, code: { $0.errorCode }, then: { [unowned self] _, code in
+        let version = version(EndTxnRequest.firstBumping)
+        askLeader(request, version: version, as: EndTxnResponse.self, code: { $0.errorCode }, then: {
+            [unowned self] response, code in
             if self.isFenced(code, "EndTxn") { return }
+            if self.usesVersion2 {
+                self.identity = .init(id: response.producerId, epoch: response.producerEpoch)
+                self.sequences = Array(repeating: 0, count: Self.partitionCount)
+            }
             if let wrong = self.log.ended(number, commits: commits) { return self.simulation.fail(wrong) }
             then()
         })
     }
 
     /// Sends a batch and aborts the transaction at the same time: the batch may arrive before or after the abort. If
-    /// the batch gets no clear answer, the producer goes on with a new epoch (KIP-360).
+    /// the batch gets no clear answer, the producer goes on with a new epoch (KIP-360). In transaction version 2, it
+    /// does not wait for the answer: the batch may arrive during the next transaction.
     private func abandon() {
         guard let leader else { return end(commits: false) { [unowned self] in self.next() } }
         let partition = partitions[0]
@@ -189,7 +216,7 @@ final class TransactionClient: KafkaClient {
         var code: KafkaErrorCode?
         var isAborted = false
         let goOn = { [unowned self] in
-            guard isAborted, let code else { return }
+            guard isAborted, let code, !self.usesVersion2 else { return }
             switch code {
             case .none: self.sequences[partition] += count
             case .invalidTxnState: break
@@ -200,7 +227,8 @@ final class TransactionClient: KafkaClient {
         // Most batches arrive after the abort, and some of them much later.
         let delay = random.pick([0, random.between(0...4_000), random.between(0...40_000)])
         simulation.after(delay) { [unowned self] in
-            self.courier.call(request, to: leader, as: ProduceResponse.self) { response in
+            let version = self.version(ProduceRequest.firstJoining)
+            self.courier.call(request, to: leader, version: version, as: ProduceResponse.self) { response in
                 code = response?.partitions.first?.errorCode ?? .networkException
                 goOn()
             }
@@ -208,7 +236,7 @@ final class TransactionClient: KafkaClient {
         simulation.after(random.between(0...1_000)) { [unowned self] in
             self.end(commits: false) {
                 isAborted = true
-                goOn()
+                if self.usesVersion2 { self.next() } else { goOn() }
             }
         }
     }

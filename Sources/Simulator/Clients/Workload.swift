@@ -44,7 +44,7 @@ final class Workload {
             producers.append(
                 ProducerClient(
                     name: "producer\(number)", simulation: simulation, random: random.fork(),
-                    style: number == 0 ? .idempotent : random.pick([.idempotent, .idempotent, .plain, .careless])))
+                    style: number == 0 ? .idempotent : random.pick([.idempotent, .renumbering, .plain, .careless])))
         }
         for number in 0..<plan.consumers {
             consumers.append(

@@ -64,25 +64,25 @@ struct AdminTests {
         #expect(cluster.gateways[0].node.replica.broker.topicCount == 1)
     }
 
-    /// Clients cannot choose replicas: every node has every partition, and the first node is the preferred leader.
-    @Test func replicaAssignmentsMustMatchTheActualPlacement() throws {
+    /// The lists have no effect: every node has every partition.
+    @Test func replicaAssignmentsNeedDistinctBrokers() throws {
         let cluster = try TestCluster.ready(nodes: 3)
         let client = try cluster.connect()
         let cases: [([[Int32]], KafkaErrorCode)] = [
-            ([[1, 2], [2, 3, 1]], .invalidReplicaAssignment), ([[1, 2, 4]], .invalidReplicaAssignment),
+            ([[1, 2], [2, 3, 1]], .none), ([[1, 2, 4]], .invalidReplicaAssignment),
             ([[1, 2, 1]], .invalidReplicaAssignment), ([[1], []], .invalidReplicaAssignment),
             ([[0]], .invalidReplicaAssignment), ([[-1]], .invalidReplicaAssignment),
-            ([[1], [2]], .invalidReplicaAssignment), ([[3, 1, 2], [1, 2, 3]], .invalidReplicaAssignment),
+            ([[1], [2]], .none), ([[3, 1, 2], [1, 2, 3]], .none),
             ([[1, 2, 3], [1, 2, 3]], .none),
         ]
-        for (assignments, code) in cases {
+        for (number, (assignments, code)) in cases.enumerated() {
             let response: CreateTopicsResponse = try client.call(
-                CreateTopicsRequest(topics: [topic("t", partitions: -1, assignments: assignments)]))
+                CreateTopicsRequest(topics: [topic("t\(number)", partitions: -1, assignments: assignments)]))
             #expect(response.topics.map(\.errorCode) == [code], "\(assignments)")
         }
         for (assignments, code) in cases.reversed() {
             let asked = CreatePartitionsRequest.Topic(
-                name: "t", count: 2 + Int32(assignments.count), assignments: assignments.map { .init(brokerIds: $0) })
+                name: "t0", count: 2 + Int32(assignments.count), assignments: assignments.map { .init(brokerIds: $0) })
             let response: CreatePartitionsResponse = try client.call(
                 CreatePartitionsRequest(topics: [asked], timeoutMs: 1000, validateOnly: true))
             #expect(response.results.map(\.errorCode) == [code], "\(assignments)")

@@ -30,6 +30,36 @@ struct AlterConfigsTests {
             resources: [.init(resourceType: type, resourceName: name, configs: changes)], validateOnly: validateOnly)
     }
 
+    /// Each case has a setting, a value, the value in the log, and the value that Kafka reports.
+    @Test(arguments: [
+        ["min.cleanable.dirty.ratio", "1.0E-4", "0.0001", "1.0E-4"], ["min.cleanable.dirty.ratio", ".5", "0.5", "0.5"],
+        ["min.cleanable.dirty.ratio", "125e-7d", "0.0000125", "1.25E-5"],
+        ["min.cleanable.dirty.ratio", "1", "1.0", "1.0"], ["preallocate", "False", "false", "false"],
+        ["retention.ms", " +086400000\n", "86400000", "86400000"],
+        ["cleanup.policy", " compact , delete", "compact,delete", "compact,delete"],
+        ["message.timestamp.type", "CreateTime ", "CreateTime", "CreateTime"],
+    ])
+    func valuesParseAsInJava(texts: [String]) throws {
+        let (cluster, client) = try begin()
+        let created = try client.create("u", configs: [.init(name: texts[0], value: texts[1])])
+        #expect(created.configs?.first { $0.name == texts[0] }?.value == texts[3])
+        _ = try client.call(incremental([set(texts[0], texts[1])]), as: IncrementalAlterConfigsResponse.self)
+        #expect(try overrides(cluster)[texts[0]] == texts[2] && overrides(cluster, "u")[texts[0]] == texts[2])
+    }
+
+    @Test(arguments: ["NaN", "1.5", "-0.1", "1e", "0,5", "", "d"]) func otherRatiosAreRefused(value: String) throws {
+        let response: IncrementalAlterConfigsResponse = try begin().1.call(
+            incremental([set("min.cleanable.dirty.ratio", value)]))
+        #expect(response.responses[0].errorCode == .invalidConfig)
+    }
+
+    @Test(arguments: [(Int8(2), "t"), (4, "1"), (32, "g")])
+    func anySettingCanBeDeleted(type: Int8, name: String) throws {
+        let deletions = ["no.such.setting", "log.dirs"].map { Change(name: $0, operation: 1, value: nil) }
+        let response: IncrementalAlterConfigsResponse = try begin().1.call(incremental(deletions, to: name, type: type))
+        #expect(response.responses[0].errorCode == .none)
+    }
+
     @Test(arguments: VersionTests.versions(.alterConfigs)) func alterConfigsResetsAllOtherSettings(
         version: Int16
     ) throws {
@@ -75,7 +105,7 @@ struct AlterConfigsTests {
         let before = try overrides(cluster)
         let cases: [([Change], KafkaErrorCode)] = [
             ([set("nonsense", "1")], .invalidConfig),
-            ([Change(name: "nonsense", operation: 1, value: nil)], .invalidConfig),
+            ([Change(name: "nonsense", operation: 3, value: "a")], .invalidConfig),
             ([set("retention.ms", "soon")], .invalidConfig),
             ([set("retention.ms", "-2")], .invalidConfig),
             ([set("max.message.bytes", "2147483648")], .invalidConfig),

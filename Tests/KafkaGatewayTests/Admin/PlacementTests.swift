@@ -11,7 +11,7 @@ struct PlacementTests {
         return (cluster, client)
     }
 
-    @Test(arguments: VersionTests.versions(.alterPartitionReassignments)) func reassignmentsMustNotChangeAnything(
+    @Test(arguments: VersionTests.versions(.alterPartitionReassignments)) func reassignmentsNeedDistinctBrokers(
         version: Int16
     ) throws {
         let (_, client) = try begin()
@@ -25,8 +25,9 @@ struct PlacementTests {
             return response.responses[0].partitions[0].errorCode
         }
         #expect(try code([1, 2, 3]) == .none)
-        #expect(try code([3, 1, 2]) == .invalidReplicaAssignment, "the preferred leader must come first")
-        #expect(try code([1, 2]) == .invalidReplicaAssignment)
+        #expect(try code([3, 1, 2]) == .none)
+        #expect(try code([1, 2]) == .none)
+        #expect(try code([1, 4]) == .invalidReplicaAssignment)
         #expect(try code([1, 2, 2]) == .invalidReplicaAssignment)
         #expect(try code([]) == .invalidReplicaAssignment)
         #expect(try code(nil) == .noReassignmentInProgress)

@@ -47,7 +47,7 @@ struct ForwardingTests {
         let member = try GroupClient(cluster)
         try member.comeUp()
         let described: DescribeGroupsResponse = try client.call(DescribeGroupsRequest(groups: ["g", "h"]))
-        #expect(described.groups.map(\.errorCode) == [.none, .none])
+        #expect(described.groups.map(\.errorCode) == [.none, .groupIdNotFound])
         #expect(described.groups.map(\.groupState) == ["Stable", "Dead"])
         let other: ConsumerGroupDescribeResponse = try client.call(ConsumerGroupDescribeRequest(groupIds: ["g"]))
         #expect(other.groups.map(\.errorCode) == [.groupIdNotFound])

@@ -129,8 +129,9 @@ struct QuorumTests {
         let brokers = { (position: Int) in
             let request = MetadataRequest(topics: [.init(name: "t")])
             let response: MetadataResponse = try cluster.connect(to: position).call(request)
-            #expect(response.topics[0].partitions[0].replicaNodes == response.brokers.map(\.nodeId))
-            return response.brokers.map(\.nodeId)
+            let partition = response.topics[0].partitions[0]
+            #expect(partition.replicaNodes == (response.brokers.map(\.nodeId) + partition.offlineReplicas).sorted())
+            return partition.replicaNodes
         }
         let replica = cluster.gateways[leader].node.replica
         replica.change(.remove(UInt32(leaving) + 1)) { _ in }

@@ -223,13 +223,16 @@ struct CompactionTests {
             let body = try Compression.compress(plain.dropFirst(RecordBatchHeader.size), .zstd)
             return RecordBatch.changing(plain, body: body, .zstd, recordCount: 1, maxTimestamp: 1)
         }
+        let rules = { (size: Int) in
+            RecordCheck.Item(position: 0, maximumBytes: size, maximumBody: nil, needsKeys: true, timestamps: nil)
+        }
         let (small, large) = (try zeros(15), try zeros(17))
-        var keys = RecordInspector()
-        for _ in 0..<4 { #expect(keys.refusal(of: small, maximumBytes: 1 << 20) == nil) }
-        #expect(try code(keys.refusal(of: small, maximumBytes: 1 << 20)) == .requestTimedOut)
-        keys = RecordInspector()
-        #expect(try code(keys.refusal(of: large, maximumBytes: 1 << 20)) == .messageTooLarge)
-        #expect(keys.refusal(of: large, maximumBytes: 50) == nil, "admission refuses it")
+        var keys = RecordInspector(now: 1...1)
+        for _ in 0..<4 { #expect(keys.refusal(of: small, rules(1 << 20)) == nil) }
+        #expect(try code(keys.refusal(of: small, rules(1 << 20))) == .requestTimedOut)
+        keys = RecordInspector(now: 1...1)
+        #expect(try code(keys.refusal(of: large, rules(1 << 20))) == .messageTooLarge)
+        #expect(keys.refusal(of: large, rules(50)) == nil, "admission refuses it")
     }
 
     private func code(_ error: BrokerError?) throws -> KafkaErrorCode { KafkaErrorCode(try #require(error)) }

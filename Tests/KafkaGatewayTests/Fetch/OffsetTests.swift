@@ -46,8 +46,11 @@ struct OffsetTests {
         }
         #expect(try client.offset(of: -1, in: "t").offset == 0)
         #expect(try client.offset(of: -2, in: "t").offset == 0)
-        for timestamp in [Int64(-5), -6, Int64.min] {
-            #expect(try client.offset(of: timestamp, in: "t").errorCode == .unsupportedVersion)
+        for (timestamp, version) in [(Int64(-5), Int16(8)), (-6, 10), (-7, 11), (.min, 11)] {
+            #expect(try client.offset(of: timestamp, in: "t", version: version).errorCode == .unsupportedVersion)
+        }
+        for timestamp in [Int64(-5), -6] {
+            #expect(try client.offset(of: timestamp, in: "t") == .init(partitionIndex: 0), "no remote storage")
         }
     }
 

@@ -48,7 +48,9 @@ struct GroupProtocolTests {
             #expect(listed.groups.allSatisfy { $0.protocolType == "consumer" && $0.groupState == "Stable" })
         }
         let described: DescribeGroupsResponse = try admin.call(DescribeGroupsRequest(groups: ["g"]))
-        #expect(described.groups[0].groupState == "Dead" && described.groups[0].errorCode == .none)
+        #expect(described.groups[0].groupState == "Dead" && described.groups[0].errorCode == .groupIdNotFound)
+        let older: DescribeGroupsResponse = try admin.call(DescribeGroupsRequest(groups: ["g"]), version: 5)
+        #expect(older.groups[0].groupState == "Dead" && older.groups[0].errorCode == .none)
         let refused: DeleteGroupsResponse = try admin.call(DeleteGroupsRequest(groupsNames: ["g"]))
         #expect(refused.results[0].errorCode == .nonEmptyGroup)
         let read: OffsetDeleteResponse = try admin.call(

@@ -146,8 +146,10 @@ struct GroupUpgradeTests {
         try settle(old, [new])
         let generation = old[0].generation
         for version in [Int16(8), 9] { #expect(try old[0].commit(7, version: version) == .none) }
-        old[0].generation -= 1
+        old[0].generation += 1
         #expect(try old[0].commit(8) == .illegalGeneration)
+        old[0].generation -= 2
+        #expect(try old[0].commit(7) == .none, "the member has kept the partition (KIP-1251)")
         #expect(try old[0].heartbeat() == .illegalGeneration)
         old[0].generation = generation
         old[0].topics = ["t", "u"]

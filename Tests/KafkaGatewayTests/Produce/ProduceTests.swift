@@ -78,7 +78,7 @@ struct ProduceTests {
                 [String(repeating: "\(sequence)", count: size)], producer: id, epoch: 0, sequence: sequence)
         }
         #expect(try client.produce(batch(0, 2000), to: "t").errorCode == .messageTooLarge)
-        // A client sends a batch again only after all earlier ones are decided. So the second attempt is accepted.
+        // The second attempt shows that the client has seen the refusal, and keeps its sequence numbers.
         #expect(try client.produce(batch(1, 1), to: "t").errorCode == .notLeaderOrFollower)
         #expect(try client.produce(batch(1, 1), to: "t").errorCode == .none)
         #expect(try client.produce(batch(2, 1), to: "t").errorCode == .none)
@@ -112,41 +112,62 @@ struct ProduceTests {
         #expect(try other.fetch("t", from: 0).values() == ["0", "1", "2"])
     }
 
-    /// When a batch is repeated after a refusal, all batches before it are decided.
-    @Test func onlyARepeatedBatchMayHaveGapsBeforeIt() {
-        var gaps = ProduceGaps()
-        let place = ProduceGaps.Place(producer: 1, topic: "t", partition: 0)
-        let refuse = { (sequence: Int32) in
-            #expect(gaps.answer(.unknownProducerId, to: place, sequence) == .notLeaderOrFollower)
+    /// The requests are those of Kafka's Java client. After the refusal, it begins a new epoch and gives the sequence 0
+    /// to the second batch, which is under way. The third batch then has the sequence that the second one had.
+    @Test(arguments: [false, true]) func renumberedBatchesKeepTheirOrder(isForgotten: Bool) throws {
+        let (_, client) = try begin([.init(name: "max.message.bytes", value: "1000")])
+        let id = isForgotten ? 77 : try producer(client)
+        let send = { (value: String, epoch: Int16, sequence: Int32) in
+            try client.produce(.batch([value], producer: id, epoch: epoch, sequence: sequence), to: "t").errorCode
         }
-        #expect(gaps.earlier(than: 5, at: place) == .unknown)
-        refuse(5)
-        #expect(gaps.earlier(than: 6, at: place) == .toCome, "it was sent before the refusal of batch 5 arrived")
-        refuse(6)
-        #expect(gaps.earlier(than: 5, at: place) == .decided)
-        // An even earlier batch arrives. The others must then be sent once more.
-        #expect(gaps.earlier(than: 3, at: place) == .unknown)
-        refuse(3)
-        #expect(gaps.earlier(than: 5, at: place) == .toCome)
-        #expect(gaps.earlier(than: 3, at: place) == .decided)
-        // Batch 3 is refused again, for another reason. The batches behind it must still wait for it.
-        #expect(gaps.answer(.notEnoughReplicas, to: place, 3) == .notEnoughReplicas)
-        #expect(gaps.earlier(than: 5, at: place) == .toCome)
-        #expect(gaps.answer(.none, to: place, 3) == .none)
-        #expect(gaps.isEmpty)
+        #expect(try send(String(repeating: "x", count: 2000), 0, 0) == .messageTooLarge)
+        #expect(try send("second", 0, 1).isRetriable)
+        #expect(try send("third", 1, 1).isRetriable)
+        for _ in 0..<3 { #expect(try send("third", 1, 1) == .outOfOrderSequenceNumber) }
+        #expect(try [send("second", 1, 0), send("third", 1, 1)] == [.none, .none])
+        #expect(try client.fetch("t", from: 0).values() == ["second", "third"])
+    }
+
+    /// The client splits a batch that is too large, and keeps the sequence numbers.
+    @Test func theHalvesOfARefusedBatchKeepTheirPlace() throws {
+        let (_, client) = try begin([.init(name: "max.message.bytes", value: "1000")])
+        let id = try producer(client)
+        let send = { (values: [String], sequence: Int32) in
+            try client.produce(.batch(values, producer: id, epoch: 0, sequence: sequence), to: "t").errorCode
+        }
+        let (a, b) = (String(repeating: "a", count: 600), String(repeating: "b", count: 600))
+        #expect(try send([a, b], 0) == .messageTooLarge)
+        #expect(try send(["c"], 2).isRetriable)
+        #expect(try [send([a], 0), send([b], 1), send(["c"], 2)] == [.none, .none, .none])
+        #expect(try client.fetch("t", from: 0).values() == [a, b, "c"])
+    }
+
+    /// This node has never seen batch 0, so that one may still arrive.
+    @Test func noNumberOfAttemptsLetsABatchPassAnUndecidedOne() throws {
+        let (_, client) = try begin()
+        let id = try producer(client)
+        let send = { (sequence: Int32) in
+            try client.produce(.batch(["\(sequence)"], producer: id, epoch: 0, sequence: sequence), to: "t").errorCode
+        }
+        #expect(try [send(1), send(1)] == [.notLeaderOrFollower, .outOfOrderSequenceNumber])
+        for sequence: Int32 in [1, 2, 1, 1, 2, 2] { #expect(try send(sequence).isError) }
+        #expect(try [send(0), send(1)] == [.none, .none])
     }
 
     /// The missing batch never comes. The producer must get the true error, or it would repeat its batches for ever.
-    @Test func aPermanentGapIsReported() {
+    @Test func aPermanentGapIsReported() throws {
         var gaps = ProduceGaps()
-        let place = { (producer: Int64) in ProduceGaps.Place(producer: producer, topic: "t", partition: 0) }
-        #expect(gaps.answer(.notLeaderOrFollower, to: place(1), 0) == .notLeaderOrFollower)
-        #expect(gaps.answer(.outOfOrderSequenceNumber, to: place(2), 5) == .outOfOrderSequenceNumber)
-        for sequence: Int32 in [5, 9, .max, 3] {
-            #expect(gaps.answer(.outOfOrderSequenceNumber, to: place(1), sequence) == .notLeaderOrFollower)
-            if sequence == 9 { #expect(gaps.answer(.notLeaderOrFollower, to: place(1), 0) == .notLeaderOrFollower) }
+        let answer = { (code: KafkaErrorCode, producer: Int64, sequence: Int32) in
+            let batch = try #require(BatchOrigin(.batch(["a"], producer: producer, epoch: 0, sequence: sequence)))
+            return gaps.answer(code, to: batch, at: .init(producer: producer, topic: "t", partition: 0))
         }
-        #expect(gaps.answer(.outOfOrderSequenceNumber, to: place(1), .max) == .outOfOrderSequenceNumber)
+        #expect(try answer(.notLeaderOrFollower, 1, 0) == .notLeaderOrFollower)
+        #expect(try answer(.outOfOrderSequenceNumber, 2, 5) == .outOfOrderSequenceNumber)
+        for sequence: Int32 in [5, 9, .max, 3] {
+            #expect(try answer(.outOfOrderSequenceNumber, 1, sequence) == .notLeaderOrFollower)
+            if sequence == 9 { #expect(try answer(.notLeaderOrFollower, 1, 0) == .notLeaderOrFollower) }
+        }
+        #expect(try answer(.outOfOrderSequenceNumber, 1, .max) == .outOfOrderSequenceNumber)
         #expect(gaps.isEmpty)
     }
 

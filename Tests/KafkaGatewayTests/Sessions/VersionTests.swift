@@ -224,7 +224,7 @@ struct VersionTests {
         let response: ApiVersionsResponse = try client.call(ApiVersionsRequest(), version: version)
         #expect(response.errorCode == .none)
         #expect(response.apiKeys.count == SupportedApis.all.count)
-        #expect(response.apiKeys.first { $0.apiKey == 0 } == .init(apiKey: 0, minVersion: 0, maxVersion: 11))
+        #expect(response.apiKeys.first { $0.apiKey == 0 } == .init(apiKey: 0, minVersion: 0, maxVersion: 13))
     }
 
     @Test(arguments: versions(.findCoordinator)) func findCoordinator(version: Int16) throws {

@@ -81,8 +81,11 @@ extension TestClient {
     func produce(
         _ records: ByteSlice?, to topic: String, partition: Int32 = 0, acks: Int16 = -1, version: Int16? = nil
     ) throws -> ProduceResponse.Partition {
-        let response: ProduceResponse = try call(
-            .one(records, to: topic, partition: partition, acks: acks), version: version)
+        var request = ProduceRequest(acks: acks, timeoutMs: 5000)
+        request.append(
+            topic: ByteSlice(utf8: topic), id: version ?? 0 >= 13 ? try topicID(topic) : nil,
+            partitions: [.init(index: partition, records: records)])
+        let response: ProduceResponse = try call(request, version: version)
         guard response.partitions.count == 1 else { throw TestFailure("\(response)") }
         return response.partitions[0]
     }

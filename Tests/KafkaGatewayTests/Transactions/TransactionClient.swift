@@ -11,6 +11,8 @@ final class TransactionClient {
     var producer: Int64 = -1
     var epoch: Int16 = -1
     private var sequence: Int32 = 0
+    /// Whether the requests are those of transaction version 2 (KIP-890).
+    var usesVersion2 = false
 
     init(_ cluster: TestCluster, name: String = "x") throws {
         self.cluster = cluster
@@ -58,7 +60,7 @@ final class TransactionClient {
                 transactionalId: name, groupId: group, producerId: producer, producerEpoch: epoch,
                 generationId: generation, memberId: member,
                 topics: [.init(name: topic, partitions: [.init(partitionIndex: 0, committedOffset: offset)])]),
-            version: version)
+            version: usesVersion2 ? 5 : version)
         return response.topics[0].partitions[0].errorCode
     }
 
@@ -88,7 +90,7 @@ final class TransactionClient {
     }
 
     private func produce(_ batch: ByteSlice, count: Int, to topic: String) throws -> KafkaErrorCode {
-        let response: ProduceResponse = try client.call(request(batch, to: topic))
+        let response: ProduceResponse = try client.call(request(batch, to: topic), version: usesVersion2 ? 12 : nil)
         let code = response.partitions[0].errorCode
         if code == .none { sequence += Int32(count) }
         return code
@@ -101,7 +103,8 @@ final class TransactionClient {
     func end(commits: Bool, version: Int16? = nil) throws -> KafkaErrorCode {
         var request = endRequest
         request.committed = commits
-        let response: EndTxnResponse = try client.call(request, version: version)
+        let response: EndTxnResponse = try client.call(request, version: usesVersion2 ? 5 : version)
+        if response.producerId >= 0 { (producer, epoch, sequence) = (response.producerId, response.producerEpoch, 0) }
         return response.errorCode
     }
 

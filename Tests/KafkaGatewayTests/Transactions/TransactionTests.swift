@@ -144,7 +144,7 @@ struct TransactionTests {
         #expect(try one.offsets("t") == [2, 2])
         #expect(try one.end(commits: true) == .producerFenced)
         #expect(try one.produce(["b"], to: "t") == .invalidProducerEpoch)
-        #expect(try one.initialize(isSame: true) == .producerFenced)
+        #expect(try one.initialize(isSame: true) == .none, "no other producer has taken the id (KIP-588)")
         #expect(try one.initialize() == .none)
     }
 

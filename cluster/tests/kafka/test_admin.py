@@ -1,32 +1,53 @@
 """Administration with unmodified clients: confluent-kafka's AdminClient (librdkafka) and kafka-python's."""
 
 import subprocess
+import uuid
 
 import confluent_kafka
 import kafka
 import pytest
-from confluent_kafka import ElectionType, TopicPartition
-from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
+from confluent_kafka import ConsumerGroupTopicPartitions, ElectionType, TopicPartition
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions, NewTopic
 from kafka import KafkaAdminClient
 from kafka import admin as kafka_admin
 from kafka import errors as kafka_errors
 
 from clients import Confluent, Kcat
-from clusters import kafka_ports
+from clusters import follower, kafka_ports
 from nodes import wait_until
 from wire import NO_ERROR, OFFSET_OUT_OF_RANGE, Connection, leader_port
 
 SECONDS = 60
 
 
-@pytest.fixture
-def confluent(cluster):
-    return AdminClient({"bootstrap.servers": cluster.bootstrap})
+# These tests choose the nodes that run or lead themselves.
+all_nodes = pytest.mark.parametrize("bootstrap", ["all nodes"], indirect=True)
+
+
+@pytest.fixture(params=["all nodes", "at a follower, with a node down"])
+def bootstrap(request, cluster):
+    """Addresses with which the clients begin."""
+    if request.param == "all nodes":
+        return cluster.bootstrap
+    follower(cluster).kill()
+    address = follower(cluster).bootstrap
+    admin = AdminClient({"bootstrap.servers": address})
+    wait_until(lambda: len(admin.list_topics(timeout=SECONDS).brokers) == 2, 20, "the node to leave the metadata")
+    return address
+
+
+def alive(cluster):
+    return [node.number for node in cluster.running()]
 
 
 @pytest.fixture
-def python(cluster):
-    client = KafkaAdminClient(bootstrap_servers=cluster.bootstrap)
+def confluent(bootstrap):
+    return AdminClient({"bootstrap.servers": bootstrap})
+
+
+@pytest.fixture
+def python(bootstrap):
+    client = KafkaAdminClient(bootstrap_servers=bootstrap)
     yield client
     client.close()
 
@@ -103,12 +124,12 @@ def test_alter_configs_resets_all_other_settings(confluent, topic):
 
 
 def alter_broker(confluent, number, name, operation, value=None):
-    resource = ConfigResource(ConfigResource.Type.BROKER, number, incremental_configs=[
+    resource = ConfigResource(ConfigResource.Type.BROKER, str(number), incremental_configs=[
         ConfigEntry(name, value, incremental_operation=operation)])
     return confluent.incremental_alter_configs([resource])
 
 
-def test_topics_follow_the_settings_of_brokers(confluent, topic):
+def test_topics_follow_the_settings_of_brokers(cluster, confluent, topic):
     """Topics with a value of their own keep it. Settings that need a restart are refused."""
     name = topic()
 
@@ -117,12 +138,42 @@ def test_topics_follow_the_settings_of_brokers(confluent, topic):
         return described["retention.ms"].value
 
     wait_until(lambda: known_settings(confluent, name) is not None, 20, "the topic to be known")
-    done(alter_broker(confluent, "2", "log.retention.ms", SET, "3600000"))
+    done(alter_broker(confluent, alive(cluster)[0], "log.retention.ms", SET, "3600000"))
     wait_until(lambda: retention() == "3600000", 20, "the topic to follow")
-    done(alter_broker(confluent, "3", "log.retention.ms", DELETE))
+    done(alter_broker(confluent, alive(cluster)[-1], "log.retention.ms", DELETE))
     wait_until(lambda: retention() == "604800000", 20, "the topic to follow")
-    for number in "1", "2", "3":
+    for number in alive(cluster):
         assert refused(alter_broker(confluent, number, "log.dirs", SET, "/elsewhere")) == 42
+
+
+def test_throttles_are_set_and_removed(cluster, confluent):
+    """`kafka-reassign-partitions --verify` deletes all throttles, whether they are set or not."""
+    number = alive(cluster)[0]
+    done(alter_broker(confluent, number, "leader.replication.throttled.rate", SET, "1000000"))
+    for name in "leader.replication.throttled.rate", "replica.alter.log.dirs.io.max.bytes.per.second":
+        done(alter_broker(confluent, number, name, DELETE))
+
+
+def test_replicas_are_any_distinct_brokers(confluent):
+    def create(lists):
+        name = f"replicas-{uuid.uuid4().hex}"
+        return confluent.create_topics([NewTopic(name, len(lists), replica_assignment=lists)])
+
+    (name,) = done(create([[3, 1], [2, 3]]))
+    done(confluent.create_partitions([NewPartitions(name, 3, replica_assignment=[[2]])]))
+    assert [refused(create(lists)) for lists in ([[1, 1]], [[4]])] == [39, 39]
+
+
+def test_groups_are_listed(confluent, python, topic):
+    """Clients ask every broker in the metadata for this list."""
+    name = topic()
+    offsets = ConsumerGroupTopicPartitions(name, [TopicPartition(name, 0, 0)])
+    done(confluent.alter_consumer_group_offsets([offsets]))
+    listing = confluent.list_consumer_groups(request_timeout=SECONDS).result()
+    assert not listing.errors and name in [group.group_id for group in listing.valid]
+    assert name in [group["group_id"] for group in python.list_groups()]
+    assert done(confluent.describe_consumer_groups([name]))[name].members == []
+    done(confluent.delete_consumer_groups([name]))
 
 
 def test_kafka_python_changes_settings_of_groups(python):
@@ -159,6 +210,7 @@ def test_kafka_python_changes_settings_of_topics(confluent, python, topic, incre
     become(confluent, name, {"max.message.bytes": "2000"})
 
 
+@all_nodes
 @pytest.mark.slow
 def test_settings_survive_a_change_of_leader(cluster, confluent, topic):
     name = topic()
@@ -229,7 +281,7 @@ def test_deleted_records_stay_deleted(new_cluster):
     """Deleted records do not come back with the next leader, nor after a restart of all nodes."""
     cluster = new_cluster()
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-    done(admin.create_topics([confluent_kafka.admin.NewTopic("t", 1)]))
+    done(admin.create_topics([NewTopic("t", 1)]))
     fill(cluster, "t", 50)
     done(admin.delete_records([TopicPartition("t", 0, 30)]))
     dead = cluster.leader()
@@ -255,6 +307,7 @@ def lead(cluster, number):
     cluster.wait_ready(30)
 
 
+@all_nodes
 def test_elect_leaders_moves_leadership_to_the_preferred_node(cluster, confluent, topic):
     """The preferred leader of every partition is the node with the lowest number."""
     places = [TopicPartition(topic(2), partition) for partition in range(2)]
@@ -274,6 +327,7 @@ def test_elect_leaders_moves_leadership_to_the_preferred_node(cluster, confluent
     assert cluster.leader().number == 2
 
 
+@all_nodes
 def test_kafka_python_elects_the_preferred_leader(cluster, python, topic):
     name = topic(3)
     lead(cluster, 2)
@@ -300,7 +354,9 @@ def test_partitions_are_described_page_by_page(cluster, python, topic):
     (described,) = python.describe_topic_partitions(names[:1])["topics"]
     for partition in described["partitions"]:
         assert partition["leader_id"] == cluster.leader().number
-        assert sorted(partition["replica_nodes"]) == sorted(partition["isr_nodes"]) == [1, 2, 3]
+        assert partition["replica_nodes"] == [1, 2, 3]
+    wait_until(lambda: python.describe_topic_partitions(names[:1])["topics"][0]["partitions"][0]["isr_nodes"]
+               == alive(cluster), 20, "the running nodes to be in sync")
 
 
 def test_log_dirs_show_the_same_size_on_every_node(cluster, python, topic):
@@ -316,8 +372,8 @@ def test_log_dirs_show_the_same_size_on_every_node(cluster, python, topic):
                                            for partition in described["partitions"]]
         return found
 
-    wait_until(lambda: len(sizes()) == 3 and len({tuple(size) for size in sizes().values()}) == 1, 20,
-               "every node to have the records")
+    wait_until(lambda: len(sizes()) == len(alive(cluster)) and len({tuple(size) for size in sizes().values()}) == 1,
+               20, "every node to have the records")
     ((size,),) = {tuple(size) for size in sizes().values()}
     assert size > 3000
-    assert len(python.describe_log_dirs()) == 3
+    assert len(python.describe_log_dirs()) == len(alive(cluster))

@@ -14,7 +14,7 @@ from nodes import REPOSITORY, wait_until
 from test_backup import begin, ports, read, transactional, write
 from wire import create_topic
 
-LEVELS = (1, 2, 3)
+LEVELS = (1, 2, 3, 4)
 # Nothing may expire, however old the files become.
 SERVE = (*SMALL["serve_options"], "--offset-retention-minutes", "52560000", "--authorization", "true",
          "--super-users", "User:ANONYMOUS", "--amqp-login", "false")

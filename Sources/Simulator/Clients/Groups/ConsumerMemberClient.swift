@@ -96,6 +96,7 @@ final class ConsumerMemberClient: GroupMemberClient {
             return simulation.fail("\(name): \(told) are not partitions of \(group.topic)")
         }
         simulation.note(name, "reads", "\(told) in epoch \(generation)")
+        history.revoked(claim, held.filter { !told.contains($0) })
         if target == nil, held.contains(where: { !told.contains($0) }) { maybeKeep() }
         target = told
     }

@@ -411,7 +411,8 @@ class GroupMemberClient: KafkaClient {
 
     /// Sends a commit of an earlier generation or epoch, like a slow thread of the process. It must be refused.
     func commitLate() {
-        guard let late, history.objection(late.claim) != nil, random.chance(perMille: 300), let coordinator
+        guard let late, history.objection(late.claim, late.partition) != nil, random.chance(perMille: 300),
+            let coordinator
         else { return }
         self.late = nil
         let attempt = history.commits(late.claim, late.partition, late.offset, tenure: late.tenure)

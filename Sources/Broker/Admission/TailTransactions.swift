@@ -1,0 +1,55 @@
+/// Changes of transactions that the leader has accepted (`Admission`), but not applied yet.
+struct TailTransactions: Sendable {
+    /// A partition that a batch adds to the transaction of its producer.
+    private struct Join {
+        let producer: Int64
+        let key: PartitionKey
+        /// Log index of the entry with the batch; `TailPartition.openEntry` while that entry is being filled.
+        var index = TailPartition.openEntry
+    }
+
+    /// Entries that end the transaction of a producer.
+    private var ending: [(producer: Int64, index: UInt64)] = []
+    /// Entries that may take a transactional id from its producer. Without a name, they may take any id.
+    private var renewing: [(name: String?, index: UInt64)] = []
+    /// In the order of the log.
+    private var joins: [Join] = []
+    /// The partitions of `joins` by producer, sorted.
+    private var joined: [Int64: [PartitionKey]] = [:]
+
+    func isEnding(_ producer: Int64) -> Bool { ending.contains { $0.producer == producer } }
+    func isRenewing(_ name: String) -> Bool { renewing.contains { $0.name ?? name == name } }
+    func partitions(joinedBy producer: Int64) -> [PartitionKey] { joined[producer] ?? [] }
+
+    func hasJoined(_ key: PartitionKey, of producer: Int64) -> Bool {
+        let keys = partitions(joinedBy: producer)
+        let position = keys.lowerBound { $0 < key }
+        return position < keys.count && keys[position] == key
+    }
+
+    mutating func end(_ producer: Int64, index: UInt64) { ending.append((producer, index)) }
+    mutating func renew(_ name: String?, index: UInt64) { renewing.append((name, index)) }
+
+    mutating func join(_ key: PartitionKey, of producer: Int64) {
+        if hasJoined(key, of: producer) { return }
+        let position = partitions(joinedBy: producer).lowerBound { $0 < key }
+        joined[producer, default: []].insert(key, at: position)
+        joins.append(Join(producer: producer, key: key))
+    }
+
+    mutating func onSealed(_ index: UInt64) {
+        for position in joins.lowerBound({ $0.index < index })..<joins.count { joins[position].index = index }
+    }
+
+    mutating func onApplied(through index: UInt64) {
+        ending.removeAll { $0.index <= index }
+        renewing.removeAll { $0.index <= index }
+        let done = joins.lowerBound { $0.index <= index }
+        for join in joins[..<done].reversed() {
+            let position = partitions(joinedBy: join.producer).lowerBound { $0 < join.key }
+            joined[join.producer]?.remove(at: position)
+            if joined[join.producer]?.isEmpty == true { joined[join.producer] = nil }
+        }
+        joins.removeFirst(done)
+    }
+}

@@ -1,0 +1,22 @@
+/// Maximum distances of a record's timestamp from the present time, in milliseconds (KIP-937).
+package struct TimestampLimits: Hashable, Sendable {
+    /// `message.timestamp.before.max.ms`
+    var before = Int64.max
+    /// `message.timestamp.after.max.ms`
+    var after: Int64 = 3_600_000
+
+    package static let standard = TimestampLimits()
+
+    /// Returns an error if `timestamp` is too far from every time in `now`. -1 stands for no timestamp, and is allowed.
+    /// `positions` become part of the error.
+    package func refusal(
+        of timestamp: Int64, at now: ClosedRange<Int64>, positions: [Int32] = []
+    ) -> BrokerError? {
+        if timestamp == -1 { return nil }
+        if timestamp > now.upperBound.saturatingAdding(after) {
+            return .timestampOutOfRange(timestamp: timestamp, now: now.upperBound, at: positions)
+        }
+        guard timestamp.saturatingAdding(before) < now.lowerBound else { return nil }
+        return .timestampOutOfRange(timestamp: timestamp, now: now.lowerBound, at: positions)
+    }
+}

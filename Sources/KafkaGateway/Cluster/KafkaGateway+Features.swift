@@ -1,0 +1,23 @@
+import Broker
+import KafkaWire
+
+extension KafkaGateway {
+    /// Versions of the APIs, and the features that the cluster's level has turned on (KIP-584).
+    var apiVersions: ApiVersionsResponse {
+        var response = ApiVersionsResponse.served
+        // A node that has applied nothing does not know the level yet.
+        let level = replica.appliedIndex > 0 ? broker.level : .first
+        // This request is forwarded, and the leader may be an older build.
+        let describeGroups = response.apiKeys.firstIndex { $0.apiKey == ApiKey.describeGroups.rawValue }
+        if level < .fourth, let describeGroups { response.apiKeys[describeGroups].maxVersion = 5 }
+        let features: [(name: String, supported: Int16, finalized: Int16)] = [
+            ("group.version", 1, 1), ("transaction.version", 2, level >= .fourth ? 2 : 1),
+        ]
+        response.supportedFeatures = features.map { .init(name: $0.name, minVersion: 1, maxVersion: $0.supported) }
+        response.finalizedFeatures = features.map {
+            .init(name: $0.name, maxVersionLevel: $0.finalized, minVersionLevel: $0.finalized)
+        }
+        response.finalizedFeaturesEpoch = Int64(level.rawValue)
+        return response
+    }
+}

@@ -1,0 +1,52 @@
+import Broker
+
+/// Kafka reads the values of settings with Java's parsers (`ConfigDef.parseType`). The log stores them in a plain form,
+/// which every build can read.
+extension [ConfigDefinition] {
+    /// Plain form of a value for the setting `name`. A text that Java cannot parse stays as it is.
+    func plain(_ value: String, of name: String) -> String { definition(of: name)?.type.plain(value) ?? value }
+}
+
+extension ConfigType {
+    func plain(_ value: String) -> String {
+        let text = Self.trimmed(value[...])
+        switch self {
+        case .string: return text
+        case .boolean: return ["true", "false"].contains(text.lowercased()) ? text.lowercased() : value
+        case .int, .long: return Int64(text).map { "\($0)" } ?? value
+        case .list:
+            return text.split(separator: ",", omittingEmptySubsequences: false).map(Self.trimmed).joined(separator: ",")
+        case .double:
+            // Java allows a letter for the type after the number.
+            let number = Double(text) ?? (text.last.map("dDfF".contains) == true ? Double(text.dropLast()) : nil)
+            guard let number, (0...1).contains(number) else { return value }
+            guard let (digits, zeros) = Self.digits(of: number) else { return number == 1 ? "1.0" : "0.0" }
+            return "0." + String(repeating: "0", count: zeros) + digits
+        }
+    }
+
+    /// A plain value as Kafka reports it. Tools compare this text with the one that they have set.
+    func javaText(_ value: String) -> String {
+        guard self == .double, let (digits, zeros) = Double(value).flatMap(Self.digits), zeros >= 3 else {
+            return value
+        }
+        return "\(digits.prefix(1)).\(digits.count > 1 ? digits.dropFirst() : "0")E-\(zeros + 1)"
+    }
+
+    /// Shortest decimal digits of a number between 0 and 1, and the count of zeros between the point and these digits.
+    private static func digits(of number: Double) -> (digits: String, zeros: Int)? {
+        guard number > 0, number < 1 else { return nil }
+        // Swift writes such a number as "0.00123" or as "1.23e-05".
+        let parts = "\(number)".split(separator: "e")
+        let all = parts[0].filter { $0 != "." }
+        let digits = all.drop { $0 == "0" }
+        let exponent = parts.count > 1 ? Int(parts[1]) ?? 0 : 0
+        return (String(digits), all.count - digits.count - 1 - exponent)
+    }
+
+    private static func trimmed(_ text: Substring) -> String {
+        let start = text.utf8.drop { $0 <= UInt8(ascii: " ") }
+        let trailing = start.reversed().prefix { $0 <= UInt8(ascii: " ") }.count
+        return String(decoding: start.dropLast(trailing), as: UTF8.self)
+    }
+}

@@ -1,0 +1,87 @@
+import Bytes
+import Ports
+
+/// The leader's view of the voters. It only informs clients and operators: no commit depends on it.
+package struct VoterStatus: Equatable, Sendable {
+    /// Voters that have no link to the leader, or have not answered it for `VoterMonitor.silenceMilliseconds`.
+    package var offline: [NodeID] = []
+    /// Voters that are offline, do not answer now, or lack entries that were committed `VoterMonitor.lagMilliseconds`
+    /// ago. A voter that has been away is out of sync until it has caught up.
+    package var outOfSync: [NodeID] = []
+
+    /// Layout of each list: count (u32), node ids (u32).
+    func encode(into writer: inout ByteWriter) {
+        for nodes in [offline, outOfSync] {
+            writer.uint32(UInt32(nodes.count))
+            for node in nodes { writer.uint32(node.rawValue) }
+        }
+    }
+}
+
+extension VoterStatus {
+    init(reading reader: inout ByteReader) throws(DecodeError) {
+        for _ in 0..<(try reader.uint32()) { offline.append(NodeID(try reader.uint32())) }
+        for _ in 0..<(try reader.uint32()) { outOfSync.append(NodeID(try reader.uint32())) }
+    }
+}
+
+/// Watches the other voters on the leader, and keeps the leader's last report on a follower.
+/// Times are in monotonic milliseconds.
+struct VoterMonitor {
+    static let silenceMilliseconds: Int64 = 3_000
+    static let lagMilliseconds: Int64 = 5_000
+
+    /// A voter as the leader sees it now.
+    struct Observation {
+        let node: NodeID
+        let isConnected: Bool
+        let answers: Bool
+        /// Log index up to which the voter has the leader's entries on disk.
+        let matched: UInt64
+    }
+
+    private struct Watch {
+        var answeredAt: Int64?
+        /// Last time whose committed entries the voter has; nil since it was away, until it has caught up.
+        var caughtUpAt: Int64?
+        /// Commit index that the voter has to reach next, and the time when the leader had it.
+        var goal: (index: UInt64, time: Int64)
+    }
+
+    var status = VoterStatus()
+    private var watches: [NodeID: Watch] = [:]
+    private var term: UInt64 = 0
+
+    func caughtUpAt(_ node: NodeID) -> Int64? { watches[node]?.caughtUpAt }
+
+    /// Updates `status` on the leader. Returns true if the followers must be told.
+    mutating func update(_ voters: [Observation], term: UInt64, commit: UInt64, now: Int64) -> Bool {
+        let isNewTerm = term != self.term
+        let earlier = isNewTerm ? [:] : watches
+        (self.term, watches) = (term, [:])
+        var next = VoterStatus()
+        for voter in voters {
+            // A new leader begins with the view of its predecessor.
+            var watch = earlier[voter.node] ?? Watch(
+                answeredAt: status.offline.contains(voter.node) ? nil : now,
+                caughtUpAt: status.outOfSync.contains(voter.node) ? nil : now, goal: (commit, now))
+            if voter.answers {
+                watch.answeredAt = now
+                if voter.matched >= watch.goal.index {
+                    watch.caughtUpAt = voter.matched >= commit ? now : watch.goal.time
+                    watch.goal = (commit, now)
+                }
+            }
+            if !voter.isConnected || now - (watch.answeredAt ?? .min / 2) > Self.silenceMilliseconds {
+                watch = Watch(goal: (commit, now))
+                next.offline.append(voter.node)
+            }
+            if !voter.answers || now - (watch.caughtUpAt ?? .min / 2) > Self.lagMilliseconds {
+                next.outOfSync.append(voter.node)
+            }
+            watches[voter.node] = watch
+        }
+        defer { status = next }
+        return isNewTerm || next != status
+    }
+}

@@ -1,0 +1,46 @@
+import Ports
+import Testing
+
+@testable import Node
+
+struct VoterMonitorTests {
+    private let voter = NodeID(2)
+    private var monitor = VoterMonitor()
+
+    /// Returns "in sync", "behind" or "offline".
+    private mutating func observe(
+        at now: Int64, commit: UInt64, matched: UInt64, answers: Bool = true, isConnected: Bool = true, term: UInt64 = 1
+    ) -> String {
+        let seen = VoterMonitor.Observation(node: voter, isConnected: isConnected, answers: answers, matched: matched)
+        _ = monitor.update([seen], term: term, commit: commit, now: now)
+        return monitor.status.outOfSync.isEmpty ? "in sync" : monitor.status.offline.isEmpty ? "behind" : "offline"
+    }
+
+    @Test mutating func aVoterThatWasAwayIsInSyncOnlyWhenItHasCaughtUp() {
+        #expect(observe(at: 0, commit: 10, matched: 10) == "in sync")
+        #expect(observe(at: 10, commit: 20, matched: 10, answers: false, isConnected: false) == "offline")
+        #expect(observe(at: 500, commit: 900, matched: 10, answers: false, isConnected: false) == "offline")
+        #expect(observe(at: 510, commit: 910, matched: 10) == "behind")
+        #expect(observe(at: 60_000, commit: 5_000, matched: 950) == "behind", "it has what was committed a minute ago")
+        #expect(observe(at: 61_000, commit: 5_100, matched: 5_050) == "in sync")
+    }
+
+    @Test mutating func aVoterMayLagForFiveSeconds() {
+        #expect(observe(at: 0, commit: 10, matched: 10) == "in sync")
+        #expect(observe(at: 10, commit: 20, matched: 15) == "in sync")
+        #expect(observe(at: 5_000, commit: 90, matched: 15) == "in sync")
+        #expect(observe(at: 5_001, commit: 90, matched: 15) == "behind")
+    }
+
+    @Test mutating func aSilentVoterIsOfflineAfterThreeSeconds() {
+        #expect(observe(at: 0, commit: 10, matched: 10) == "in sync")
+        #expect(observe(at: 3_000, commit: 10, matched: 10, answers: false) == "behind")
+        #expect(observe(at: 3_001, commit: 10, matched: 10, answers: false) == "offline")
+    }
+
+    @Test mutating func aNewLeaderBeginsWithTheViewOfItsPredecessor() {
+        monitor.status = VoterStatus(offline: [voter], outOfSync: [voter])
+        #expect(observe(at: 0, commit: 10, matched: 0, answers: false, term: 2) == "offline")
+        #expect(observe(at: 10, commit: 10, matched: 0, term: 2) == "behind")
+    }
+}
