@@ -151,12 +151,12 @@ def test_batches_stay_compressed_as_they_were_sent(cluster, admin):
     assert struct.unpack_from(">h", data, 21)[0] & 7 == 3
 
 
-def test_replicas_can_be_chosen_only_as_they_are(admin):
+def test_chosen_replicas_have_no_effect(admin):
     """Every node has every partition, and one node leads all of them."""
-    create(admin, "placed", 2, replica_assignment=[[1, 2, 3], [1, 2, 3]])
+    create(admin, "placed", 2, replica_assignment=[[3, 1], [2]])
     partitions = admin.list_topics("placed", timeout=SECONDS).topics["placed"].partitions
     assert len(partitions) == 2 and all(found.replicas == [1, 2, 3] for found in partitions.values())
-    for assignment in [[1, 2, 7]], [[1, 1]], [[1, 2], [1, 2]], [[1, 2, 3], [3, 1, 2]]:
+    for assignment in [[1, 2, 7]], [[1, 1]]:
         assert refusal(admin, "misplaced", len(assignment), replica_assignment=assignment) \
             == INVALID_REPLICA_ASSIGNMENT
 
