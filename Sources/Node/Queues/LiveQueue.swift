@@ -3,21 +3,32 @@ import Bytes
 
 /// Everything that only the leader knows of one queue. It is made when the queue is first needed in a term.
 final class LiveQueue {
+    /// Limit for the time in which a request lets waiting consumers go first. A busy queue must still answer it.
+    struct Patience {
+        /// Value of `QueueCounters.delivered`, and a time in monotonic nanoseconds. The first one reached counts.
+        let deliveries: UInt64
+        let deadline: UInt64
+    }
+
     /// A client that waits for the first ready message.
     enum Request {
-        /// The client wants the counts, without expired messages and those over the length limit.
-        case count(QueueAnswer<QueueCounts>)
-        case get(ConsumerOptions, QueueAnswer<(handout: Handout, ready: Int)?>)
+        case get(ConsumerOptions, Patience, QueueAnswer<(handout: Handout, ready: Int)?>)
         case redrive(Redrive)
 
         /// Ends the request without a result.
         func refuse(_ refusal: QueueRefusal) {
             switch self {
-            case .count(let answer): answer(.failure(refusal))
-            case .get(_, let answer): answer(.failure(refusal))
+            case .get(_, _, let answer): answer(.failure(refusal))
             case .redrive(let redrive): redrive.answer(.failure(refusal))
             }
         }
+    }
+
+    /// A count, a purge or a deletion that waits until consumers and limits have taken their messages.
+    struct Operation {
+        let patience: Patience
+        /// Carries the operation out, or ends it with the refusal.
+        let run: (QueueRefusal?) -> Void
     }
 
     /// A message with a time to live. Both times are in milliseconds.
@@ -40,12 +51,15 @@ final class LiveQueue {
     var reader = QueueReader()
     var consumers: ConsumerRing
     var requests = Deque<Request>()
+    var operations = Deque<Operation>()
     /// Messages that will become dead letters; see `backlog(for:)`.
     var backlogs: [DeadLetterBacklog] = []
     /// Ready messages that consumers were waiting for when they arrived. They neither expire nor count for a length
     /// limit. The promise ends at `promisedUntil` (monotonic nanoseconds), if no consumer has room then.
     var promised = OffsetRanges()
     var promisedUntil: UInt64 = 0
+    /// Number of deliveries that go before a length limit, because consumers had room when the last message arrived.
+    var awaited: Int64 = 0
     /// Offset of a message that consumers keep returning.
     var failing: Int64?
     var alarm: QueueAlarm?
@@ -123,6 +137,24 @@ final class LiveQueue {
     func exceedsLimit(adding count: Int64 = 0, bytes: Int64 = 0) -> Bool {
         dispatch.ready.count + count > settings.maximumLength ?? .max
             || dispatch.noted.bytes + bytes > settings.maximumBytes ?? .max
+    }
+
+    /// Whether the oldest ready message must go because of a length limit.
+    var isOverflowing: Bool { settings.hasLengthLimit && settings.overflow == .dropHead && exceedsLimit() }
+
+    /// Whether a request or an operation has let consumers go first for long enough.
+    func hasOverdueClient(now: @autoclosure () -> UInt64) -> Bool {
+        func isOver(_ patience: Patience) -> Bool {
+            traffic.counters.delivered >= patience.deliveries || now() >= patience.deadline
+        }
+        if case .get(_, let patience, _) = requests.first, isOver(patience) { return true }
+        return operations.first.map { isOver($0.patience) } ?? false
+    }
+
+    /// Ends all requests and operations without a result.
+    func refuseClients(_ refusal: QueueRefusal) {
+        for request in requests.takeAll() { request.refuse(refusal) }
+        for operation in operations.takeAll() { operation.run(refusal) }
     }
 
     /// Nil if the message never expires.

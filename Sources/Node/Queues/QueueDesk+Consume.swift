@@ -17,6 +17,7 @@ extension QueueDesk {
             guard queue.consumers.count < Self.maximumConsumers else {
                 throw QueueRefusal(.conflict, "\(name.words("queue")) has \(Self.maximumConsumers) consumers already")
             }
+            desk.trimPromises(of: queue)
             queue.consumers.add(consumer, options)
             if queue.declaration.isAutoDelete { desk.add(.wasConsumed, to: queue) }
             // Otherwise the first message would wait for a second commit, and arrive after its confirm.
@@ -52,7 +53,7 @@ extension QueueDesk {
         perform(on: [name], answer) { desk throws(QueueRefusal) in
             let queue = try desk.existing(queue: name, for: client)
             if queue.consumers.hasExclusive { throw Self.inExclusiveUse(name) }
-            desk.request(.get(options, answer), of: queue)
+            desk.request(.get(options, desk.patience(for: queue), answer), of: queue)
         }
     }
 
@@ -110,6 +111,7 @@ extension QueueDesk {
         let (isRedelivered, attempts) = queue.dispatch.give(summary)
         if !queue.promised.isEmpty { queue.promised.remove(stored.offset) }
         queue.traffic.onDelivered(isRedelivered: isRedelivered, now: now)
+        queue.awaited = max(queue.awaited - 1, 0)
         // The session adds a header to a message that has failed.
         let size = stored.message.properties.count
         work.charge(Steps.copying(size) + (attempts.failures > 0 ? Steps.decoding(bytes: size) : 0))

@@ -22,12 +22,16 @@ extension QueueDesk: ProposalWaiter {
         whenStored { [self] _ in
             guard isOpen else { return answer(.failure(.notLeading)) }
             if names.contains(where: changing.contains) { return perform(on: names, answer, body) }
-            work.charge(Steps.request)
-            do throws(QueueRefusal) {
-                try body(self)
-            } catch {
-                answer(.failure(error))
-            }
+            run(body, answer)
+        }
+    }
+
+    func run<Value>(_ body: (QueueDesk) throws(QueueRefusal) -> Void, _ answer: QueueAnswer<Value>) {
+        work.charge(Steps.request)
+        do throws(QueueRefusal) {
+            try body(self)
+        } catch {
+            answer(.failure(error))
         }
     }
 

@@ -24,7 +24,7 @@ extension QueueDesk {
                 let queue = try desk.existing(queue: name, for: client)
                 try Self.require(declaration, isExclusive: isExclusive, isEquivalentTo: queue)
                 if !declaration.owner.isEmpty { queue.user = declaration.owner }
-                return desk.request(.count(answer), of: queue)
+                return try desk.count(queue, answer)
             }
             if desk.replica.broker.topicNumber(named: name.topicName) != nil {
                 throw QueueRefusal(.conflict, "a Kafka topic has the name of \(name.words("queue")); delete it first")
@@ -105,8 +105,13 @@ extension QueueDesk {
     /// Answers a passive declaration.
     package func inspect(queue name: QueueName, by client: QueueClient, _ answer: @escaping QueueAnswer<QueueCounts>) {
         perform(on: [name], answer) { desk throws(QueueRefusal) in
-            desk.request(.count(answer), of: try desk.existing(queue: name, for: client))
+            try desk.count(try desk.existing(queue: name, for: client), answer)
         }
+    }
+
+    private func count(_ queue: LiveQueue, _ answer: @escaping QueueAnswer<QueueCounts>) throws(QueueRefusal) {
+        queue.usedAt = now
+        try afterServing(queue, answer) { _ in answer(.success(queue.counts)) }
     }
 
     /// Removes the ready messages and the dead letters that have raised an alarm, and answers with their number.
@@ -114,22 +119,26 @@ extension QueueDesk {
     package func purge(queue name: QueueName, by client: QueueClient, _ answer: @escaping QueueAnswer<Int>) {
         perform(on: [name], answer) { desk throws(QueueRefusal) in
             let queue = try desk.existing(queue: name, for: client)
-            var purged = queue.dispatch.takeAll()
-            // A dead letter that merely waits for its turn was rejected before the purge, and goes on.
-            for backlog in queue.backlogs where backlog.lastingProblem(now: desk.now) != nil {
-                for range in backlog.offsets { purged.insert(range) }
-                queue.backlogs.removeAll { $0 === backlog }
-            }
-            queue.promised = OffsetRanges()
-            for range in purged.ranges {
-                desk.work.charge(1)
-                desk.makeRoom(for: OpenDelivery.settleBytes)
-                desk.remove(range, from: queue)
-            }
-            desk.countDrop(.purged, in: queue, count: purged.count)
-            desk.markDue(queue)
-            desk.whenStored { answer($0 ? .success(Int(purged.count)) : .failure(.notLeading)) }
+            try desk.afterServing(queue, answer) { $0.purge(queue, answer) }
         }
+    }
+
+    private func purge(_ queue: LiveQueue, _ answer: @escaping QueueAnswer<Int>) {
+        var purged = queue.dispatch.takeAll()
+        // A dead letter that merely waits for its turn was rejected before the purge, and goes on.
+        for backlog in queue.backlogs where backlog.lastingProblem(now: now) != nil {
+            for range in backlog.offsets { purged.insert(range) }
+            queue.backlogs.removeAll { $0 === backlog }
+        }
+        queue.promised = OffsetRanges()
+        for range in purged.ranges {
+            work.charge(1)
+            makeRoom(for: OpenDelivery.settleBytes)
+            remove(range, from: queue)
+        }
+        countDrop(.purged, in: queue, count: purged.count)
+        markDue(queue)
+        whenStored { answer($0 ? .success(Int(purged.count)) : .failure(.notLeading)) }
     }
 
     /// Deletes a queue with its bindings, and answers with the number of its ready messages; 0 if it is missing.
@@ -137,13 +146,17 @@ extension QueueDesk {
         queue name: QueueName, ifUnused: Bool, ifEmpty: Bool, by client: QueueClient,
         _ answer: @escaping QueueAnswer<Int>
     ) {
-        perform(on: [name], answer) { desk throws(QueueRefusal) in
-            guard desk.queue(named: name) != nil else { return answer(.success(0)) }
+        let deleted: QueueAnswer<Int> = { result in
+            answer(result.flatMapError { $0.kind == .notFound ? .success(0) : .failure($0) })
+        }
+        perform(on: [name], deleted) { desk throws(QueueRefusal) in
             let queue = try desk.existing(queue: name, for: client)
-            let counts = queue.counts
-            if ifUnused, counts.consumers > 0 { throw QueueRefusal(.conflict, "\(name.words("queue")) in use") }
-            if ifEmpty, desk.hasMessages(queue) { throw QueueRefusal(.conflict, "\(name.words("queue")) not empty") }
-            desk.delete(queue) { answer($0.map { counts.ready }) }
+            try desk.afterServing(queue, deleted) { desk throws(QueueRefusal) in
+                let (counts, subject) = (queue.counts, name.words("queue"))
+                if ifUnused, counts.consumers > 0 { throw QueueRefusal(.conflict, "\(subject) in use") }
+                if ifEmpty, desk.hasMessages(queue) { throw QueueRefusal(.conflict, "\(subject) not empty") }
+                desk.delete(queue) { answer($0.map { counts.ready }) }
+            }
         }
     }
 

@@ -4,14 +4,18 @@ import Broker
 extension QueueDesk {
     /// Maximum number of messages of one queue that are handled before the next queue gets its turn.
     private static let messagesAtOnce = 4_096
-    /// Time for which promised messages wait for a consumer whose socket is full.
+    /// Time for which promised messages wait for a consumer whose socket is full, and requests wait for consumers.
     private static let promiseNanoseconds: UInt64 = 1_000_000_000
 
     /// With `mayDeliver`, a majority has just confirmed that this node leads.
     func serve(_ queue: LiveQueue, mayDeliver: Bool) {
         refresh(queue)
         finishRead(of: queue)
-        guard takeBackReturned(to: queue) else { return }
+        // A queue that cannot be read, or has much to drop, must not hold up its own deletion.
+        while let first = queue.operations.first, now >= first.patience.deadline, !work.isSpent {
+            queue.operations.removeFirst().run(nil)
+        }
+        guard !queue.isGone, takeBackReturned(to: queue) else { return }
         moveDeadLetters(of: queue)
         var visit = Visit(queue: queue, mayDeliver: mayDeliver)
         var count = 0
@@ -28,7 +32,36 @@ extension QueueDesk {
         if queue.dispatch.ready.isEmpty, queue.backlogs.isEmpty { dropWindows(of: queue) }
         releaseSlot(of: queue)
         updateAlarm(of: queue)
+        if !queue.operations.isEmpty || !queue.requests.isEmpty {
+            schedule(queue, afterMilliseconds: Self.retryMilliseconds)
+        }
         deleteIfUnused(queue)
+    }
+
+    func patience(for queue: LiveQueue) -> LiveQueue.Patience {
+        .init(
+            deliveries: queue.traffic.counters.delivered + UInt64(Self.messagesAtOnce),
+            deadline: now + Self.promiseNanoseconds)
+    }
+
+    /// Continues a request of `perform` when waiting consumers have their messages, and the limits are applied.
+    func afterServing<Value>(
+        _ queue: LiveQueue, _ answer: @escaping QueueAnswer<Value>,
+        _ body: @escaping (QueueDesk) throws(QueueRefusal) -> Void
+    ) throws(QueueRefusal) {
+        let hasTakers = queue.consumers.count > 0 || queue.mayExpire || queue.settings.hasLengthLimit
+        guard hasTakers && !queue.dispatch.ready.isEmpty || !queue.returning.isEmpty else { return try body(self) }
+        let operation = LiveQueue.Operation(patience: patience(for: queue)) { [unowned self, unowned queue] refusal in
+            if let refusal { return answer(.failure(refusal)) }
+            let missing = QueueRefusal(missing: "queue", queue.name)
+            // Another client has begun to delete the queue meanwhile.
+            guard !changing.contains(queue.name) else {
+                return perform(on: [queue.name], answer) { _ throws(QueueRefusal) in throw missing }
+            }
+            run(body, answer)
+        }
+        queue.operations.append(operation)
+        markDue(queue)
     }
 
     /// Number of messages that the queue's consumers are waiting for, but at most `wanted`. It is 0 if the consumers
@@ -45,10 +78,29 @@ extension QueueDesk {
     func promise(from start: Int64, in queue: LiveQueue) {
         let arrived = queue.dispatch.end - start
         guard arrived > 0, queue.mayExpire || queue.settings.hasLengthLimit else { return }
+        let ready = queue.dispatch.ready.count
+        if queue.settings.hasLengthLimit { queue.awaited = credit(of: queue, upTo: ready, ignoring: ready) }
         let count = credit(of: queue, upTo: queue.promised.count + arrived, ignoring: arrived) - queue.promised.count
         guard count > 0 else { return }
         if queue.promised.isEmpty { queue.promisedUntil = now + Self.promiseNanoseconds }
         queue.promised.insert(start..<start + count)
+    }
+
+    /// Ends the promises to consumers that have left, so that a new consumer does not inherit them.
+    func trimPromises(of queue: LiveQueue) {
+        let wanted = max(queue.promised.count, queue.awaited)
+        guard wanted > 0 else { return }
+        let kept = credit(of: queue, upTo: wanted, ignoring: queue.dispatch.ready.count)
+        queue.awaited = min(queue.awaited, kept)
+        if kept < queue.promised.count, let first = queue.promised.first {
+            queue.promised.remove(first + kept..<queue.dispatch.end)
+        }
+    }
+
+    private enum Head {
+        case dropped, stays
+        /// The message must be read first.
+        case pending
     }
 
     private struct Visit {
@@ -84,18 +136,44 @@ extension QueueDesk {
     }
 
     /// Does the next thing at the head of the queue. Returns false if there is nothing to do now.
+    ///
+    /// Consumers with room go first, then the limits, then all other clients. That is the order in which they would
+    /// act if a message were ready at the moment of its publish, and not one commit later.
     private func advance(_ visit: inout Visit) -> Bool {
         let queue = visit.queue
+        if case .redrive(let redrive) = queue.requests.first { return advance(redrive, of: queue) }
+        let isOverdue = queue.hasOverdueClient(now: now)
         var steps = 0
-        let member = queue.dispatch.ready.isEmpty ? nil : queue.consumers.next(steps: &steps)
+        let member = isOverdue || queue.dispatch.ready.isEmpty ? nil : queue.consumers.next(steps: &steps)
         work.charge(steps)
-        var taker = member?.options
-        switch queue.requests.first {
-        case .get(let options, _): taker = options
-        case .redrive(let redrive): return advance(redrive, of: queue)
-        case .count, nil: break
+        if member == nil || queue.awaited == 0 && queue.isOverflowing {
+            let head = dropHead(&visit)
+            guard head == .stays else { return head == .dropped }
         }
-        guard let taker, let offset = queue.dispatch.next else { return dropHead(&visit) || answerRequest(of: queue) }
+        if let member { return offer(to: member.options, &visit) { give($0, to: member, $1) } }
+        guard isOverdue || queue.promised.isEmpty else { return false }
+        if let operation = queue.operations.popFirst() {
+            operation.run(nil)
+            return true
+        }
+        guard case .get(let options, _, let answer) = queue.requests.first else { return false }
+        guard !queue.dispatch.ready.isEmpty else {
+            queue.requests.removeFirst()
+            answer(.success(nil))
+            return true
+        }
+        return offer(to: options, &visit) { stored, _ in
+            queue.requests.removeFirst()
+            let handout = handOut(stored, of: queue, acknowledges: options.acknowledges)
+            answer(.success((handout, queue.counts.ready)))
+            return true
+        }
+    }
+
+    /// Passes the next message to `give`, or removes it if the client must not get it. Returns false if it must wait.
+    private func offer(to taker: ConsumerOptions, _ visit: inout Visit, give: (StoredMessage, Visit) -> Bool) -> Bool {
+        let queue = visit.queue
+        guard let offset = queue.dispatch.next else { return false }
         visit.hasTaker = true
         switch lookUp(offset, in: queue) {
         case .pending: return false
@@ -107,24 +185,15 @@ extension QueueDesk {
             } else if stored.isUnreadable || stored.message.properties.count > taker.maximumPropertyBytes {
                 takeDead(stored, of: queue, .undeliverable)
             } else {
-                return give(stored, to: member, visit)
+                return queue.dispatch.mayGive(offset) && give(stored, visit)
             }
         }
         return true
     }
 
-    /// Gives a message to the first request if that is a `get`, otherwise to `member`.
-    private func give(_ stored: StoredMessage, to member: ConsumerRing.Member?, _ visit: Visit) -> Bool {
+    private func give(_ stored: StoredMessage, to member: ConsumerRing.Member, _ visit: Visit) -> Bool {
         let queue = visit.queue
-        guard queue.dispatch.mayGive(stored.offset) else { return false }
-        if case .get(let options, let answer) = queue.requests.first {
-            queue.requests.removeFirst()
-            let handout = handOut(stored, of: queue, acknowledges: options.acknowledges)
-            answer(.success((handout, queue.counts.ready)))
-            return true
-        }
-        if answerRequest(of: queue) { return true }
-        guard let member, visit.mayDeliver else {
+        guard visit.mayDeliver else {
             awaitRound(queue)
             return false
         }
@@ -139,49 +208,32 @@ extension QueueDesk {
         agenda.hungry.append(queue)
     }
 
-    /// Answers the first request, which gets no message. Returns false if there is none, or if it must wait for a read.
-    private func answerRequest(of queue: LiveQueue) -> Bool {
-        switch queue.requests.first {
-        case .count where work.isSpent:
-            // Expired messages may still be among the ready ones.
-            markDue(queue)
-            return false
-        case .count(let answer) where !queue.reader.isReading:
-            queue.requests.removeFirst()
-            answer(.success(queue.counts))
-        case .get(_, let answer):
-            queue.requests.removeFirst()
-            answer(.success(nil))
-        default: return false
-        }
-        return true
-    }
-
-    /// Removes the oldest message if it has expired or exceeds a length limit. Returns false if it stays.
-    private func dropHead(_ visit: inout Visit) -> Bool {
+    /// Removes the oldest message if it has expired or exceeds a length limit.
+    private func dropHead(_ visit: inout Visit) -> Head {
         let queue = visit.queue
         if !queue.promised.isEmpty {
             guard now >= queue.promisedUntil || credit(of: queue, upTo: 1, ignoring: queue.dispatch.ready.count) == 0
             else {
                 schedule(queue, afterMilliseconds: (queue.promisedUntil - now) / 1_000_000)
-                return false
+                return .stays
             }
             queue.promised = OffsetRanges()
         }
-        let isOver = queue.settings.overflow == .dropHead && queue.exceedsLimit()
-        guard let offset = queue.dispatch.ready.first, isOver || queue.mayExpire else { return false }
-        if !isOver, let head = queue.head, head.offset == offset, !hasPassed(head.expiry, &visit) { return false }
+        queue.awaited = 0
+        let isOver = queue.isOverflowing
+        guard isOver || queue.mayExpire, let offset = queue.dispatch.ready.first else { return .stays }
+        if !isOver, let head = queue.head, head.offset == offset, !hasPassed(head.expiry, &visit) { return .stays }
         switch lookUp(offset, in: queue) {
-        case .pending: return false
+        case .pending: return .pending
         case .gap(let offsets): skip(offsets, of: queue)
         case .message(let stored):
             let expiry = queue.expiry(of: stored)
             queue.head = (offset, expiry)
             let isExpired = hasPassed(expiry, &visit)
-            guard isExpired || isOver else { return false }
+            guard isExpired || isOver else { return .stays }
             takeDead(stored, of: queue, isExpired ? .expired : .maximumLength)
         }
-        return true
+        return .dropped
     }
 
     /// Whether a message has expired. If not, the queue is looked at again by then. The clocks of a majority decide.

@@ -136,7 +136,7 @@ package final class QueueDesk {
         work.charge(Steps.queue + Steps.message * consumers.count)
         queue.consumers = ConsumerRing(hasSingleActive: false)
         for consumer in consumers { consumer.queueDeleted() }
-        for request in queue.requests.takeAll() { request.refuse(QueueRefusal(missing: "queue", queue.name)) }
+        queue.refuseClients(QueueRefusal(missing: "queue", queue.name))
     }
 
     /// Takes over what was applied to the queue.
@@ -207,16 +207,15 @@ package final class QueueDesk {
         var last = commits
         var asked: [LiveQueue] = []
         for queue in queues.values {
-            if !queue.requests.isEmpty { asked.append(queue) }
+            if !queue.requests.isEmpty || !queue.operations.isEmpty { asked.append(queue) }
             if queue.consumers.count > 0 { queue.consumers = ConsumerRing(hasSingleActive: false) }
         }
-        let requests = asked.sorted { $0.id < $1.id }.flatMap { $0.requests.takeAll() }
         for (_, queue) in exclusive.byName { countDrop(.deleted, in: queue, count: Int64(queue.reader.own.count)) }
         (queues, queueOfName, alarmed, exclusive, agenda) = ([:], [:], [:], ExclusiveQueues(), QueueSchedule())
         (open, commits, readAhead, router) = (OpenDelivery(), CommitOrder(), ReadAhead(), Router(maximumSteps: 0))
-        guard answers else { return }
+        guard answers else { return asked.forEach { ($0.requests, $0.operations) = ([], []) } }
         for notice in notices.take(now: nil) { replica.onEvent?(.queues(notice)) }
         last.end()
-        for request in requests { request.refuse(.notLeading) }
+        for queue in asked.sorted(by: { $0.id < $1.id }) { queue.refuseClients(.notLeading) }
     }
 }
