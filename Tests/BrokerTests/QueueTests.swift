@@ -41,13 +41,13 @@ extension Leader {
 }
 
 struct QueueTests {
-    @Test func offsetRangesAgreeWithASet() {
+    @Test(arguments: [(60, 6), (400, 6), (600, 250)]) func offsetRangesAgreeWithASet(size: Int, length: Int) throws {
         var random = SplitMix64(seed: 1)
         var ranges = OffsetRanges()
         var twin: Set<Int64> = []
-        for _ in 0..<3_000 {
-            let start = Int64(random.below(60))
-            let range = start..<start + Int64(random.below(6))
+        for _ in 0..<1_500 {
+            let start = Int64(random.below(size))
+            let range = start..<start + Int64(random.below(length))
             #expect(ranges.count(in: range) == Int64(range.count { twin.contains($0) }))
             #expect(ranges.first(from: start) == twin.filter { $0 >= start }.min())
             #expect(ranges.firstAbsent(from: start) == (start...).first { !twin.contains($0) })
@@ -65,7 +65,22 @@ struct QueueTests {
             }
             #expect(ranges.ranges.flatMap { $0 } == twin.sorted() && ranges.count == Int64(twin.count))
             #expect(Array(ranges.ranges).isAscending { $0.upperBound < $1.lowerBound })
+            #expect(ranges.first == twin.min() && ranges.last == twin.max())
+            #expect(ranges.complement(in: range).ranges.flatMap { $0 } == range.filter { !twin.contains($0) })
+            #expect(ranges.complement(in: 0..<999).complement(in: 0..<999) == ranges)
         }
+    }
+
+    @Test func offsetRangesStayShortHoweverManyGapsTheyHave() {
+        var (regular, irregular, random) = (OffsetRanges(), OffsetRanges(), SplitMix64(seed: 1))
+        for offset in Int64(0)..<6_400 {
+            if offset % 2 == 0 { regular.insert(offset..<offset + 1) }
+            if random.happens(50) { irregular.insert(offset..<offset + 1) }
+        }
+        #expect(regular.spanCount == 1 && regular.count(in: 3..<6_000) == 2_998 && irregular.spanCount == 100)
+        #expect(regular.first(from: 127) == 128 && regular.firstAbsent(from: 128) == 129)
+        regular.insert(0..<Int64.max)
+        #expect(Array(regular.ranges) == [0..<Int64.max] && regular.count == .max)
     }
 
     @Test func namesOfTopicsTellAllQueuesApart() throws {

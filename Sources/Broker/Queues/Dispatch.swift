@@ -69,10 +69,7 @@ package struct Dispatch: Sendable {
         flaggedBelow = min(queue.handedOut, inherited ?? partition.endOffset)
         proposed = queue.handedOut
         end = partition.logStartOffset
-        for range in queue.settled.ranges {
-            extend(to: range.lowerBound)
-            end = range.upperBound
-        }
+        if let last = queue.settled.last { (ready, end) = (queue.settled.complement(in: end..<last), last + 1) }
         update(queue, partition)
     }
 

@@ -1,94 +1,191 @@
 import Bytes
 
-/// A set of offsets, as sorted ranges that neither overlap nor touch. Its memory grows with the number of gaps only.
+/// A set of offsets. Its memory grows with the number of gaps, but by at most 24 bytes for 64 offsets.
+///
+/// The set is a bitmap in words of 64 offsets. Equal words in a row are stored once, and empty words not at all.
 package struct OffsetRanges: Equatable, Sendable {
-    package private(set) var ranges = ChunkedArray<Range<Int64>>()
+    /// The words from `start` to before `end` all have the value `bits`, which is not 0.
+    private struct Span: Equatable, Sendable {
+        var start: Int64
+        var end: Int64
+        var bits: UInt64
+    }
+
+    /// The set as sorted ranges that neither overlap nor touch.
+    package struct Ranges: Swift.Sequence, IteratorProtocol {
+        fileprivate let set: OffsetRanges
+        fileprivate var position = Int64.min
+
+        package mutating func next() -> Range<Int64>? {
+            guard let first = set.first(from: position) else { return nil }
+            position = set.firstAbsent(from: first)
+            return first..<position
+        }
+    }
+
+    /// Sorted. Spans that touch have different bits, so equal sets have equal spans.
+    private var spans = ChunkedArray<Span>()
     /// Number of offsets in the set.
     package private(set) var count: Int64 = 0
 
     package init() {}
 
-    package var isEmpty: Bool { ranges.isEmpty }
-    package var first: Int64? { ranges.element(at: ranges.startIndex)?.lowerBound }
+    package var isEmpty: Bool { count == 0 }
+    package var ranges: Ranges { Ranges(set: self) }
+    /// Size of the set in memory, in units of 24 bytes.
+    package var spanCount: Int { spans.count }
 
-    package func contains(_ offset: Int64) -> Bool { firstAbsent(from: offset) != offset }
+    package var first: Int64? {
+        spans.element(at: spans.startIndex).map { $0.start << 6 + Int64($0.bits.trailingZeroBitCount) }
+    }
+
+    package var last: Int64? { spans.last.map { ($0.end - 1) << 6 + Int64(63 - $0.bits.leadingZeroBitCount) } }
+
+    package func contains(_ offset: Int64) -> Bool {
+        guard let span = spans.element(at: place(of: offset >> 6)), span.start <= offset >> 6 else { return false }
+        return span.bits >> (offset & 63) & 1 == 1
+    }
 
     /// Smallest offset from `offset` on that is not in the set.
     package func firstAbsent(from offset: Int64) -> Int64 {
-        guard let range = ranges.element(at: place(from: offset)), range.lowerBound <= offset else { return offset }
-        return range.upperBound
+        var offset = offset
+        while let span = spans.element(at: place(of: offset >> 6)), span.start <= offset >> 6 {
+            let absent = ~span.bits >> (offset & 63)
+            if absent != 0 { return offset + Int64(absent.trailingZeroBitCount) }
+            offset = (span.bits == .max ? span.end : offset >> 6 + 1) << 6
+        }
+        return offset
     }
 
     /// Smallest offset from `offset` on that is in the set; nil if there is none.
     package func first(from offset: Int64) -> Int64? {
-        ranges.element(at: place(from: offset)).map { max($0.lowerBound, offset) }
+        var offset = offset
+        while let span = spans.element(at: place(of: offset >> 6)) {
+            offset = max(offset, span.start << 6)
+            let present = span.bits >> (offset & 63)
+            if present != 0 { return offset + Int64(present.trailingZeroBitCount) }
+            if offset | 63 == .max { return nil }
+            offset = (offset | 63) + 1
+        }
+        return nil
     }
 
     /// Number of offsets of `range` that are in the set.
     package func count(in range: Range<Int64>) -> Int64 {
-        var (place, sum) = (place(from: range.lowerBound), Int64(0))
-        while let next = ranges.element(at: place), next.lowerBound < range.upperBound {
-            sum += Int64(next.clamped(to: range).count)
-            place = ranges.index(after: place)
+        var sum: Int64 = 0
+        Self.forEachPart(of: range) { words, mask in
+            var place = place(of: words.lowerBound)
+            while let span = spans.element(at: place), span.start < words.upperBound {
+                sum += Int64((span.start..<span.end).clamped(to: words).count * (span.bits & mask).nonzeroBitCount)
+                place = spans.index(after: place)
+            }
         }
         return sum
     }
 
-    package mutating func insert(_ range: Range<Int64>) {
-        if range.isEmpty { return }
-        var place = ranges.lowerBound { $0.upperBound < range.lowerBound }
-        var merged = range
-        while let next = ranges.element(at: place), next.lowerBound <= merged.upperBound {
-            merged = min(merged.lowerBound, next.lowerBound)..<max(merged.upperBound, next.upperBound)
-            count -= Int64(next.count)
-            guard let later = ranges.element(at: ranges.index(after: place)), later.lowerBound <= merged.upperBound
-            else {
-                count += Int64(merged.count)
-                return ranges[place] = merged
-            }
-            place = ranges.remove(at: place)
+    /// The offsets of `range` that are not in the set.
+    package func complement(in range: Range<Int64>) -> OffsetRanges {
+        var result = OffsetRanges()
+        var word = range.lowerBound >> 6
+        for span in spans where span.end > word {
+            result.append(Span(start: word, end: span.start, bits: .max))
+            result.append(Span(start: max(word, span.start), end: span.end, bits: ~span.bits))
+            word = span.end
         }
-        count += Int64(merged.count)
-        ranges.insert(merged, at: place)
+        result.append(Span(start: word, end: range.upperBound >> 6 + 1, bits: .max))
+        result.remove(range.lowerBound & ~63..<range.lowerBound)
+        result.remove(range.upperBound..<Int64.max)
+        return result
     }
 
-    package mutating func remove(_ range: Range<Int64>) {
-        if range.isEmpty { return }
-        var place = place(from: range.lowerBound)
-        while let next = ranges.element(at: place), next.lowerBound < range.upperBound {
-            count -= Int64(next.clamped(to: range).count)
-            let after = min(range.upperBound, next.upperBound)..<next.upperBound
-            if next.lowerBound < range.lowerBound {
-                ranges[place] = next.lowerBound..<range.lowerBound
-                place = ranges.index(after: place)
-                if !after.isEmpty { return ranges.insert(after, at: place) }
-            } else if after.isEmpty {
-                place = ranges.remove(at: place)
-            } else {
-                return ranges[place] = after
-            }
-        }
-    }
-
+    package mutating func insert(_ range: Range<Int64>) { set(range, to: .max) }
+    package mutating func remove(_ range: Range<Int64>) { set(range, to: 0) }
     package mutating func remove(_ offset: Int64) { remove(offset..<offset + 1) }
 
-    /// Position of the first range that has `offset` or a later one.
-    private func place(from offset: Int64) -> ChunkedArray<Range<Int64>>.Index {
-        ranges.lowerBound { $0.upperBound <= offset }
+    // MARK: Words
+
+    /// Position of the first span that has `word` or a later one.
+    private func place(of word: Int64) -> ChunkedArray<Span>.Index { spans.lowerBound { $0.end <= word } }
+
+    /// Splits a range into a part of its first word, whole words, and a part of its last word.
+    @inline(__always) private static func forEachPart(
+        of range: Range<Int64>, _ body: (_ words: Range<Int64>, _ mask: UInt64) -> Void
+    ) {
+        if range.isEmpty { return }
+        let (first, last) = (range.lowerBound >> 6, (range.upperBound - 1) >> 6)
+        let (head, tail) = (UInt64.max << (range.lowerBound & 63), UInt64.max >> (~(range.upperBound - 1) & 63))
+        if first == last { return body(first..<first + 1, head & tail) }
+        body(first..<first + 1, head)
+        if first + 1 < last { body(first + 1..<last, .max) }
+        body(last..<last + 1, tail)
+    }
+
+    private mutating func set(_ range: Range<Int64>, to value: UInt64) {
+        Self.forEachPart(of: range) { words, mask in
+            guard words.count == 1 else { return assign(value, to: words) }
+            let place = place(of: words.lowerBound)
+            let span = spans.element(at: place).flatMap { $0.start <= words.lowerBound ? $0 : nil }
+            let old = span?.bits ?? 0
+            let new = old & ~mask | value & mask
+            if new == old { return }
+            guard let span, span.end - span.start == 1, new != 0,
+                spans.element(at: spans.index(after: place))?.bits != new,
+                place == spans.startIndex || spans[spans.index(before: place)].bits != new
+            else { return assign(new, to: words) }
+            spans[place].bits = new
+            count += Int64(new.nonzeroBitCount - old.nonzeroBitCount)
+        }
+    }
+
+    private mutating func assign(_ bits: UInt64, to words: Range<Int64>) {
+        var new = Span(start: words.lowerBound, end: words.upperBound, bits: bits)
+        var kept: (before: Span?, after: Span?)
+        // The loop also takes the spans that only touch the words, because they may join the new one.
+        var place = place(of: words.lowerBound - 1)
+        while let old = spans.element(at: place), old.start <= words.upperBound {
+            count -= (old.end - old.start) * Int64(old.bits.nonzeroBitCount)
+            place = spans.remove(at: place)
+            if old.bits == bits {
+                (new.start, new.end) = (min(new.start, old.start), max(new.end, old.end))
+                continue
+            }
+            if old.start < words.lowerBound {
+                kept.before = Span(start: old.start, end: words.lowerBound, bits: old.bits)
+            }
+            if old.end > words.upperBound { kept.after = Span(start: words.upperBound, end: old.end, bits: old.bits) }
+        }
+        if let before = kept.before { add(before, at: self.place(of: before.start)) }
+        if bits != 0 { add(new, at: self.place(of: new.start)) }
+        if let after = kept.after { add(after, at: self.place(of: after.start)) }
+    }
+
+    /// Adds a span behind all others, unless it is empty. It must not join the last one.
+    private mutating func append(_ span: Span) {
+        if span.start < span.end, span.bits != 0 { add(span, at: spans.endIndex) }
+    }
+
+    private mutating func add(_ span: Span, at place: ChunkedArray<Span>.Index) {
+        count += (span.end - span.start) * Int64(span.bits.nonzeroBitCount)
+        spans.insert(span, at: place)
     }
 }
 
 extension OffsetRanges: Coded {
+    /// Format: the number of ranges (u32), and the bounds of each.
     func encode(into writer: inout ByteWriter) {
-        writer.uint32(UInt32(ranges.count))
+        let start = writer.count
+        writer.uint32(0)
         for range in ranges { writer.write(range.lowerBound, range.upperBound) }
+        writer.patch(UInt32((writer.count - start - 4) / 16), at: start)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
+        var end: Int64 = -1
         for _ in 0..<(try reader.uint32()) {
             let (lower, upper) = (try reader.int64(), try reader.int64())
-            guard lower > ranges.last?.upperBound ?? -1, upper > lower else { throw .badValue("range", lower) }
+            guard lower > end, upper > lower else { throw .badValue("range", lower) }
             insert(lower..<upper)
+            end = upper
         }
     }
 }

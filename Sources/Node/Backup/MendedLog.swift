@@ -168,7 +168,7 @@ struct MendedLog {
             }
         }
         for (key, var offsets) in needed.sorted(by: { $0.key < $1.key }) {
-            for settled in state.queue(ofTopic: key.topic)?.settled.ranges ?? .init() { offsets.remove(settled) }
+            for settled in (state.queue(ofTopic: key.topic)?.settled ?? .init()).ranges { offsets.remove(settled) }
             guard !offsets.isEmpty, let topic = state.topic(number: key.topic) else { continue }
             let place = topic.queue == nil ? "topic \(topic.name), partition \(key.partition)" : "queue \(topic.name)"
             damage.losses.append("lost: \(LogDamage.words(Array(offsets.ranges), "offset", "offsets")) of \(place)")

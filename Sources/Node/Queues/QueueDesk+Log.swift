@@ -120,9 +120,9 @@ extension QueueDesk: ProposalWaiter {
             return exclusive.charge(-bytes, to: queue)
         }
         let place = open.place(of: queue)
-        let before = open.parts[place].step.settled.ranges.count
+        let isNewRange = !open.parts[place].step.settled.contains(offsets.lowerBound - 1)
+        if isNewRange { open.byteCount += OpenDelivery.settleBytes }
         open.parts[place].step.settled.insert(offsets)
-        if open.parts[place].step.settled.ranges.count > before { open.byteCount += OpenDelivery.settleBytes }
     }
 
     func add(_ mark: QueueState.Marks, to queue: LiveQueue) {
