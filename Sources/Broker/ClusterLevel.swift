@@ -11,7 +11,8 @@ package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package static let quotas = ClusterLevel(rawValue: 2)
     /// Adds queues and exchanges, and the relay between nodes.
     package static let queues = ClusterLevel(rawValue: 3)
-    /// Adds transaction version 2 (KIP-890), assignment epochs (KIP-1251), and the leader's report on the voters.
+    /// Adds transaction version 2 (KIP-890), assignment epochs (KIP-1251), the index of priorities in queues, and the
+    /// leader's report on the voters.
     package static let fourth = ClusterLevel(rawValue: 4)
 
     /// Levels that this build reads and writes.
@@ -38,6 +39,7 @@ extension Command {
             case .records, .topics, .producers, .transactions, .offsets, .groups, .access, .configuration, .clock:
                 .first
             case .quotas: .quotas
+            case .queues(.deliver(let delivery)) where delivery.steps.contains(where: { $0.priorities != nil }): .fourth
             case .queues, .routing: .queues
             }
         return needed > level ? .levelTooLow(needed: needed, current: level) : nil

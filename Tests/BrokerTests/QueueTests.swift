@@ -191,7 +191,9 @@ struct QueueTests {
             Dispatch.Summary(offset: Int64($0.offset), size: 10, priority: UInt8($0.element))
         }
         var dispatch = Dispatch()
+        dispatch.usePriorities(saved: nil)
         dispatch.extend(to: 5)
+        while let offset = dispatch.nextToRank { dispatch.rank(messages[Int(offset)]) }
         while let offset = dispatch.nextToNote { dispatch.note(messages[Int(offset)]) }
         _ = dispatch.give(messages[1])
         #expect(dispatch.noted == (4, 40))

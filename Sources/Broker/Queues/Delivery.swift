@@ -13,6 +13,8 @@ package struct Delivery: Equatable, Sendable {
         /// New value of `QueueState.handedOut`, unless that is larger already.
         package var handedOut: Int64 = 0
         package var marks: QueueState.Marks = []
+        /// New value of `QueueState.priorities`; nil keeps the old one.
+        package var priorities: PriorityIndex?
 
         package init(queue: UInt32) { self.queue = queue }
     }
@@ -61,14 +63,17 @@ package struct Delivery: Equatable, Sendable {
 }
 
 extension Delivery.Step: Coded {
-    func encode(into writer: inout ByteWriter) { writer.write(queue, settled, moves, handedOut, marks) }
+    func encode(into writer: inout ByteWriter) {
+        writer.write(queue, settled, moves, handedOut)
+        marks.encode(into: &writer, with: priorities)
+    }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         queue = try reader.read()
         settled = try reader.read()
         moves = try reader.read()
         handedOut = try reader.read()
-        marks = try reader.read()
+        (marks, priorities) = try QueueState.Marks.read(from: &reader)
     }
 }
 

@@ -9,7 +9,7 @@ package struct Dispatch: Sendable {
         package let offset: Int64
         /// Size of the body, in bytes.
         package let size: Int32
-        /// Always 0 in a queue without `x-max-priority`.
+        /// Always 0 in a queue without priorities.
         package let priority: UInt8
 
         package init(offset: Int64, size: Int32, priority: UInt8) {
@@ -28,9 +28,6 @@ package struct Dispatch: Sendable {
         package init() {}
     }
 
-    /// Number of ready messages among which the highest priority goes first. It also bounds the gaps in
-    /// `QueueState.settled` that priorities cause.
-    package static let lookAhead: Int64 = 16_384
     /// Smallest number of messages by which `QueueState.handedOut` is raised.
     private static let smallestRaise: Int64 = 16
     /// Time after which deliveries no longer count for the size of a raise, in nanoseconds.
@@ -52,15 +49,27 @@ package struct Dispatch: Sendable {
     private var givenSinceRaise: Int64 = 0
     private var raisedAt: UInt64 = 0
 
-    /// Ready messages below this offset were passed to `note`. Only queues with priorities or a byte limit do that.
+    /// Ready messages below this offset were passed to `note`. Only queues with a byte limit do that.
     package private(set) var notedBelow: Int64 = 0
     /// Number and body size in bytes of those messages.
     package private(set) var noted: (count: Int64, bytes: Int64) = (0, 0)
-    /// Those of them with a priority above 0, by ascending priority. No set is empty.
-    private var urgent: [(priority: UInt8, offsets: OffsetRanges)] = []
+
+    /// Nil in a queue without priorities.
+    private var priorities: PriorityIndex?
+    /// Offsets that are neither ready nor settled. Only queues with priorities keep them.
+    private var taken = OffsetRanges()
+    /// Size of `ready` above which the oldest message goes first, whatever its priority. Priorities make gaps between
+    /// the ready messages, and this bounds their memory, also in `QueueState.settled`.
+    package var maximumSpans = Int.max
 
     /// Makes the view of an empty queue that is not in the log. All its messages may be given out at once.
     package init() {}
+
+    /// Makes the order depend on priorities. `saved` is `QueueState.priorities`. Call it before a message is taken.
+    package mutating func usePriorities(saved: PriorityIndex?) {
+        priorities = saved ?? PriorityIndex()
+        priorities?.extend(to: end)
+    }
 
     /// Makes the view of a queue in the log. The leader of `term` must not have settled or given out its messages yet.
     package init(_ queue: QueueState, _ partition: PartitionState, term: UInt64) {
@@ -83,7 +92,7 @@ package struct Dispatch: Sendable {
         let before = ready.count
         ready.remove(first..<start)
         for offset in returned.keys.sorted() where offset < start { returned[offset] = nil }
-        (notedBelow, noted, urgent) = (0, (0, 0), [])
+        (notedBelow, noted) = (0, (0, 0))
         return before - ready.count
     }
 
@@ -92,12 +101,42 @@ package struct Dispatch: Sendable {
         guard offset > end else { return }
         ready.insert(end..<offset)
         end = offset
+        priorities?.extend(to: offset)
     }
 
     // MARK: Order
 
-    /// Offset of the message that consumers get next: the oldest one with the highest priority.
-    package var next: Int64? { urgent.last?.offsets.first ?? ready.first }
+    /// Offset of the message that consumers probably get next: the oldest one with the highest priority. Read it, and
+    /// ask `confirmNext`.
+    package var next: Int64? {
+        mutating get {
+            guard priorities != nil, ready.spanCount <= maximumSpans else { return ready.first }
+            let ready = ready
+            return priorities?.candidate(of: ready) ?? ready.first
+        }
+    }
+
+    /// Whether the message at `next` goes first. If not, `next` changes.
+    package mutating func confirmNext(_ message: Summary) -> Bool {
+        ready.spanCount > maximumSpans || priorities?.confirm(message) ?? true
+    }
+
+    /// Offset of the message that `rank` expects; nil if the priorities of all ready ones are known.
+    package var nextToRank: Int64? {
+        mutating get {
+            let ready = ready
+            return priorities?.firstUnread(of: ready)
+        }
+    }
+
+    package mutating func rank(_ message: Summary) { priorities?.read(message) }
+
+    /// Value for `QueueState.priorities`. The next leader finds the taken messages ready, and must read them again.
+    package var savedPriorities: PriorityIndex? {
+        var saved = priorities
+        saved?.forget(taken)
+        return saved
+    }
 
     /// Offset of the message that `note` expects; nil if all ready ones are noted.
     package var nextToNote: Int64? { ready.first(from: notedBelow) }
@@ -107,15 +146,7 @@ package struct Dispatch: Sendable {
         count(message)
     }
 
-    private mutating func count(_ message: Summary) {
-        noted = (noted.count + 1, noted.bytes + Int64(message.size))
-        guard message.priority > 0 else { return }
-        let place = urgent.lowerBound { $0.priority < message.priority }
-        if place == urgent.count || urgent[place].priority != message.priority {
-            urgent.insert((message.priority, OffsetRanges()), at: place)
-        }
-        urgent[place].offsets.insert(message.offset..<message.offset + 1)
-    }
+    private mutating func count(_ message: Summary) { noted = (noted.count + 1, noted.bytes + Int64(message.size)) }
 
     // MARK: Taking and returning
 
@@ -134,27 +165,29 @@ package struct Dispatch: Sendable {
     /// Takes a ready message. The result is nil if no client has returned it.
     @discardableResult package mutating func take(_ message: Summary) -> Attempts? {
         ready.remove(message.offset)
-        if message.offset < notedBelow {
-            noted = (noted.count - 1, noted.bytes - Int64(message.size))
-            if let place = urgent.firstIndex(where: { $0.priority == message.priority }) {
-                urgent[place].offsets.remove(message.offset)
-                if urgent[place].offsets.isEmpty { urgent.remove(at: place) }
-            }
-        }
+        if priorities != nil { taken.insert(message.offset..<message.offset + 1) }
+        if message.offset < notedBelow { noted = (noted.count - 1, noted.bytes - Int64(message.size)) }
         return returned.isEmpty ? nil : returned.removeValue(forKey: message.offset)
     }
 
     /// Takes offsets that have no message, such as those of transaction markers.
     package mutating func take(gap: Range<Int64>) { ready.remove(gap) }
 
-    package mutating func takeAll() -> OffsetRanges {
-        defer { (ready, returned, noted, urgent) = (OffsetRanges(), [:], (0, 0), []) }
-        return ready
+    /// Takes all ready messages. With `isPadded`, the result may include settled offsets, so that it has few ranges.
+    package mutating func takeAll(isPadded: Bool) -> OffsetRanges {
+        defer { (ready, returned, noted) = (OffsetRanges(), [:], (0, 0)) }
+        guard isPadded, priorities != nil, let first = ready.first else { return ready }
+        return taken.complement(in: first..<end)
     }
+
+    /// Notes that taken messages are settled by an entry of the log, which need not be committed yet.
+    package mutating func onSettled(_ offsets: Range<Int64>) { if !taken.isEmpty { taken.remove(offsets) } }
 
     /// Makes a message ready again, at its old place, unless it was deleted meanwhile.
     package mutating func putBack(_ message: Summary, _ attempts: Attempts = Attempts()) {
+        if !taken.isEmpty { taken.remove(message.offset) }
         guard message.offset >= start else { return }
+        priorities?.insert(message)
         ready.insert(message.offset..<message.offset + 1)
         returned[message.offset] = attempts
         if message.offset < notedBelow { count(message) }

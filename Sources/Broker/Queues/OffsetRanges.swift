@@ -188,4 +188,21 @@ extension OffsetRanges: Coded {
             end = upper
         }
     }
+
+    /// Format for sets with many gaps: the number of spans (u32), and the first word, the end and the bits of each.
+    func encodeSpans(into writer: inout ByteWriter) {
+        writer.uint32(UInt32(spans.count))
+        for span in spans { writer.write(span.start, span.end, span.bits) }
+    }
+
+    init(spansFrom reader: inout ByteReader) throws(DecodeError) {
+        for _ in 0..<(try reader.uint32()) {
+            let span = Span(start: try reader.read(), end: try reader.read(), bits: try reader.read())
+            let earliest = spans.last.map { $0.bits == span.bits ? $0.end + 1 : $0.end } ?? 0
+            guard span.start >= earliest, span.end > span.start, span.end <= Int64.max >> 6, span.bits != 0 else {
+                throw .badValue("span", span.start)
+            }
+            append(span)
+        }
+    }
 }

@@ -35,6 +35,9 @@ package struct QueueSettings: Equatable, Sendable {
     package private(set) var overflow = Overflow.dropHead
     /// Higher priorities of messages count as this one.
     package private(set) var maximumPriority: UInt8 = 0
+    /// Priority of a message that has none.
+    private var defaultPriority: UInt8 = 0
+    package private(set) var isQuorum = false
     package private(set) var deadLetterExchange: ByteString?
     package private(set) var deadLetterKey: ByteString?
     /// Whether a dead letter without a place waits, instead of being dropped (`x-dead-letter-strategy`).
@@ -62,6 +65,9 @@ package struct QueueSettings: Equatable, Sendable {
 
     package var hasLengthLimit: Bool { maximumLength != nil || maximumBytes != nil }
 
+    /// The priority that counts for a message with this property.
+    package func priority(of given: UInt8?) -> UInt8 { min(given ?? defaultPriority, maximumPriority) }
+
     private mutating func set(_ field: FieldTable.Field) throws(ArgumentFault) {
         let longest = MessageProperties.maximumLifetime
         switch field.name {
@@ -69,7 +75,7 @@ package struct QueueSettings: Equatable, Sendable {
         case "x-expires": unusedLifetime = try field.integer(in: 1...longest)
         case "x-max-length": maximumLength = try field.integer(in: 0...Int64.max)
         case "x-max-length-bytes": maximumBytes = try field.integer(in: 0...Int64.max)
-        case "x-max-priority": maximumPriority = UInt8(try field.integer(in: 0...255))
+        case "x-max-priority": (maximumPriority, defaultPriority) = (UInt8(try field.integer(in: 0...255)), 0)
         case "x-delivery-limit":
             let limit = try field.integer(in: -1...Int64.max)
             deliveryLimit = limit < 0 ? nil : limit
@@ -78,7 +84,9 @@ package struct QueueSettings: Equatable, Sendable {
         case "x-dead-letter-exchange": deadLetterExchange = try field.shortText()
         case "x-dead-letter-routing-key": deadLetterKey = try field.shortText()
         case "x-queue-type":
-            if try field.word(of: ["quorum", "classic"]) == "quorum" { deliveryLimit = Self.defaultDeliveryLimit }
+            isQuorum = try field.word(of: ["quorum", "classic"]) == "quorum"
+            // The priorities are those of RabbitMQ 4.3. Version 4.2 only tells those above 4 from the others.
+            if isQuorum { (deliveryLimit, maximumPriority, defaultPriority) = (Self.defaultDeliveryLimit, 31, 4) }
         case "x-overflow":
             let words = [Overflow.dropHead, .reject, .rejectAndDeadLetter].map(\.rawValue)
             overflow = Overflow(rawValue: try field.word(of: words)) ?? overflow

@@ -51,14 +51,26 @@ package struct QueueState: Equatable, Sendable {
     /// Settled offsets above the log start.
     package internal(set) var settled = OffsetRanges()
     package internal(set) var marks: Marks = []
+    /// A recent copy of the leader's index, so that the next leader need not read all messages. Needs level 4.
+    package internal(set) var priorities: PriorityIndex?
 
     init(_ declaration: QueueDeclaration) { self.declaration = declaration }
 }
 
-extension QueueState.Marks: Coded {
-    init(from reader: inout ByteReader) throws(DecodeError) {
-        self.init(rawValue: try reader.uint8())
-        guard isSubset(of: [.wasConsumed, .hasExpiry]) else { throw .badValue("marks of a queue", Int64(rawValue)) }
+extension QueueState.Marks {
+    /// Bit in the encoded marks which says that a `PriorityIndex` follows them.
+    private static let indexBit: UInt8 = 0x80
+
+    func encode(into writer: inout ByteWriter, with priorities: PriorityIndex?) {
+        writer.uint8(rawValue | (priorities == nil ? 0 : Self.indexBit))
+        priorities?.encode(into: &writer)
+    }
+
+    static func read(from reader: inout ByteReader) throws(DecodeError) -> (Self, PriorityIndex?) {
+        let byte = try reader.uint8()
+        let marks = Self(rawValue: byte & ~indexBit)
+        guard marks.isSubset(of: [.wasConsumed, .hasExpiry]) else { throw .badValue("marks of a queue", Int64(byte)) }
+        return (marks, byte & indexBit == 0 ? nil : try PriorityIndex(from: &reader))
     }
 }
 
@@ -74,12 +86,18 @@ extension QueueDeclaration: Coded {
 }
 
 extension QueueState: Coded {
-    func encode(into writer: inout ByteWriter) { writer.write(declaration, handedOut, settled, marks) }
+    /// Priorities make many gaps. So a queue with an index has its settled offsets behind it, as spans.
+    func encode(into writer: inout ByteWriter) {
+        writer.write(declaration, handedOut, priorities == nil ? settled : OffsetRanges())
+        marks.encode(into: &writer, with: priorities)
+        if priorities != nil { settled.encodeSpans(into: &writer) }
+    }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         declaration = try reader.read()
         handedOut = try reader.read()
         settled = try reader.read()
-        marks = try reader.read()
+        (marks, priorities) = try Marks.read(from: &reader)
+        if priorities != nil { settled = try OffsetRanges(spansFrom: &reader) }
     }
 }

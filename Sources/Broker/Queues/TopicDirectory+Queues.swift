@@ -45,6 +45,7 @@ extension TopicDirectory {
         guard let slot = slot(step.queue), let handedOut = topics[slot].queue?.handedOut else { return }
         topics[slot].queue?.handedOut = max(handedOut, step.handedOut)
         topics[slot].queue?.marks.formUnion(step.marks)
+        if let priorities = step.priorities { topics[slot].queue?.priorities = priorities }
         let stored = topics[slot].partitions[0].logStartOffset..<topics[slot].partitions[0].endOffset
         for range in step.settled.ranges { topics[slot].queue?.settled.insert(range.clamped(to: stored)) }
         for offsets in moved {
@@ -59,6 +60,7 @@ extension TopicDirectory {
         let logStart = topics[slot].partitions[0].logStartOffset
         guard let start = topics[slot].queue?.settled.firstAbsent(from: logStart) else { return }
         topics[slot].queue?.settled.remove(0..<start)
+        if topics[slot].queue?.priorities?.end ?? .max <= start { topics[slot].queue?.priorities = nil }
         _ = topics[slot].partitions[0].trim(before: start)
     }
 

@@ -78,6 +78,12 @@ final class LiveQueue {
     /// Memory of an exclusive queue and its messages, in bytes.
     var memoryBytes = 0
 
+    /// Deliveries wait until the priorities of all ready messages below this offset are known. A client's request or
+    /// ack resets it, so that the client meets all messages that were confirmed before.
+    var rankGoal: Int64?
+    /// Work on the priorities since their index was last saved in the log, in messages and KiB.
+    var unsavedRanking = 0
+
     /// The oldest ready message, and when it expires; nil for never. This saves reading it again.
     var head: (offset: Int64, expiry: Expiry?)?
     /// All messages below `end` were in the queue at the time `at`, in monotonic nanoseconds.
@@ -102,7 +108,10 @@ final class LiveQueue {
     var isAmongReaders = false
     var isGone = false
 
-    init(id: QueueID, _ declaration: QueueDeclaration, owner: QueueClient?, _ dispatch: Dispatch, now: UInt64) {
+    init(
+        id: QueueID, _ declaration: QueueDeclaration, owner: QueueClient?, _ dispatch: Dispatch,
+        priorities: PriorityIndex? = nil, now: UInt64
+    ) {
         self.id = id
         self.declaration = declaration
         self.owner = owner
@@ -111,12 +120,14 @@ final class LiveQueue {
         consumers = ConsumerRing(hasSingleActive: settings.hasSingleActiveConsumer)
         usedAt = now
         user = declaration.owner
+        if hasPriorities { self.dispatch.usePriorities(saved: priorities) }
     }
 
     var name: QueueName { declaration.name }
     /// Partition with the messages; nil for an exclusive queue.
     var key: PartitionKey? { owner == nil ? PartitionKey(queue: UInt32(id)) : nil }
     var counts: QueueCounts { QueueCounts(ready: Int(dispatch.ready.count), consumers: consumers.count) }
+    var hasPriorities: Bool { settings.maximumPriority > 0 }
     var mayExpire: Bool { settings.messageLifetime != nil || marks.contains(.hasExpiry) }
 
     /// Number of messages that wait to become dead letters.
@@ -128,9 +139,11 @@ final class LiveQueue {
         return backlogs[backlogs.count - 1]
     }
 
-    /// Whether the queue can have work without any client: messages may expire or be dropped, or it may be deleted.
+    /// Whether the queue can have work without any client: messages may expire, be dropped or need a rank, or the
+    /// queue may be deleted.
     var needsWatching: Bool {
         mayExpire || settings.hasLengthLimit || settings.unusedLifetime != nil || declaration.isAutoDelete
+            || hasPriorities
     }
 
     /// Whether the ready messages and `count` more, with `bytes` in their bodies, exceed a length limit.
@@ -167,6 +180,6 @@ final class LiveQueue {
     func summary(of stored: StoredMessage) -> Dispatch.Summary {
         Dispatch.Summary(
             offset: stored.offset, size: Int32(clamping: stored.message.body.count),
-            priority: min(stored.priority, settings.maximumPriority))
+            priority: settings.priority(of: stored.priority))
     }
 }

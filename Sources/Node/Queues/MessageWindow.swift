@@ -9,7 +9,7 @@ struct StoredMessage: Sendable {
     let timestamp: Int64
     /// Value of the property `expiration`, in milliseconds.
     let lifetime: Int64?
-    let priority: UInt8
+    let priority: UInt8?
     /// Whether this stands for a Kafka record that cannot be converted. The body is then a batch with that record.
     var isUnreadable = false
     let message: QueueMessage
@@ -133,7 +133,7 @@ struct MessageWindow: Sendable {
         guard message.properties.count <= QueueMessage.maximumPropertyBytes else { return false }
         var stored = StoredMessage(
             offset: record.offset, timestamp: record.timestamp, lifetime: properties.lifetime,
-            priority: properties.priority ?? 0, message: message)
+            priority: properties.priority, message: message)
         if !isFromClient, record.headers.count == 2, record.headers[1].name == QueueMessage.historyHeader {
             guard let history = record.headers[1].value,
                 case .success = Result(catching: { try MessageHistory(history) })

@@ -18,6 +18,7 @@ extension QueueDesk {
                 throw QueueRefusal(.conflict, "\(name.words("queue")) has \(Self.maximumConsumers) consumers already")
             }
             desk.trimPromises(of: queue)
+            queue.rankGoal = nil
             queue.consumers.add(consumer, options)
             if queue.declaration.isAutoDelete { desk.add(.wasConsumed, to: queue) }
             // Otherwise the first message would wait for a second commit, and arrive after its confirm.
@@ -59,6 +60,7 @@ extension QueueDesk {
 
     func request(_ request: LiveQueue.Request, of queue: LiveQueue) {
         queue.usedAt = now
+        queue.rankGoal = nil
         queue.requests.append(request)
         markDue(queue)
     }
@@ -84,6 +86,7 @@ extension QueueDesk {
     func carryOut(_ verdict: Verdict, _ receipt: Receipt) {
         guard let queue = queues[receipt.queue] else { return }
         queue.held -= 1
+        queue.rankGoal = nil
         markDue(queue)
         work.charge(Steps.message)
         let offset = receipt.offset
@@ -103,6 +106,8 @@ extension QueueDesk {
         if attempts.returns < .max { attempts.returns += 1 }
         if attempts.returns > QueueSettings.defaultDeliveryLimit { queue.failing = queue.failing ?? offset }
         queue.dispatch.putBack(receipt.message, attempts)
+        // In RabbitMQ, only a quorum queue delivers a returned message before it applies its length limit.
+        if queue.settings.isQuorum, queue.consumers.count > 0 { queue.awaited += 1 }
     }
 
     /// Takes a ready message for a client.

@@ -88,7 +88,11 @@ extension QueueDesk: ProposalWaiter {
                 let start = replica.broker.partition(PartitionKey(queue: part.step.queue))?.logStartOffset
             else { continue }
             // A message whose targets were deleted meanwhile is not settled. It is routed again.
-            for (message, reason) in part.moved where message.offset >= start && !settled.contains(message.offset) {
+            for (message, reason) in part.moved {
+                guard message.offset >= start && !settled.contains(message.offset) else {
+                    queue.dispatch.onSettled(message.offset..<message.offset + 1)
+                    continue
+                }
                 guard let reason else {
                     queue.dispatch.putBack(message)
                     continue
@@ -110,6 +114,7 @@ extension QueueDesk: ProposalWaiter {
     /// Removes messages from their queue for good.
     func remove(_ offsets: Range<Int64>, from queue: LiveQueue) {
         if let failing = queue.failing, offsets.contains(failing) { queue.failing = nil }
+        queue.dispatch.onSettled(offsets)
         guard queue.owner == nil else {
             var bytes = 0
             for offset in offsets { bytes += queue.reader.own.removeValue(forKey: offset)?.memoryBytes ?? 0 }

@@ -124,10 +124,12 @@ extension QueueDesk {
     }
 
     private func purge(_ queue: LiveQueue, _ answer: @escaping QueueAnswer<Int>) {
-        var purged = queue.dispatch.takeAll()
+        var count = queue.dispatch.ready.count
+        var purged = queue.dispatch.takeAll(isPadded: queue.owner == nil)
         // A dead letter that merely waits for its turn was rejected before the purge, and goes on.
         for backlog in queue.backlogs where backlog.lastingProblem(now: now) != nil {
             for range in backlog.offsets { purged.insert(range) }
+            count += backlog.count
             queue.backlogs.removeAll { $0 === backlog }
         }
         queue.promised = OffsetRanges()
@@ -136,9 +138,9 @@ extension QueueDesk {
             makeRoom(for: OpenDelivery.settleBytes)
             remove(range, from: queue)
         }
-        countDrop(.purged, in: queue, count: purged.count)
+        countDrop(.purged, in: queue, count: count)
         markDue(queue)
-        whenStored { answer($0 ? .success(Int(purged.count)) : .failure(.notLeading)) }
+        whenStored { [count] in answer($0 ? .success(Int(count)) : .failure(.notLeading)) }
     }
 
     /// Deletes a queue with its bindings, and answers with the number of its ready messages; 0 if it is missing.

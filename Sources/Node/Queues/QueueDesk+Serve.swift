@@ -20,6 +20,7 @@ extension QueueDesk {
         var visit = Visit(queue: queue, mayDeliver: mayDeliver)
         var count = 0
         let isSurveyed = survey(queue)
+        visit.isRanked = rank(queue)
         while isSurveyed, advance(&visit), !queue.isGone {
             count += 1
             if count < Self.messagesAtOnce, !work.isSpent { continue }
@@ -29,6 +30,7 @@ extension QueueDesk {
         guard isOpen, !queue.isGone else { return }
         moveDeadLetters(of: queue)
         if visit.hasTaker { reserveDeliveries(of: queue) }
+        finishRanking(queue, isServed: visit.isRanked && (count > 0 || !visit.hasTaker && !queue.reader.isReading))
         if queue.dispatch.ready.isEmpty, queue.backlogs.isEmpty { dropWindows(of: queue) }
         releaseSlot(of: queue)
         updateAlarm(of: queue)
@@ -108,19 +110,19 @@ extension QueueDesk {
         let mayDeliver: Bool
         /// Whether a client has wanted a message.
         var hasTaker = false
+        /// Whether enough priorities are known for a delivery.
+        var isRanked = true
         /// Time by which messages expire, once it was needed. The inner value is nil if too few clocks are known.
         var time: Int64??
     }
 
-    /// Notes size and priority of new messages, if the queue needs them. Returns false if deliveries must wait for
-    /// that.
+    /// Notes the sizes of new messages, if the queue limits them. Returns false if deliveries must wait for that.
     @discardableResult func survey(_ queue: LiveQueue) -> Bool {
-        let needsAll = queue.settings.maximumBytes != nil
-        guard needsAll || queue.settings.maximumPriority > 0 else { return true }
+        guard queue.settings.maximumBytes != nil else { return true }
         var count = 0
-        while let offset = queue.dispatch.nextToNote, needsAll || queue.dispatch.noted.count < Dispatch.lookAhead {
+        while let offset = queue.dispatch.nextToNote {
             // After a change of leader a long queue is read in steps, while deliveries go on.
-            let isFarEnough = queue.dispatch.noted.count >= Dispatch.lookAhead
+            let isFarEnough = queue.dispatch.noted.count >= 4 * Self.messagesAtOnce
             if work.isSpent || isFarEnough && count >= Self.messagesAtOnce {
                 markDue(queue)
                 return isFarEnough
@@ -173,12 +175,13 @@ extension QueueDesk {
     /// Passes the next message to `give`, or removes it if the client must not get it. Returns false if it must wait.
     private func offer(to taker: ConsumerOptions, _ visit: inout Visit, give: (StoredMessage, Visit) -> Bool) -> Bool {
         let queue = visit.queue
-        guard let offset = queue.dispatch.next else { return false }
+        guard visit.isRanked, let offset = queue.dispatch.next else { return false }
         visit.hasTaker = true
         switch lookUp(offset, in: queue) {
         case .pending: return false
         case .gap(let offsets): skip(offsets, of: queue)
         case .message(let stored):
+            guard confirmNext(stored, of: queue) else { return true }
             let isPromised = !queue.promised.isEmpty && queue.promised.contains(offset)
             if !isPromised, hasPassed(queue.expiry(of: stored), &visit) {
                 takeDead(stored, of: queue, .expired)

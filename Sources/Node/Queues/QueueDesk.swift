@@ -105,7 +105,8 @@ package final class QueueDesk {
             let partition = replica.broker.partition(PartitionKey(queue: number))
         else { return nil }
         let dispatch = Dispatch(state, partition, term: replica.term)
-        let queue = LiveQueue(id: QueueID(number), state.declaration, owner: nil, dispatch, now: now)
+        let queue = LiveQueue(
+            id: QueueID(number), state.declaration, owner: nil, dispatch, priorities: state.priorities, now: now)
         queue.marks = state.marks
         if number < inheritedBelow { queue.keptUntil = startedAt + Self.graceNanoseconds }
         return queue

@@ -36,7 +36,11 @@ struct QueueReader {
         return recent?.lookUp(offset)
     }
 
-    mutating func add(_ window: MessageWindow) { (recent, other) = (window, recent) }
+    /// Replaces the older window, unless only that one has the offset `kept`.
+    mutating func add(_ window: MessageWindow, keeping kept: Int64?) {
+        if let kept { _ = find(kept) }
+        (recent, other) = (window, recent)
+    }
 
     mutating func dropWindows() { (recent, other) = (nil, nil) }
 }
@@ -167,7 +171,8 @@ extension QueueDesk {
             dropWindows(of: oldest)
         }
         readAhead.windowBytes -= queue.reader.windowBytes
-        queue.reader.add(window)
+        // New messages are read for their priorities. They must not displace those that are delivered next.
+        queue.reader.add(window, keeping: queue.hasPriorities ? queue.dispatch.next : nil)
         readAhead.windowBytes += queue.reader.windowBytes
         if !queue.isAmongReaders { readAhead.readers.append(queue) }
         queue.isAmongReaders = true

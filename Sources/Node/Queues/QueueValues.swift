@@ -118,14 +118,14 @@ package struct Publication: Sendable {
     var history: ByteSlice?
     /// Value of the property `expiration`, in milliseconds.
     let lifetime: Int64?
-    let priority: UInt8
+    let priority: UInt8?
 
     init(_ message: QueueMessage, _ properties: MessageProperties, to queues: [QueueID]) {
         self.queues = queues
         self.message = message
         key = properties.recordKey
         lifetime = properties.lifetime
-        priority = properties.priority ?? 0
+        priority = properties.priority
     }
 
     /// Approximate size of one copy, in bytes.

@@ -1,0 +1,145 @@
+import Bytes
+
+/// Says where the unsettled messages of each priority may be in a queue. Its size does not depend on their number.
+///
+/// Each priority has a few ranges of offsets. They cover all its messages, and may cover others, too. The leader reads
+/// the first ready message of the highest priority's ranges, and passes over it if it has another priority.
+package struct PriorityIndex: Equatable, Sendable {
+    /// Sorted ranges that do not touch. If they become too many, the smallest gaps between them are filled.
+    struct Cover: Equatable, Sendable {
+        fileprivate(set) var ranges: [Range<Int64>] = []
+
+        mutating func insert(_ range: Range<Int64>, limit: Int) {
+            if range.isEmpty { return }
+            let first = ranges.lowerBound { $0.upperBound < range.lowerBound }
+            let end = ranges.lowerBound { $0.lowerBound <= range.upperBound }
+            if first == end {
+                ranges.insert(range, at: first)
+            } else {
+                let upper = max(range.upperBound, ranges[end - 1].upperBound)
+                ranges[first] = min(range.lowerBound, ranges[first].lowerBound)..<upper
+                ranges.removeSubrange(first + 1..<end)
+            }
+            if ranges.count > limit { halve() }
+        }
+
+        private mutating func halve() {
+            let gaps = (1..<ranges.count).map { (size: ranges[$0].lowerBound - ranges[$0 - 1].upperBound, place: $0) }
+            let kept = gaps.sorted { ($0.size, $1.place) > ($1.size, $0.place) }.prefix(gaps.count / 2)
+            let starts = [0] + kept.map(\.place).sorted()
+            ranges = zip(starts, starts.dropFirst() + [ranges.count]).map {
+                ranges[$0].lowerBound..<ranges[$1 - 1].upperBound
+            }
+        }
+
+        /// The first covered offset that is in `offsets`. All earlier ones are forgotten.
+        mutating func advance(toFirstOf offsets: OffsetRanges) -> Int64? {
+            while let range = ranges.first, let offset = offsets.first(from: range.lowerBound) {
+                remove(below: offset)
+                if ranges.first?.lowerBound == offset { return offset }
+            }
+            ranges = []
+            return nil
+        }
+
+        mutating func remove(below offset: Int64) {
+            ranges.removeFirst(ranges.lowerBound { $0.upperBound <= offset })
+            if let first = ranges.first, first.lowerBound < offset { ranges[0] = offset..<first.upperBound }
+        }
+    }
+
+    private struct Level: Equatable, Sendable {
+        let priority: UInt8
+        var cover = Cover()
+    }
+
+    /// Maximum number of ranges in one cover. With many priorities it is smaller.
+    private static let maximumRanges = 256
+
+    /// Priorities above 0, ascending. The other ready messages need no ranges: they go last, oldest first.
+    private var levels: [Level] = []
+    /// Offsets below `end` whose priorities are not known.
+    private var unread = Cover()
+    /// The index says nothing about messages from this offset on.
+    private(set) var end: Int64 = 0
+
+    /// Size when encoded, in bytes.
+    package var byteCount: Int { levels.reduce(16 + 16 * unread.ranges.count) { $0 + 5 + 16 * $1.cover.ranges.count } }
+
+    /// Adds the messages below `offset`, as unread ones.
+    mutating func extend(to offset: Int64) {
+        guard offset > end else { return }
+        unread.insert(end..<offset, limit: Self.maximumRanges)
+        end = offset
+    }
+
+    /// Marks offsets as unread. They must be below `end`.
+    mutating func forget(_ offsets: OffsetRanges) {
+        for (number, range) in offsets.ranges.enumerated() {
+            guard number < Self.maximumRanges else {
+                return unread.insert(range.lowerBound..<(offsets.last ?? 0) + 1, limit: Self.maximumRanges)
+            }
+            unread.insert(range, limit: Self.maximumRanges)
+        }
+    }
+
+    mutating func firstUnread(of ready: OffsetRanges) -> Int64? { unread.advance(toFirstOf: ready) }
+
+    /// Files the message that `firstUnread` has named.
+    mutating func read(_ message: Dispatch.Summary) {
+        unread.remove(below: message.offset + 1)
+        insert(message)
+    }
+
+    mutating func insert(_ message: Dispatch.Summary) {
+        guard message.priority > 0 else { return }
+        let place = levels.lowerBound { $0.priority < message.priority }
+        if place == levels.count || levels[place].priority != message.priority {
+            levels.insert(Level(priority: message.priority), at: place)
+        }
+        let limit = min(Self.maximumRanges, 8 * Self.maximumRanges / levels.count)
+        levels[place].cover.insert(message.offset..<message.offset + 1, limit: limit)
+    }
+
+    /// The first ready offset that may have the highest priority; nil if no ready message is known to be above 0.
+    mutating func candidate(of ready: OffsetRanges) -> Int64? {
+        while !levels.isEmpty {
+            if let offset = levels[levels.count - 1].cover.advance(toFirstOf: ready) { return offset }
+            levels.removeLast()
+        }
+        return nil
+    }
+
+    /// Whether the message that `candidate` has named has the highest priority. If not, it is no candidate any more.
+    mutating func confirm(_ message: Dispatch.Summary) -> Bool {
+        guard let highest = levels.last?.priority, highest != message.priority else { return true }
+        levels[levels.count - 1].cover.remove(below: message.offset + 1)
+        return false
+    }
+}
+
+extension PriorityIndex.Cover: Coded {
+    func encode(into writer: inout ByteWriter) {
+        writer.uint32(UInt32(ranges.count))
+        for range in ranges { writer.write(range.lowerBound, range.upperBound) }
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) { ranges = Array(try OffsetRanges(from: &reader).ranges) }
+}
+
+extension PriorityIndex: Coded {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(end, unread, UInt32(levels.count))
+        for level in levels { writer.write(level.priority, level.cover) }
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        end = try reader.read()
+        unread = try reader.read()
+        for _ in 0..<(try reader.uint32()) {
+            let priority: UInt8 = try reader.read()
+            guard priority > levels.last?.priority ?? 0 else { throw .badValue("priority", Int64(priority)) }
+            levels.append(Level(priority: priority, cover: try reader.read()))
+        }
+    }
+}

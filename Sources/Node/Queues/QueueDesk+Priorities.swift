@@ -1,0 +1,64 @@
+import Broker
+
+/// Keeps the `PriorityIndex` of a queue up to date.
+extension QueueDesk {
+    /// Values for `Dispatch.maximumSpans`. A span covers at least 64 offsets. Below level 4, snapshots and older builds
+    /// need 16 bytes for each gap.
+    private static let maximumSpans = (saved: 1 << 18, unsaved: 1 << 14)
+    /// Number of offsets that a delivery waits to be ranked, below level 4. No index is saved there, and a new leader
+    /// would have to read the whole queue first.
+    private static let lookAhead: Int64 = 16_384
+
+    private var savesPriorities: Bool { replica.broker.level >= .fourth }
+
+    /// Reads the priorities of new messages. Returns false if deliveries must wait for that.
+    ///
+    /// The goal stays until deliveries have had their turn. Otherwise fast publishers could keep them waiting for ever.
+    func rank(_ queue: LiveQueue) -> Bool {
+        guard queue.hasPriorities else { return true }
+        queue.dispatch.maximumSpans = savesPriorities ? Self.maximumSpans.saved : Self.maximumSpans.unsaved
+        while let offset = queue.dispatch.nextToRank {
+            let goal = queue.rankGoal ?? min(queue.dispatch.end, savesPriorities ? .max : offset + Self.lookAhead)
+            queue.rankGoal = goal
+            if offset >= goal { break }
+            guard !work.isSpent else {
+                markDue(queue)
+                return false
+            }
+            switch lookUp(offset, in: queue) {
+            case .pending: return false
+            case .gap(let offsets): skip(offsets, of: queue)
+            case .message(let stored):
+                queue.dispatch.rank(queue.summary(of: stored))
+                queue.unsavedRanking += 1 + stored.message.body.count >> 10
+            }
+        }
+        queue.rankGoal = queue.rankGoal ?? queue.dispatch.end
+        return true
+    }
+
+    /// Whether the message at `Dispatch.next` has the highest priority.
+    func confirmNext(_ stored: StoredMessage, of queue: LiveQueue) -> Bool {
+        guard queue.hasPriorities else { return true }
+        queue.unsavedRanking += 1 + stored.message.body.count >> 10
+        return queue.dispatch.confirmNext(queue.summary(of: stored))
+    }
+
+    /// Ends a visit of the queue. `isServed` is false if deliveries have not had their turn since the goal was set.
+    func finishRanking(_ queue: LiveQueue, isServed: Bool) {
+        guard queue.hasPriorities else { return }
+        if isServed {
+            queue.rankGoal = nil
+            if queue.dispatch.nextToRank != nil { markDue(queue) }
+        }
+        // The next leader repeats the work since the last save. That takes it a few turns.
+        guard queue.owner == nil, savesPriorities, queue.unsavedRanking > replica.settings.stepsPerTurn / 8,
+            !queue.dispatch.ready.isEmpty, let index = queue.dispatch.savedPriorities
+        else { return }
+        queue.unsavedRanking = 0
+        makeRoom(for: index.byteCount)
+        let place = open.place(of: queue)
+        open.parts[place].step.priorities = index
+        open.byteCount += index.byteCount
+    }
+}
