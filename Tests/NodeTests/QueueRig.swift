@@ -13,6 +13,8 @@ final class QueueRig {
     final class Taker: QueueConsumer {
         var room: Int
         var queue: QueueID = 0
+        /// Tests that need this number set it.
+        var unacked = 0
         private(set) var got: [Handout] = []
         private(set) var isCancelled = false
 

@@ -95,7 +95,7 @@ extension Channel {
         unacked.append(UnackedDelivery(tag: lastTag, receipt: receipt, consumer: consumer))
         session.heldBytes += UnackedDelivery.cost
         if let consumer {
-            consumer.prefetched += 1
+            consumer.unacked += 1
             prefetched += 1
         }
         return lastTag
@@ -154,7 +154,7 @@ extension Channel {
     func release(_ delivery: UnackedDelivery) {
         session.heldBytes -= UnackedDelivery.cost
         guard let consumer = delivery.consumer else { return }
-        consumer.prefetched -= 1
+        consumer.unacked -= 1
         prefetched -= 1
     }
 }

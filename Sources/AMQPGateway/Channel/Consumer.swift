@@ -20,7 +20,7 @@ final class Consumer: QueueConsumer {
     /// Name of the queue, for later checks of the rights; nil for direct replies.
     var queueName: ByteString?
     var takesReplies = false
-    var prefetched = 0
+    var unacked = 0
     /// Whether the consumer is in `AMQPSession.starved`.
     private var isStarved = false
 
@@ -33,7 +33,7 @@ final class Consumer: QueueConsumer {
     /// An ack wakes its own queue. For the limits that consumers share, the session remembers whom to wake.
     var hasRoom: Bool {
         let own = channel.consumerPrefetch
-        if acknowledges, prefetched >= (own == 0 ? Self.largestPrefetch : own) { return false }
+        if acknowledges, unacked >= (own == 0 ? Self.largestPrefetch : own) { return false }
         let isChannelFull = acknowledges && channel.sharedPrefetch > 0 && channel.prefetched >= channel.sharedPrefetch
         let session = channel.session
         if !isChannelFull, session.hasRoomForDeliveries { return true }
@@ -48,7 +48,7 @@ final class Consumer: QueueConsumer {
     var credit: Int {
         if channel.session.link.isMuted { return 0 }
         guard acknowledges else { return Self.largestPrefetch }
-        let own = (channel.consumerPrefetch == 0 ? Self.largestPrefetch : channel.consumerPrefetch) - prefetched
+        let own = (channel.consumerPrefetch == 0 ? Self.largestPrefetch : channel.consumerPrefetch) - unacked
         return max(channel.sharedPrefetch == 0 ? own : min(own, channel.sharedPrefetch - channel.prefetched), 0)
     }
 

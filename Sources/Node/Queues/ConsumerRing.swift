@@ -26,10 +26,15 @@ struct ConsumerRing {
     private var memberOfConsumer: [ObjectIdentifier: Member] = [:]
     /// Whether only one consumer gets messages, until it leaves (`x-single-active-consumer`).
     private let hasSingleActive: Bool
+    /// Whether the active consumer also yields to one with a higher priority, once it holds no message.
+    private let yieldsToPriority: Bool
     private var active: Member?
     private(set) var hasExclusive = false
 
-    init(hasSingleActive: Bool) { self.hasSingleActive = hasSingleActive }
+    init(hasSingleActive: Bool, yieldsToPriority: Bool = false) {
+        self.hasSingleActive = hasSingleActive
+        self.yieldsToPriority = yieldsToPriority
+    }
 
     var count: Int { memberOfConsumer.count }
     var all: [any QueueConsumer] { levels.flatMap { $0.members.compactMap(\.consumer) } }
@@ -96,11 +101,16 @@ struct ConsumerRing {
         return sum
     }
 
-    /// If the active consumer has left, the oldest one with the highest priority takes its place.
+    /// The oldest consumer with the highest priority takes the place of one that has left or yields. The result is nil
+    /// while the yielding one holds messages: two consumers must never work at the same time.
     private mutating func activeMember(steps: inout Int) -> Member? {
-        guard active?.consumer == nil else { return active }
+        let hasLeft = active?.consumer == nil
+        guard hasLeft || yieldsToPriority && levels[0].priority != active?.options.priority else { return active }
         steps += leftCount
-        active = levels.lazy.flatMap(\.members).first { $0.consumer != nil }
+        let best = levels.lazy.flatMap(\.members).first { $0.consumer != nil }
+        if !hasLeft, best?.options.priority == active?.options.priority { return active }
+        if active?.consumer?.unacked ?? 0 > 0 { return nil }
+        active = best
         return active
     }
 }

@@ -117,7 +117,7 @@ final class LiveQueue {
         self.owner = owner
         self.dispatch = dispatch
         settings = QueueSettings(declaration.arguments)
-        consumers = ConsumerRing(hasSingleActive: settings.hasSingleActiveConsumer)
+        consumers = ConsumerRing(hasSingleActive: settings.hasSingleActiveConsumer, yieldsToPriority: settings.isQuorum)
         usedAt = now
         user = declaration.owner
         if hasPriorities { self.dispatch.usePriorities(saved: priorities) }

@@ -49,6 +49,8 @@ package protocol QueueConsumer: AnyObject {
     var hasRoom: Bool { get }
     /// Number of messages that the client waits for. They need not fit into its socket at once.
     var credit: Int { get }
+    /// Number of this consumer's deliveries that the client has not settled.
+    var unacked: Int { get }
     /// Sends a message to the client. It must not call the desk.
     func give(_ handout: Handout)
     /// Called when the subscription has ended because the queue was deleted.
