@@ -13,8 +13,46 @@ struct ConsumeTests {
         .methods(.qos(size: 0, count: count, isGlobal: isGlobal))
     }
 
-    @Test func thePrefetchOfAConsumerMayGrowWhileItRuns() throws {
-        let client = try AMQPCluster().connect(declaring: "q")
+    @Test func aConsumerKeepsThePrefetchWithWhichItHasStarted() throws {
+        let client = try AMQPCluster().connect(declaring: "q", "r")
+        try client.call(Self.qos(1), .consume(), Self.qos(3), .consume("r"), Self.qos(2))
+        let replies = try client.call(.publish("a", "b"), .publish("1", "2", "3", "4", to: "r"))
+        #expect(replies.delivered.sorted() == ["1", "2", "3", "a"])
+    }
+
+    @Test(arguments: [1, 2, 10] as [UInt16]) func queuesTakeTurnsAtAGlobalPrefetch(limit: UInt16) throws {
+        let client = try AMQPCluster(count: 3).connect(declaring: "q", "r", "s", "empty", "short")
+        for name in ["q", "r", "s"] {
+            try client.call(.joined((0..<100).map { _ in .publish(name, to: ByteString(name)) }))
+        }
+        try client.call(.publish("short", to: "short"), Self.qos(limit, isGlobal: true))
+        try client.call(.consume(), .consume("empty"), .consume("short"), .consume("r"), .consume("s"))
+        var bodies: [String] = []
+        while bodies.count < 60 {
+            let delivered = try client.call(.ack(0, multiple: true)).delivered
+            try #require(delivered.count == Int(limit))
+            bodies += delivered
+        }
+        // A queue misses a turn when its deliveries must wait for a commit.
+        for name in ["q", "r", "s"] { #expect(bodies.count { $0 == name } >= 15) }
+        // The room of a consumer that ends in its turn goes to the others.
+        let cancels = ByteSlice.methods(.cancel(consumer: "q"), .cancel(consumer: "r"))
+        #expect(try client.call(.ack(0, multiple: true), cancels).delivered.count == Int(limit))
+    }
+
+    @Test func queuesTakeTurnsAtAFullSocket() throws {
+        let client = try AMQPCluster().connect(declaring: "q", "r")
+        client.socket.queuedBytes = 1 << 20
+        try client.call(.publish("a", "b", "c"), .publish("1", "2", "3", to: "r"), .consume(), .consume("r"))
+        client.socket.queuedBytes -= 1
+        client.socket.link?.drained()
+        #expect(try client.call().delivered == ["a", "1", "b", "2", "c", "3"])
+    }
+
+    @Test func thePrefetchOfPyAMQPMayGrowWhileItsConsumerRuns() throws {
+        let client = try AMQPCluster().dial()
+        try client.call(.login(product: "py-amqp"), .opening())
+        try client.declare("q")
         #expect(try client.call(.publish("a", "b", "c", "d", "e"), Self.qos(1), .consume()).delivered == ["a"])
         #expect(try client.call(.ack(1)).delivered == ["b"])
         #expect(try client.call(Self.qos(2)).delivered == ["c"])

@@ -29,6 +29,7 @@ final class QueueRig {
             got.append(handout)
         }
 
+        func onServed() {}
         func queueDeleted() { isCancelled = true }
     }
 

@@ -50,16 +50,15 @@ extension Channel {
         gateway.replyConsumers[key] = consumer
     }
 
-    /// Unlike in RabbitMQ, the limit for each consumer also holds for running ones. Celery raises it while it consumes.
+    /// A consumer keeps the limit with which it has started, unless `ConnectionTerms.changesRunningPrefetch` is set.
     func limitPrefetch(size: UInt32, count: UInt16, isGlobal: Bool) throws(AMQPError) {
         guard size == 0 else { throw AMQPError(.notImplemented, "prefetch_size!=0 (\(size))") }
         send(.qosOk)
-        if isGlobal {
-            sharedPrefetch = Int(count)
-        } else if consumerPrefetch != Int(count) {
-            consumerPrefetch = Int(count)
-            for queue in consumers.values.compactMap(\.queue).sorted() { desk.wake(queue) }
-        }
+        if isGlobal { return sharedPrefetch.change(to: Int(count)) }
+        consumerPrefetch = Int(count)
+        guard session.terms.changesRunningPrefetch else { return }
+        for consumer in consumers.values { consumer.prefetch = consumerPrefetch }
+        for queue in consumers.values.compactMap(\.queue).sorted() { desk.wake(queue) }
     }
 
     func get(_ name: ByteString, acknowledges: Bool) throws(AMQPError) {
@@ -96,7 +95,7 @@ extension Channel {
         session.heldBytes += UnackedDelivery.cost
         if let consumer {
             consumer.unacked += 1
-            prefetched += 1
+            sharedPrefetch.onDelivered(to: consumer)
         }
         return lastTag
     }
@@ -128,8 +127,6 @@ extension Channel {
         let isKnown: Bool
         if transaction == nil {
             isKnown = unacked.remove(tag, multiple: multiple) { finish($0, verdict) }
-            // The end of the turn wakes consumers of other queues that wait for the channel's shared limit.
-            if sharedPrefetch > 0 { session.link.markDirty() }
         } else {
             try countOperation(bytes: 0)
             isKnown = unacked.remove(tag, multiple: multiple) { transaction?.add($0, verdict) }
@@ -155,6 +152,6 @@ extension Channel {
         session.heldBytes -= UnackedDelivery.cost
         guard let consumer = delivery.consumer else { return }
         consumer.unacked -= 1
-        prefetched -= 1
+        sharedPrefetch.onSettled()
     }
 }

@@ -40,11 +40,9 @@ final class Channel {
     var replyKey: ByteString?
     var lastTag: UInt64 = 0
     var unacked = UnackedDeliveries()
-    /// Limits for the unacked deliveries of each consumer, and of all consumers together; 0 if there is none.
+    /// Limit for the unacked deliveries of each new consumer; 0 if there is none.
     var consumerPrefetch = 0
-    var sharedPrefetch = 0
-    /// Unacked deliveries of all consumers. Those of `basic.get` do not count.
-    var prefetched = 0
+    let sharedPrefetch = SharedPrefetch()
 
     init(_ number: UInt16, of session: AMQPSession, _ seat: Seat) {
         self.number = number

@@ -20,7 +20,16 @@ final class Consumer: QueueConsumer {
     /// Name of the queue, for later checks of the rights; nil for direct replies.
     var queueName: ByteString?
     var takesReplies = false
+    /// Limit for `unacked`; 0 if the client has set none.
+    var prefetch: Int
     var unacked = 0
+    /// Room that `SharedPrefetch` has reserved for this consumer, and the consumer's state in its line.
+    var reserved = 0
+    var isInLine = false
+    var wantsTurn = false
+    private var awaitsTurn = false
+    /// Value of `AMQPMetrics.delivered` at the last delivery.
+    private(set) var servedAt: UInt64 = 0
     /// Whether the consumer is in `AMQPSession.starved`.
     private var isStarved = false
 
@@ -28,15 +37,16 @@ final class Consumer: QueueConsumer {
         self.channel = channel
         self.tag = tag
         self.acknowledges = acknowledges
+        prefetch = channel.consumerPrefetch
     }
 
-    /// An ack wakes its own queue. For the limits that consumers share, the session remembers whom to wake.
+    private var ownRoom: Int { (prefetch == 0 ? Self.largestPrefetch : prefetch) - unacked }
+
+    /// An ack wakes its own queue. For the limits that consumers share, the channel and the session know whom to wake.
     var hasRoom: Bool {
-        let own = channel.consumerPrefetch
-        if acknowledges, unacked >= (own == 0 ? Self.largestPrefetch : own) { return false }
-        let isChannelFull = acknowledges && channel.sharedPrefetch > 0 && channel.prefetched >= channel.sharedPrefetch
+        if acknowledges, ownRoom <= 0 { return false }
         let session = channel.session
-        if !isChannelFull, session.hasRoomForDeliveries { return true }
+        if session.hasRoomForDeliveries { return !acknowledges || channel.sharedPrefetch.admit(self) }
         if !isStarved {
             isStarved = true
             session.starved.append(self)
@@ -47,19 +57,32 @@ final class Consumer: QueueConsumer {
 
     var credit: Int {
         if channel.session.link.isMuted { return 0 }
-        guard acknowledges else { return Self.largestPrefetch }
-        let own = (channel.consumerPrefetch == 0 ? Self.largestPrefetch : channel.consumerPrefetch) - unacked
-        return max(channel.sharedPrefetch == 0 ? own : min(own, channel.sharedPrefetch - channel.prefetched), 0)
+        return acknowledges ? max(min(ownRoom, channel.sharedPrefetch.room(for: self)), 0) : Self.largestPrefetch
     }
 
     /// Called for each consumer that is taken from `AMQPSession.starved`.
-    func wake() {
+    func endStarving() {
         isStarved = false
-        if let queue, hasRoom { channel.desk.wake(queue) }
+        if queue != nil, hasRoom { wake() }
+    }
+
+    func wake() { if let queue { channel.desk.wake(queue) } }
+
+    /// Lets the queue use the reserved room, and frees the rest after that.
+    func awaitTurn() {
+        guard !awaitsTurn, let queue else { return }
+        awaitsTurn = true
+        channel.desk.wake(queue, for: self)
+    }
+
+    func onServed() {
+        awaitsTurn = false
+        channel.sharedPrefetch.endTurn(of: self)
     }
 
     func give(_ handout: Handout) {
         let number = channel.record(handout.receipt, for: self)
+        servedAt = channel.gateway.metrics.delivered + 1
         announce(handout.message, number, isRedelivered: handout.isRedelivered)
         channel.sendContent(handout.message, failures: handout.failures)
     }
@@ -92,5 +115,7 @@ final class Consumer: QueueConsumer {
         if let queue = queue.take() { channel.desk.cancel(self, of: queue) }
         if takesReplies, let key = channel.replyKey.take() { channel.gateway.replyConsumers[key] = nil }
         if channel.consumers.removeValue(forKey: tag) != nil { channel.session.heldBytes -= Self.cost }
+        channel.sharedPrefetch.endTurn(of: self)
+        channel.sharedPrefetch.prune(living: channel.consumers.count)
     }
 }

@@ -13,6 +13,9 @@ struct ConnectionTerms {
     /// Whether the client understands `basic.cancel` and `connection.blocked` from the server.
     var takesCancel = false
     var takesBlocked = false
+    /// Whether `basic.qos` without `global` also applies to running consumers. py-amqp expects that of every broker
+    /// that is not called RabbitMQ, and Celery raises its prefetch in this way.
+    var changesRunningPrefetch = false
 }
 
 extension AMQPSession {
@@ -59,6 +62,7 @@ extension AMQPSession {
             let capabilities = properties["capabilities"]?.table
             terms.takesCancel = capabilities?["consumer_cancel_notify"] == .bool(true)
             terms.takesBlocked = capabilities?["connection.blocked"] == .bool(true)
+            terms.changesRunningPrefetch = properties["product"]?.text == "py-amqp"
             link.summary.setName((properties["connection_name"] ?? properties["product"])?.text?.bytes)
             try logIn(mechanism, response)
         case (.awaitsTuneOk, .connectionTuneOk(let channelMax, let frameMax, let heartbeat)):

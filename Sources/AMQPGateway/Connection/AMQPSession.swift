@@ -40,7 +40,7 @@ final class AMQPSession: ClientSession {
     var currentMethod: UInt32 = 0
     /// Channels with publishes whose confirms were not asked for yet.
     var confirming: [Channel] = []
-    /// Consumers that had no room for a reason that they share with others.
+    /// Consumers that had no room because of the connection's socket, quota or memory.
     var starved: [Consumer] = []
     /// Memory that counts against `AMQPSettings.maximumHeldBytesPerConnection`.
     var heldBytes = 0 { didSet { gateway.metrics.heldBytes += heldBytes - oldValue } }
@@ -110,9 +110,10 @@ final class AMQPSession: ClientSession {
 
     func wakeStarved() {
         guard !starved.isEmpty else { return }
-        let waiting = starved
+        // The first queue may fill the socket again. So the consumer that has waited longest goes first.
+        let waiting = starved.sorted { $0.servedAt < $1.servedAt }
         starved = []
-        for consumer in waiting { consumer.wake() }
+        for consumer in waiting { consumer.endStarving() }
         link.awaitsDrain = !starved.isEmpty
     }
 

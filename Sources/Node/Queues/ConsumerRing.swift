@@ -30,6 +30,8 @@ struct ConsumerRing {
     private let yieldsToPriority: Bool
     private var active: Member?
     private(set) var hasExclusive = false
+    /// Consumers that wait for `QueueConsumer.onServed`.
+    var woken: [any QueueConsumer] = []
 
     init(hasSingleActive: Bool, yieldsToPriority: Bool = false) {
         self.hasSingleActive = hasSingleActive

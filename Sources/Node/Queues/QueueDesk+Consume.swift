@@ -46,6 +46,13 @@ extension QueueDesk {
         if let queue = queues[id] { markDue(queue) }
     }
 
+    /// Like `wake`, for a consumer whose room is reserved. It must free that room if the queue does not use it.
+    package func wake(_ id: QueueID, for consumer: any QueueConsumer) {
+        guard let queue = queues[id] else { return }
+        queue.consumers.woken.append(consumer)
+        markDue(queue)
+    }
+
     /// Takes one message. The answer is nil if none is ready; otherwise it also tells how many are left.
     package func get(
         _ name: QueueName, _ options: ConsumerOptions, by client: QueueClient,

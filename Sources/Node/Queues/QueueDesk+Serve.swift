@@ -34,10 +34,18 @@ extension QueueDesk {
         if queue.dispatch.ready.isEmpty, queue.backlogs.isEmpty { dropWindows(of: queue) }
         releaseSlot(of: queue)
         updateAlarm(of: queue)
+        if !queue.consumers.woken.isEmpty, !queue.isHungry { endTurns(of: queue) }
         if !queue.operations.isEmpty || !queue.requests.isEmpty {
             schedule(queue, afterMilliseconds: Self.retryMilliseconds)
         }
         deleteIfUnused(queue)
+    }
+
+    private func endTurns(of queue: LiveQueue) {
+        let woken = queue.consumers.woken
+        queue.consumers.woken = []
+        work.charge(Steps.message * woken.count)
+        for consumer in woken { consumer.onServed() }
     }
 
     func patience(for queue: LiveQueue) -> LiveQueue.Patience {

@@ -209,7 +209,7 @@ package final class QueueDesk {
         var asked: [LiveQueue] = []
         for queue in queues.values {
             if !queue.requests.isEmpty || !queue.operations.isEmpty { asked.append(queue) }
-            if queue.consumers.count > 0 { queue.consumers = ConsumerRing(hasSingleActive: false) }
+            queue.consumers = ConsumerRing(hasSingleActive: false)
         }
         for (_, queue) in exclusive.byName { countDrop(.deleted, in: queue, count: Int64(queue.reader.own.count)) }
         (queues, queueOfName, alarmed, exclusive, agenda) = ([:], [:], [:], ExclusiveQueues(), QueueSchedule())

@@ -53,6 +53,8 @@ package protocol QueueConsumer: AnyObject {
     var unacked: Int { get }
     /// Sends a message to the client. It must not call the desk.
     func give(_ handout: Handout)
+    /// Called after `QueueDesk.wake(_:for:)`, when the queue has had a chance to deliver.
+    func onServed()
     /// Called when the subscription has ended because the queue was deleted.
     func queueDeleted()
 }

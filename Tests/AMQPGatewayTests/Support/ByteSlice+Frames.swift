@@ -50,10 +50,14 @@ extension ByteSlice {
     static func ack(_ tag: UInt64, multiple: Bool = false) -> ByteSlice { methods(.ack(tag: tag, multiple: multiple)) }
 
     /// The protocol header and `connection.start-ok`.
-    static func login(_ mechanism: ByteString = "PLAIN", _ response: ByteString = "\0guest\0guest") -> ByteSlice {
+    static func login(
+        _ mechanism: ByteString = "PLAIN", _ response: ByteString = "\0guest\0guest", product: ByteString = ""
+    ) -> ByteSlice {
         let capabilities: FieldTable = ["consumer_cancel_notify": .bool(true), "connection.blocked": .bool(true)]
+        var properties: FieldTable = ["capabilities": .table(capabilities)]
+        if !product.isEmpty { properties["product"] = .text(product) }
         let start = AMQPMethod.connectionStartOk(
-            properties: ["capabilities": .table(capabilities)], mechanism: mechanism, response: response, locale: "")
+            properties: properties, mechanism: mechanism, response: response, locale: "")
         return joined([AMQPFrame.protocolHeader, methods(start, on: 0)])
     }
 
