@@ -96,7 +96,8 @@ final class Channel {
         case .consume(let queue, let tag, let options, let arguments): try consume(queue, tag, options, arguments)
         case .cancel(let tag, let noWait):
             consumers[tag]?.cancel()
-            if !noWait { send(.cancelOk(consumer: tag)) }
+            let confirm = { [self] in if !noWait, state == .open { send(.cancelOk(consumer: tag)) } }
+            if session.cascade.isDone { confirm() } else { whenStored(confirm) }
         // Some clients answer the server's `basic.cancel`, although it asks for no answer.
         case .cancelOk: break
         case .get(let queue, let noAck): try get(queue, acknowledges: !noAck)
@@ -140,13 +141,15 @@ final class Channel {
         }
     }
 
-    /// Makes the connection wait until all that it has passed to the desk is committed.
+    /// Makes the connection wait until all that it has passed to the desk is committed, with the deletions that follow.
     func whenStored(_ done: @escaping () -> Void) {
         session.askForConfirms()
         session.intake.isWaiting = true
         whenAcknowledged { [session] isStored in
-            session.answered()
-            if !isStored { session.fail(.notLeading) } else if session.phase == .open { done() }
+            session.cascade.whenDone {
+                session.answered()
+                if !isStored { session.fail(.notLeading) } else if session.phase == .open { done() }
+            }
         }
     }
 

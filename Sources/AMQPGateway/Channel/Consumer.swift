@@ -112,7 +112,7 @@ final class Consumer: QueueConsumer {
 
     /// Ends the subscription. Its unacked deliveries stay with the channel.
     func cancel() {
-        if let queue = queue.take() { channel.desk.cancel(self, of: queue) }
+        if let queue = queue.take() { channel.desk.cancel(self, of: queue, channel.session.cascade) }
         if takesReplies, let key = channel.replyKey.take() { channel.gateway.replyConsumers[key] = nil }
         if channel.consumers.removeValue(forKey: tag) != nil { channel.session.heldBytes -= Self.cost }
         channel.sharedPrefetch.endTurn(of: self)

@@ -27,6 +27,8 @@ final class AMQPSession: ClientSession {
     var terms = ConnectionTerms()
     /// The connection's place at the desk; nil until the connection is open.
     var seat: Seat?
+    /// Deletions that follow from the end of this connection's consumers, or from its own end.
+    let cascade = Cascade()
     var channels: [UInt16: Channel] = [:]
     /// Channel of the last frame, to save a lookup.
     var recentChannel: Channel?
@@ -146,15 +148,17 @@ final class AMQPSession: ClientSession {
         if !canRead { leave(.closed, reason: closeReason) }
     }
 
-    /// Answers `connection.close` when the connection's acks and publishes are committed.
+    /// Answers `connection.close` when the connection's acks and publishes are committed, and its queues are gone.
     func closeForClient() {
         let desk = seat?.desk
         leave(.closed, reason: "the client did not close its socket after connection.close")
         guard let desk else { return send(.connectionCloseOk) }
         timeLeft = nil
         desk.whenStored { [self] isStored in
-            timeLeft = Self.closingMilliseconds
-            send(isStored ? .connectionCloseOk : .connectionClose(CloseReply(.notLeading, method: 0)))
+            cascade.whenDone { [self] in
+                timeLeft = Self.closingMilliseconds
+                send(isStored ? .connectionCloseOk : .connectionClose(CloseReply(.notLeading, method: 0)))
+            }
         }
     }
 
@@ -177,7 +181,7 @@ final class AMQPSession: ClientSession {
         confirming = []
         starved = []
         gateway.metrics.connections -= 1
-        seat.desk.leave(seat.client)
+        seat.desk.leave(seat.client, cascade)
     }
 }
 

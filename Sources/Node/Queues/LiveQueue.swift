@@ -52,6 +52,8 @@ final class LiveQueue {
     var consumers: ConsumerRing
     var requests = Deque<Request>()
     var operations = Deque<Operation>()
+    /// Clients that wait until the queue is deleted as unused.
+    var cascades: [Cascade] = []
     /// Messages that will become dead letters; see `backlog(for:)`.
     var backlogs: [DeadLetterBacklog] = []
     /// Ready messages that consumers were waiting for when they arrived. They neither expire nor count for a length
@@ -164,10 +166,14 @@ final class LiveQueue {
         return operations.first.map { isOver($0.patience) } ?? false
     }
 
-    /// Ends all requests and operations without a result.
+    var hasWaitingClients: Bool { !requests.isEmpty || !operations.isEmpty || !cascades.isEmpty }
+
+    /// Ends all waits of clients, without a result.
     func refuseClients(_ refusal: QueueRefusal) {
         for request in requests.takeAll() { request.refuse(refusal) }
         for operation in operations.takeAll() { operation.run(refusal) }
+        cascades.end()
+        cascades = []
     }
 
     /// Nil if the message never expires.

@@ -33,11 +33,13 @@ extension QueueDesk {
     }
 
     /// Ends a subscription. The client keeps the messages that it holds.
-    package func cancel(_ consumer: any QueueConsumer, of id: QueueID) {
+    package func cancel(_ consumer: any QueueConsumer, of id: QueueID, _ cascade: Cascade = Cascade()) {
         guard let queue = queues[id], queue.consumers.remove(consumer) else { return }
         queue.usedAt = now
         work.charge(Steps.message)
         markDue(queue)
+        [cascade].begin()
+        queue.cascades.append(cascade)
         deleteIfUnused(queue)
     }
 

@@ -44,7 +44,8 @@ extension QueueDesk {
     }
 
     /// Deletes an exchange with all bindings from and to it. A missing exchange is no error.
-    package func delete(exchange name: QueueName, ifUnused: Bool, _ answer: @escaping QueueAnswer<Void>) {
+    package func delete(exchange name: QueueName, ifUnused: Bool, _ last: @escaping QueueAnswer<Void>) {
+        let (cascades, answer) = cascade(before: last)
         perform(on: [name], answer) { desk throws(QueueRefusal) in
             if name.name.isEmpty { throw .defaultExchange }
             if name.name.hasPrefix("amq.") {
@@ -52,7 +53,7 @@ extension QueueDesk {
             }
             guard desk.replica.broker.routing[name] != nil else { return answer(.success(())) }
             if ifUnused, desk.isBound(name) { throw QueueRefusal(.conflict, "\(name.words("exchange")) in use") }
-            desk.deleteExchange(name, ifUnused: ifUnused, answer)
+            desk.deleteExchange(name, ifUnused: ifUnused, for: cascades, answer)
         }
     }
 
@@ -70,23 +71,27 @@ extension QueueDesk {
         return replica.broker.routing.bindings.hasBindings(from: name) || router.transient.hasBindings(from: name)
     }
 
-    private func deleteExchange(_ name: QueueName, ifUnused: Bool, _ answer: @escaping QueueAnswer<Void>) {
+    private func deleteExchange(
+        _ name: QueueName, ifUnused: Bool, for cascades: [Cascade], _ answer: @escaping QueueAnswer<Void>
+    ) {
+        cascades.begin()
         let sources = replica.broker.routing.bindings.autoDeleteSources(of: .exchange(name.name), near: name)
         propose(.routing(.delete(name, ifUnused: ifUnused)), changing: name) { [self] result in
             if case .success = result {
                 router.remove(exchange: name)
-                agenda.add(unbound: sources)
+                agenda.add(unbound: sources, for: cascades)
             }
+            cascades.end()
             answer(result)
         }
     }
 
     /// Deletes an auto-delete exchange that has no bindings. It must have just lost one.
-    func deleteIfUnbound(_ name: QueueName) {
+    func deleteIfUnbound(_ name: QueueName, for cascades: [Cascade]) {
         guard !changing.contains(name), replica.broker.routing[name]?.isAutoDelete == true else { return }
         if isBound(name) { return }
         ownCommands += 1
-        deleteExchange(name, ifUnused: true) { [self] _ in ownCommands -= 1 }
+        deleteExchange(name, ifUnused: true, for: cascades) { [self] _ in ownCommands -= 1 }
     }
 
     // MARK: Bindings
@@ -116,21 +121,24 @@ extension QueueDesk {
     }
 
     /// Removes a binding. It is no error if the binding, its exchange or its destination is missing.
-    package func unbind(_ request: BindingRequest, by client: QueueClient, _ answer: @escaping QueueAnswer<Void>) {
+    package func unbind(_ request: BindingRequest, by client: QueueClient, _ last: @escaping QueueAnswer<Void>) {
+        let (cascades, answer) = cascade(before: last)
         let source = request.source
         let unbound: QueueAnswer<Void> = { result in
             if case .failure(let refusal) = result, refusal.kind != .notFound { return answer(result) }
             answer(.success(()))
         }
         perform(on: [source, source.sibling(request.destination)], unbound) { desk throws(QueueRefusal) in
-            _ = try desk.existing(exchange: source)
+            let sources = try desk.existing(exchange: source).isAutoDelete ? [source] : []
             let (binding, exclusive) = try desk.binding(for: request, by: client)
             guard desk.replica.broker.routing.bindings.contains(binding, from: source) else {
-                if exclusive != nil, desk.router.unbind(source, binding) { desk.agenda.add(unbound: [source]) }
+                if exclusive != nil, desk.router.unbind(source, binding) {
+                    desk.agenda.add(unbound: sources, for: cascades)
+                }
                 return answer(.success(()))
             }
             desk.propose(.routing(.unbind(source: source, binding))) { result in
-                desk.agenda.add(unbound: [source])
+                if desk.isOpen { desk.agenda.add(unbound: sources, for: cascades) }
                 answer(result)
             }
         }

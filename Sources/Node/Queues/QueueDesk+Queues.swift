@@ -146,8 +146,9 @@ extension QueueDesk {
     /// Deletes a queue with its bindings, and answers with the number of its ready messages; 0 if it is missing.
     package func delete(
         queue name: QueueName, ifUnused: Bool, ifEmpty: Bool, by client: QueueClient,
-        _ answer: @escaping QueueAnswer<Int>
+        _ last: @escaping QueueAnswer<Int>
     ) {
+        let (cascades, answer) = cascade(before: last)
         let deleted: QueueAnswer<Int> = { result in
             answer(result.flatMapError { $0.kind == .notFound ? .success(0) : .failure($0) })
         }
@@ -157,7 +158,7 @@ extension QueueDesk {
                 let (counts, subject) = (queue.counts, name.words("queue"))
                 if ifUnused, counts.consumers > 0 { throw QueueRefusal(.conflict, "\(subject) in use") }
                 if ifEmpty, desk.hasMessages(queue) { throw QueueRefusal(.conflict, "\(subject) not empty") }
-                desk.delete(queue) { answer($0.map { counts.ready }) }
+                desk.delete(queue, for: cascades) { answer($0.map { counts.ready }) }
             }
         }
     }
@@ -169,26 +170,27 @@ extension QueueDesk {
             || tail ?? 0 > queue.dispatch.end
     }
 
-    private func delete(_ queue: LiveQueue, _ answer: @escaping QueueAnswer<Void>) {
+    private func delete(_ queue: LiveQueue, for cascades: [Cascade], _ answer: @escaping QueueAnswer<Void>) {
         guard queue.owner == nil else {
-            end(exclusive: queue)
+            end(exclusive: queue, for: cascades)
             return answer(.success(()))
         }
+        cascades.begin()
         // A later publish would be confirmed, and then vanish with the queue.
         router.deleting.insert(queue.id)
         let sources = replica.broker.routing.bindings.autoDeleteSources(of: .queue(queue.id), near: queue.name)
         propose(.topics(.delete(UInt32(queue.id))), changing: queue.name) { [self] result in
+            if isOpen { agenda.add(unbound: sources, for: cascades) }
+            cascades.end()
             // A Kafka client may have deleted the topic first.
-            guard isOpen else { return answer(result) }
-            agenda.add(unbound: sources)
-            answer(.success(()))
+            answer(isOpen ? .success(()) : result)
         }
     }
 
-    func end(exclusive queue: LiveQueue) {
+    func end(exclusive queue: LiveQueue, for cascades: [Cascade]) {
         guard !queue.isGone else { return }
         work.charge(4 * Steps.queue)
-        agenda.add(unbound: router.transient.autoDeleteSources(of: .queue(queue.id), near: queue.name))
+        agenda.add(unbound: router.transient.autoDeleteSources(of: .queue(queue.id), near: queue.name), for: cascades)
         router.remove(exclusiveQueue: queue.id)
         exclusive.end(queue)
         remove(queue)
@@ -208,15 +210,24 @@ extension QueueDesk {
     }
 
     /// Deletes the exclusive queues of a connection that has ended. If they are many, later turns go on with that.
-    package func leave(_ client: QueueClient) {
+    package func leave(_ client: QueueClient, _ cascade: Cascade = Cascade()) {
         clients.remove(client)
         for (number, queue) in exclusive.queues(of: client).enumerated() {
-            if number < 8 || !work.isSpent { end(exclusive: queue) } else { agenda.abandoned.append(queue) }
+            if number < 8 || !work.isSpent {
+                end(exclusive: queue, for: [cascade])
+            } else {
+                [cascade].begin()
+                agenda.abandoned.append((queue, [cascade]))
+            }
         }
     }
 
     /// Deletes an auto-delete queue that has lost its consumers, or a queue that was unused for `x-expires`.
     func deleteIfUnused(_ queue: LiveQueue) {
+        // Clients wait for the deletion only if it lacks nothing but budget or room in the log.
+        var cascades: [Cascade] = []
+        swap(&cascades, &queue.cascades)
+        defer { cascades.end() }
         guard queue.consumers.count == 0 else { return queue.keptUntil = 0 }
         let isAbandoned = queue.declaration.isAutoDelete && queue.marks.contains(.wasConsumed)
         guard let lifetime = isAbandoned ? 0 : queue.settings.unusedLifetime, !queue.isGone else { return }
@@ -225,8 +236,9 @@ extension QueueDesk {
         guard queue.backlogs.isEmpty, !changing.contains(queue.name) else {
             return schedule(queue, afterMilliseconds: Self.retryMilliseconds)
         }
-        guard !isExpiryHeld(queue), mayWrite(for: queue) else { return }
+        if isExpiryHeld(queue) { return }
+        guard mayWrite(for: queue) else { return swap(&cascades, &queue.cascades) }
         ownCommands += 1
-        delete(queue) { [self] _ in ownCommands -= 1 }
+        delete(queue, for: cascades) { [self] _ in ownCommands -= 1 }
     }
 }

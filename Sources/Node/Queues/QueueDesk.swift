@@ -206,9 +206,10 @@ package final class QueueDesk {
     func close(answers: Bool) {
         (isOpen, recent) = (false, nil)
         var last = commits
+        let unfinished = agenda
         var asked: [LiveQueue] = []
         for queue in queues.values {
-            if !queue.requests.isEmpty || !queue.operations.isEmpty { asked.append(queue) }
+            if queue.hasWaitingClients { asked.append(queue) }
             queue.consumers = ConsumerRing(hasSingleActive: false)
         }
         for (_, queue) in exclusive.byName { countDrop(.deleted, in: queue, count: Int64(queue.reader.own.count)) }
@@ -217,6 +218,7 @@ package final class QueueDesk {
         guard answers else { return asked.forEach { ($0.requests, $0.operations) = ([], []) } }
         for notice in notices.take(now: nil) { replica.onEvent?(.queues(notice)) }
         last.end()
+        unfinished.end()
         for queue in asked.sorted(by: { $0.id < $1.id }) { queue.refuseClients(.notLeading) }
     }
 }

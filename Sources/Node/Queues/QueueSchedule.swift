@@ -19,18 +19,30 @@ struct QueueSchedule {
     /// Topics that this leader has not looked at yet. Some may be queues that it must watch.
     var unexamined: ArraySlice<UInt32> = []
     /// Exclusive queues whose connection has ended.
-    var abandoned = Deque<LiveQueue>()
-    /// Auto-delete exchanges that have lost a binding.
+    var abandoned = Deque<(queue: LiveQueue, cascades: [Cascade])>()
+    /// Auto-delete exchanges that have lost a binding, and who waits for each.
     private(set) var unbound = Deque<QueueName>()
-    private var unboundNames: Set<QueueName> = []
+    private var cascadesOfUnbound: [QueueName: [Cascade]] = [:]
 
-    mutating func add(unbound names: [QueueName]) {
-        for name in names where unboundNames.insert(name).inserted { unbound.append(name) }
+    mutating func add(unbound names: [QueueName], for cascades: [Cascade]) {
+        for name in names {
+            if cascadesOfUnbound[name] == nil { unbound.append(name) }
+            let new = cascades.filter { $0 !== cascadesOfUnbound[name]?.last }
+            new.begin()
+            cascadesOfUnbound[name, default: []] += new
+        }
     }
 
-    mutating func takeUnbound() -> QueueName {
-        unboundNames.remove(unbound[0])
-        return unbound.removeFirst()
+    /// The caller must end the cascades.
+    mutating func takeUnbound() -> (name: QueueName, cascades: [Cascade]) {
+        let name = unbound.removeFirst()
+        return (name, cascadesOfUnbound.removeValue(forKey: name) ?? [])
+    }
+
+    /// Ends all cascades, because leadership has ended.
+    func end() {
+        for (_, cascades) in abandoned { cascades.end() }
+        for name in unbound { cascadesOfUnbound[name]?.end() }
     }
 }
 
@@ -106,7 +118,9 @@ extension QueueDesk {
             markDue(queue)
         }
         for _ in 0..<min(agenda.abandoned.count, QueueSchedule.portion) where !work.isSpent {
-            end(exclusive: agenda.abandoned.removeFirst())
+            let (queue, cascades) = agenda.abandoned.removeFirst()
+            end(exclusive: queue, for: cascades)
+            cascades.end()
         }
         // Each of these lists leaves the larger part of the budget to `due`.
         var steps = replica.settings.stepsPerTurn / 8
@@ -120,7 +134,9 @@ extension QueueDesk {
         if agenda.unexamined.isEmpty { agenda.unexamined = [] }
         steps = replica.settings.stepsPerTurn / 8
         while steps > 0, hasUnboundExchange, hasRoomInLog {
-            deleteIfUnbound(agenda.takeUnbound())
+            let (name, cascades) = agenda.takeUnbound()
+            deleteIfUnbound(name, for: cascades)
+            cascades.end()
             work.charge(Steps.request)
             steps -= Steps.command
         }
