@@ -196,10 +196,24 @@ struct DeadLetterTests {
         let rig = try QueueRig()
         let client = try rig.desk.newClient()
         try rig.declare("mine", ["x-dead-letter-exchange": .text("amq.fanout")], exclusiveTo: client)
+        try rig.declare("dead")
+        try rig.bind("dead", to: "amq.fanout")
         try rig.publish(["a"], to: "mine")
         try rig.desk.settle(try #require(try rig.get("mine")?.receipt), .reject)
         try rig.desk.leave(client)
         rig.cluster.run(milliseconds: 100)
-        #expect(try rig.drain("dlq.mine") == ["a"] && rig.desk.exclusive.memoryBytes == 0)
+        #expect(try rig.drain("dead") == ["a"] && rig.desk.exclusive.memoryBytes == 0)
+    }
+
+    @Test(arguments: [true, false], ["amq.direct", "missing"] as [ByteString])
+    func aQueueThatEndsWithItsClientsLeavesNoDurableOne(isExclusive: Bool, exchange: ByteString) throws {
+        let rig = try QueueRig(count: 1)
+        let arguments: FieldTable = ["x-dead-letter-exchange": .text(exchange), "x-delivery-limit": .int32(0)]
+        try rig.declare("q", arguments, autoDelete: !isExclusive, exclusiveTo: isExclusive ? rig.desk.newClient() : 0)
+        try rig.publish(["rejected", "failed"], to: "q")
+        try rig.publish(["expired"], to: "q", expiration: "1")
+        for verdict in [Verdict.reject, .fail] { try rig.settle([try rig.get("q")], verdict) }
+        rig.cluster.run(milliseconds: 100)
+        #expect(try !rig.exists("dlq.q") && rig.report("q").counters.drops == [.noRoute: 3])
     }
 }

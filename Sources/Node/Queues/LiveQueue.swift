@@ -141,6 +141,14 @@ final class LiveQueue {
         return backlogs[backlogs.count - 1]
     }
 
+    /// Whether a dead letter without another place goes to `dlq.<queue>`. That queue is durable, so it would outlive a
+    /// queue that ends with its clients. Such a queue in the log still keeps what no client has agreed to lose.
+    func hasDeadLetterQueue(for reason: DeathReason) -> Bool {
+        guard owner == nil else { return false }
+        guard declaration.isAutoDelete || settings.unusedLifetime != nil else { return true }
+        return reason == .undeliverable || settings.isAtLeastOnce || reason == .deliveryLimit && settings.isQuorum
+    }
+
     /// Whether the queue can have work without any client: messages may expire, be dropped or need a rank, or the
     /// queue may be deleted.
     var needsWatching: Bool {

@@ -102,6 +102,7 @@ extension QueueDesk {
             default: break
             }
         }
+        if !queue.hasDeadLetterQueue(for: reason) { return .drop(problem == .targetFull ? .targetFull : .noRoute) }
         letter.explain(problem)
         guard let fallback = deadLetterQueue(for: queue), hasRoom(in: fallback, for: letter.message) else {
             return .wait(replica.isIntakeStopped ? .lowDisk : .noDeadLetterQueue)

@@ -6,7 +6,7 @@ package enum DropReason: String, CaseIterable, Sendable {
     /// The queue has no dead-letter exchange, and the message was rejected, has expired, or exceeded a length limit.
     case rejected, expired
     case maximumLength = "maxlen"
-    /// The message has expired or exceeded a length limit, and its dead letter has no place.
+    /// A dead letter has no place. The message has exceeded a limit, or its queue ends with its clients.
     case noRoute = "no_route"
     case targetFull = "target_full"
     case cycle
