@@ -89,7 +89,7 @@ extension Channel {
             throw AMQPError(.accessRefused, "queue name '\(name)' contains reserved prefix 'amq.*'")
         }
         try require(.create, .queue, name)
-        try requireDeadLetterRights(name, arguments)
+        try requireDeadLetterRights(name, arguments.withTexts)
         let declaration = QueueDeclaration(
             name: named(name), isDurable: options.contains(.durable), isAutoDelete: options.contains(.autoDelete),
             arguments: arguments, owner: owner)
@@ -145,6 +145,33 @@ extension Channel {
             try require(.write, .queue, key)
         } else {
             try require(.write, .exchange, exchange)
+        }
+    }
+}
+
+extension AMQPMethod {
+    /// The method without CR and LF in its names. RabbitMQ removes them from these methods, and from no others.
+    var withoutLineEnds: AMQPMethod {
+        func clean(_ name: ByteString) -> ByteString { ByteString(name.bytes.filter { $0 != 10 && $0 != 13 }) }
+        return switch self {
+        case .exchangeDeclare(let name, let type, let options, let arguments):
+            .exchangeDeclare(name: clean(name), type: type, options: options, arguments: arguments)
+        case .exchangeDelete(let name, let ifUnused, let noWait):
+            .exchangeDelete(name: clean(name), ifUnused: ifUnused, noWait: noWait)
+        case .exchangeBind(let target, let source, let key, let noWait, let table):
+            .exchangeBind(destination: clean(target), source: clean(source), key: key, noWait: noWait, arguments: table)
+        case .exchangeUnbind(let target, let source, let key, let noWait, let table):
+            .exchangeUnbind(
+                destination: clean(target), source: clean(source), key: key, noWait: noWait, arguments: table)
+        case .queueDeclare(let name, let options, let arguments):
+            .queueDeclare(name: clean(name), options: options, arguments: arguments)
+        case .queueDelete(let name, let ifUnused, let ifEmpty, let noWait):
+            .queueDelete(name: clean(name), ifUnused: ifUnused, ifEmpty: ifEmpty, noWait: noWait)
+        case .queueBind(let queue, let exchange, let key, let noWait, let arguments):
+            .queueBind(queue: clean(queue), exchange: clean(exchange), key: key, noWait: noWait, arguments: arguments)
+        case .queueUnbind(let queue, let exchange, let key, let arguments):
+            .queueUnbind(queue: clean(queue), exchange: clean(exchange), key: key, arguments: arguments)
+        default: self
         }
     }
 }

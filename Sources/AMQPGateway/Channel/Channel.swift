@@ -77,6 +77,7 @@ final class Channel {
         case .reject(let tag, let requeue): try settle(tag, multiple: false, requeue ? .fail : .reject)
         case .txCommit: try commit(frame)
         default:
+            let method = method.withoutLineEnds
             if gateway.settings.isSpool, try handleInSpool(method, frame) { return }
             try handleRare(method)
         }

@@ -46,13 +46,13 @@ struct HeadersRule {
 
 /// The headers of one message, prepared for all headers exchanges on its way.
 struct MessageHeaders {
-    /// The first value of each name.
+    /// The last value of each name, as in RabbitMQ.
     private(set) var valueOfName: [ByteString: FieldValue] = [:]
     /// Hashes of all conditions that the message meets, sorted.
     private(set) var hashes = [HeadersRule.always]
 
     init(_ table: FieldTable?) {
-        for field in table?.fields ?? [] where valueOfName[field.name] == nil {
+        for field in (table?.fields ?? []).reversed() where valueOfName[field.name] == nil {
             valueOfName[field.name] = field.value
             hashes.append(HeadersRule.hash(field.name, .void))
             hashes.append(HeadersRule.hash(field.name, field.value))

@@ -84,7 +84,7 @@ package struct QueueSettings: Equatable, Sendable {
         case "x-dead-letter-exchange": deadLetterExchange = try field.shortText()
         case "x-dead-letter-routing-key": deadLetterKey = try field.shortText()
         case "x-queue-type":
-            isQuorum = try field.word(of: ["quorum", "classic"]) == "quorum"
+            isQuorum = try field.word(of: ["quorum", "classic", "undefined"]) == "quorum"
             // The priorities are those of RabbitMQ 4.3. Version 4.2 only tells those above 4 from the others.
             if isQuorum { (deliveryLimit, maximumPriority, defaultPriority) = (Self.defaultDeliveryLimit, 31, 4) }
         case "x-overflow":
@@ -122,8 +122,19 @@ extension FieldTable.Field {
 }
 
 extension FieldValue {
-    /// Whether two values mean the same. Clients send the same number with different integer types.
-    package func isEquivalent(to other: FieldValue) -> Bool {
-        self == other || integer != nil && integer == other.integer
+    /// Whether two values mean the same. As in RabbitMQ, the type of a number does not count, and a text equals a
+    /// byte array with the same bytes. But no integer equals a floating-point number.
+    package func isEquivalent(to other: FieldValue) -> Bool { normalized == other.normalized }
+
+    private var normalized: FieldValue {
+        switch self {
+        case .bytes(let bytes): return .text(bytes)
+        case .float(let bits):
+            // Widens a zero or a normal number (IEEE 754). The exponent's bias grows from 127 to 1023.
+            let (sign, rest) = (UInt64(bits >> 31) << 63, UInt64(bits & 0x7fff_ffff))
+            guard rest == 0 || (1...254).contains(rest >> 23) else { return self }
+            return .double(bits: rest == 0 ? sign : sign | (rest + (1023 - 127) << 23) << 29)
+        default: return integer.map { .int64($0) } ?? self
+        }
     }
 }

@@ -17,6 +17,7 @@ extension QueueDesk {
             if name.name.isEmpty { throw .defaultExchange }
             var new = new
             new.arguments = try desk.checked(new.arguments, of: "exchange", name)
+            if desk.replica.broker.routing[name] != nil { new.arguments = new.arguments.withTexts }
             if let fault = new.fault { throw QueueRefusal(fault, of: "exchange", name) }
             guard let old = desk.replica.broker.routing[name] else {
                 if name.name.hasPrefix("amq.") {

@@ -17,7 +17,9 @@ extension QueueDesk {
         let name = declaration.name
         perform(on: [name], answer) { desk throws(QueueRefusal) in
             var declaration = declaration
-            let arguments = try desk.checked(declaration.arguments, of: "queue", name)
+            var arguments = try desk.checked(declaration.arguments, of: "queue", name)
+            // RabbitMQ checks the types only when it makes a queue.
+            if desk.queue(named: name) != nil { arguments = arguments.withTexts }
             if let fault = QueueSettings(arguments).fault { throw QueueRefusal(fault, of: "queue", name) }
             declaration.arguments = arguments
             if desk.queue(named: name) != nil {
@@ -64,7 +66,7 @@ extension QueueDesk {
     ) throws(QueueRefusal) {
         if isExclusive != (queue.owner != nil) { throw locked(queue) }
         let check = Equivalence(kind: "queue", name: queue.name)
-        try check.require("durable", new.isDurable, queue.declaration.isDurable)
+        if !isExclusive { try check.require("durable", new.isDurable, queue.declaration.isDurable) }
         try check.require("auto_delete", new.isAutoDelete, queue.declaration.isAutoDelete)
         try check.require(QueueSettings.compared, new.arguments, queue.declaration.arguments)
     }

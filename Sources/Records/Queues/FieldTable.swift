@@ -42,6 +42,15 @@ package struct FieldTable: Equatable, Sendable, ExpressibleByDictionaryLiteral {
         }
     }
 
+    /// The table with a text in place of each byte array.
+    package var withTexts: FieldTable {
+        var table = self
+        for place in fields.indices {
+            if case .bytes(let bytes) = fields[place].value { table.fields[place].value = .text(bytes) }
+        }
+        return table
+    }
+
     /// Reads the size in bytes (u32), then the fields.
     package init(from reader: inout ByteReader) throws(DecodeError) {
         let outerLimit = reader.remainingElements

@@ -15,9 +15,9 @@ from commands import holdfast
 from keys import admin_token
 from wire import Connection, commit, create_topic
 
-# Each name, with the text that the command line shows for it.
+# Each name, with the text that the command line shows for it. A declaration removes CR and LF.
 NAMES = {b"odd\xff": r"odd\xFF", b"odd\xfe": r"odd\xFE", b"odd\\xFF": r"odd\x5CxFF", b"-odd": "-odd", b"..": "..",
-         b"odd\0\r\n\x1b[2J": r"odd\x00\x0D\x0A\x1B[2J", b'odd "a" &%+#\\': 'odd "a" &%+#\\',
+         b"odd\0\t\f\x1b[2J": r"odd\x00\x09\x0C\x1B[2J", b'odd "a" &%+#\\': 'odd "a" &%+#\\',
          "odd\u00e9".encode(): "odd\u00e9", "odde\u0301".encode(): "odde\u0301"}
 
 
