@@ -12,7 +12,7 @@ extension QueueDesk {
         perform(on: [name], answer) { desk throws(QueueRefusal) in
             let queue = try desk.existing(queue: name, for: client)
             if queue.consumers.hasExclusive || options.isExclusive && queue.consumers.count > 0 {
-                throw Self.inExclusiveUse(name)
+                throw QueueRefusal(.forbidden, "\(name.words("queue")) in exclusive use")
             }
             guard queue.consumers.count < Self.maximumConsumers else {
                 throw QueueRefusal(.conflict, "\(name.words("queue")) has \(Self.maximumConsumers) consumers already")
@@ -26,10 +26,6 @@ extension QueueDesk {
             desk.markDue(queue)
             answer(.success(queue.id))
         }
-    }
-
-    private static func inExclusiveUse(_ name: QueueName) -> QueueRefusal {
-        QueueRefusal(.forbidden, "\(name.words("queue")) in exclusive use")
     }
 
     /// Ends a subscription. The client keeps the messages that it holds.
@@ -62,7 +58,6 @@ extension QueueDesk {
     ) {
         perform(on: [name], answer) { desk throws(QueueRefusal) in
             let queue = try desk.existing(queue: name, for: client)
-            if queue.consumers.hasExclusive { throw Self.inExclusiveUse(name) }
             desk.request(.get(options, desk.patience(for: queue), answer), of: queue)
         }
     }
