@@ -23,16 +23,19 @@ package enum Outbox {
     /// So the outcome is as durable as the progress, while a `basic.return` may be lost with its connection.
     package static let outcomeHeader: ByteString = "x-holdfast-unrouted"
 
-    /// Stores the outcome of a transaction in its last publish, if that is a progress message.
+    static func mayBeProgress(_ message: QueueMessage) -> Bool {
+        message.exchange.isEmpty && message.routingKey.hasPrefix("holdfast.spool.")
+    }
+
+    /// Stores the outcome of a transaction in its last publish. Returns false if that is no progress message.
     static func fillOutcome(
         _ isUnrouted: [Bool], in message: inout QueueMessage, _ properties: inout MessageProperties
-    ) {
-        guard properties.headers?[outcomeHeader] == .void, message.exchange.isEmpty,
-            message.routingKey.hasPrefix("holdfast.spool.")
-        else { return }
+    ) -> Bool {
+        guard properties.headers?[outcomeHeader] == .void else { return false }
         let digits = isUnrouted.map { $0 ? UInt8(ascii: "1") : UInt8(ascii: "0") }
         properties.headers?[outcomeHeader] = .text(ByteString(digits))
         message.properties = properties.encode()
+        return true
     }
 
     /// Reads what `fillOutcome` has stored; empty if an older build has stored nothing.

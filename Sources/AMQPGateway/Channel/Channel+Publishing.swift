@@ -100,7 +100,7 @@ extension Channel {
         gateway.metrics.published += 1
         gateway.metrics.publishedBytes += UInt64(body.count)
         _ = session.link.chargeProduce(body.count + bytes.count, isAnswered: false)
-        if transaction != nil { return try keep(message, isMandatory: head.isMandatory) }
+        if transaction != nil { return try keep(message, properties, isMandatory: head.isMandatory) }
         var isTaken = true
         if let publication = try route(message, properties, isMandatory: head.isMandatory) {
             isTaken = desk.publish(publication)

@@ -9,14 +9,15 @@ struct Transaction {
     /// Memory that a kept message is taken to use besides its properties and body, in bytes.
     fileprivate static var messageCost: Int { 768 }
 
-    fileprivate var publishes: [(message: QueueMessage, isMandatory: Bool)] = []
+    /// The publication is nil if no queue gets the message.
+    fileprivate var publishes: [(message: QueueMessage, isMandatory: Bool, publication: Publication?)] = []
     fileprivate var verdicts: [(delivery: UnackedDelivery, verdict: Verdict)] = []
     /// Number of methods. An ack with `multiple` counts once.
     fileprivate var operations = 0
     /// Size of the messages, in bytes.
     fileprivate var bytes = 0
-
-    fileprivate var heldBytes: Int { bytes + publishes.count * Self.messageCost }
+    /// Memory of the messages and their routes, in bytes.
+    fileprivate var heldBytes = 0
 
     mutating func add(_ delivery: UnackedDelivery, _ verdict: Verdict) { verdicts.append((delivery, verdict)) }
 }
@@ -31,54 +32,48 @@ extension Channel {
         transaction?.operations += 1
     }
 
-    /// Keeps a copy of `message` until the commit. A slice would keep its whole receive buffer in memory.
-    func keep(_ message: QueueMessage, isMandatory: Bool) throws(AMQPError) {
+    /// Routes `message`, and keeps a copy until the commit. A slice would keep its whole receive buffer in memory.
+    func keep(_ message: QueueMessage, _ properties: MessageProperties, isMandatory: Bool) throws(AMQPError) {
         let bytes = message.properties.count + message.body.count
         try countOperation(bytes: bytes)
-        try session.hold(bytes + Transaction.messageCost)
         var copy = message
         copy.properties = message.properties.detached()
         if message.body.count < message.body.storage.capacity { copy.body = message.body.detached() }
+        let publication = try route(copy, properties, isMandatory: isMandatory)
+        let routeBytes = publication.map { $0.size - message.body.count + 8 * $0.queues.count } ?? 0
+        try session.hold(bytes + routeBytes + Transaction.messageCost)
+        transaction?.heldBytes += bytes + routeBytes + Transaction.messageCost
         transaction?.bytes += bytes
-        transaction?.publishes.append((copy, isMandatory))
+        transaction?.publishes.append((copy, isMandatory, publication))
     }
 
     /// Passes the whole transaction to the desk, or nothing of it.
     func commit(_ frame: AMQPFrame) throws(AMQPError) {
         guard let open = transaction else { throw .notTransactional }
         guard open.publishes.isEmpty || session.mayStore(frame) else { return }
-        var publications: [Publication] = []
-        var unrouted: [(message: QueueMessage, isMandatory: Bool)] = []
-        // Twice the limit leaves room for the records' own bytes. The desk checks the exact size of the entry.
-        var room = 2 * gateway.settings.maximumTransactionBytes
-        var isUnrouted = [Bool](repeating: false, count: open.publishes.count)
-        let budget = desk.requestSteps + desk.maximumTransactionSteps
-        for (position, var publish) in open.publishes.enumerated() {
-            guard desk.requestSteps <= budget else {
-                throw AMQPError(.preconditionFailed, "the messages of this transaction are too costly to route")
-            }
-            var properties = try Self.decode(publish.message.properties)
-            if position == isUnrouted.count - 1 {
-                Outbox.fillOutcome(isUnrouted.dropLast(), in: &publish.message, &properties)
-            }
-            guard let publication = try route(publish.message, properties, isMandatory: publish.isMandatory) else {
-                unrouted.append(publish)
-                isUnrouted[position] = true
-                continue
-            }
-            publications.append(publication)
-            room -= publication.byteCount
-            if room < 0 { throw AMQPError(.preconditionFailed, "the copies of a transaction's messages are too large") }
-        }
+        var publications: [Publication?]
         do {
-            try desk.commit(publications, open.verdicts.map { ($0.delivery.receipt, $0.verdict) })
+            publications = try desk.withoutDeletedQueues(open.publishes.map(\.publication))
         } catch {
             throw AMQPError(error)
         }
+        if var last = open.publishes.last, Outbox.mayBeProgress(last.message) {
+            var properties = try Self.decode(last.message.properties)
+            if Outbox.fillOutcome(publications.dropLast().map { $0 == nil }, in: &last.message, &properties) {
+                publications.removeLast()
+                publications.append(try route(last.message, properties, isMandatory: last.isMandatory))
+            }
+        }
+        do {
+            try desk.commit(publications.compactMap { $0 }, open.verdicts.map { ($0.delivery.receipt, $0.verdict) })
+        } catch {
+            throw AMQPError(error)
+        }
+        let unrouted = zip(open.publishes, publications).filter { $1 == nil }.map(\.0)
         for (delivery, _) in restartTransaction() { release(delivery) }
         session.wakeStarved()
         whenStored { [self] in
-            for (message, isMandatory) in unrouted { replyOrReturn(message, isMandatory: isMandatory) }
+            for (message, isMandatory, _) in unrouted { replyOrReturn(message, isMandatory: isMandatory) }
             send(.txCommitOk)
         }
     }

@@ -149,9 +149,20 @@ extension QueueDesk {
         return hasRoom(in: queue, for: 1 + Int(max(proposed - queue.arriving.count, 0)), bytes: 1, memory: 0)
     }
 
-    /// Steps that the requests of clients have taken in this turn, and the maximum for routing one transaction.
-    package var requestSteps: Int { work.steps(of: .requests) }
-    package var maximumTransactionSteps: Int { 4 * replica.settings.maximumRoutingSteps }
+    private func requireFitting(copies: Int) throws(QueueRefusal) {
+        let limit = 5 * replica.settings.maximumQueuesPerMessage
+        if copies > limit { throw QueueRefusal(.conflict, "a transaction may add at most \(limit) messages to queues") }
+    }
+
+    /// Brings the routes of a transaction up to date for its commit. A message that has no queue left becomes nil.
+    package func withoutDeletedQueues(_ publications: [Publication?]) throws(QueueRefusal) -> [Publication?] {
+        try requireFitting(copies: publications.reduce(0) { $0 + ($1?.queues.count ?? 0) })
+        return publications.map { given in
+            var publication = given
+            publication?.queues.removeAll { queue($0) == nil || router.deleting.contains($0) }
+            return publication?.queues.isEmpty == true ? nil : publication
+        }
+    }
 
     /// Carries out a transaction in one log entry, or throws and changes nothing. Rejected messages become dead letters
     /// in a later entry, because they must be read first.
@@ -159,10 +170,8 @@ extension QueueDesk {
         guard isOpen else { throw .notLeading }
         let bytes = publications.reduce(verdicts.count * OpenDelivery.settleBytes) { $0 + $1.byteCount }
         try requireFitting(bytes, "the messages of this transaction")
+        try requireFitting(copies: publications.reduce(0) { $0 + $1.queues.count })
         let limit = replica.settings.maximumQueuesPerMessage
-        guard publications.reduce(0, { $0 + $1.queues.count }) <= 5 * limit else {
-            throw QueueRefusal(.conflict, "a transaction may add at most \(5 * limit) messages to queues")
-        }
         var added: [QueueID: (count: Int, bytes: Int)] = [:]
         var memory = 0
         for publication in publications {

@@ -109,7 +109,7 @@ package struct BindingRequest: Equatable, Sendable {
     }
 }
 
-/// A message and the queues that get a copy of it. It is valid until the caller returns to the event loop.
+/// A message and the queues that get a copy of it. In a later turn, it needs `QueueDesk.withoutDeletedQueues`.
 package struct Publication: Sendable {
     /// Approximate size in bytes of a record's own fields, with its share of the batch header and the table row.
     private static let overhead = 192
