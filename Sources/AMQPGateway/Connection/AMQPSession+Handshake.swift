@@ -13,6 +13,8 @@ struct ConnectionTerms {
     /// Whether the client understands `basic.cancel` and `connection.blocked` from the server.
     var takesCancel = false
     var takesBlocked = false
+    /// Whether the client expects `connection.close` if its login is refused. Others expect only a closed socket.
+    var takesRefusal = false
     /// Whether `basic.qos` without `global` also applies to running consumers. py-amqp expects that of every broker
     /// that is not called RabbitMQ, and Celery raises its prefetch in this way.
     var changesRunningPrefetch = false
@@ -62,6 +64,7 @@ extension AMQPSession {
             let capabilities = properties["capabilities"]?.table
             terms.takesCancel = capabilities?["consumer_cancel_notify"] == .bool(true)
             terms.takesBlocked = capabilities?["connection.blocked"] == .bool(true)
+            terms.takesRefusal = capabilities?["authentication_failure_close"] == .bool(true)
             terms.changesRunningPrefetch = properties["product"]?.text == "py-amqp"
             link.summary.setName((properties["connection_name"] ?? properties["product"])?.text?.bytes)
             try logIn(mechanism, response)

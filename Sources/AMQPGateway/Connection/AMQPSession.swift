@@ -141,6 +141,10 @@ final class AMQPSession: ClientSession {
                 gateway.metrics.connectionErrors += 1
                 gateway.onWarning?(link.client.host, error.description)
             }
+            if phase == .awaitsStartOk, error.code == .accessRefused, !terms.takesRefusal {
+                leave(.closed, reason: error.description)
+                return closeLink()
+            }
             let method = isClientsFault ? currentMethod : 0
             if phase != .awaitsHeader { send(.connectionClose(CloseReply(error, method: method))) }
             leave(.closing, reason: error.description)

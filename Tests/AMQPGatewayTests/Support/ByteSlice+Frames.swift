@@ -53,7 +53,10 @@ extension ByteSlice {
     static func login(
         _ mechanism: ByteString = "PLAIN", _ response: ByteString = "\0guest\0guest", product: ByteString = ""
     ) -> ByteSlice {
-        let capabilities: FieldTable = ["consumer_cancel_notify": .bool(true), "connection.blocked": .bool(true)]
+        let capabilities: FieldTable = [
+            "consumer_cancel_notify": .bool(true), "connection.blocked": .bool(true),
+            "authentication_failure_close": .bool(true),
+        ]
         var properties: FieldTable = ["capabilities": .table(capabilities)]
         if !product.isEmpty { properties["product"] = .text(product) }
         let start = AMQPMethod.connectionStartOk(
