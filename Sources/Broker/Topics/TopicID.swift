@@ -13,6 +13,14 @@ package struct TopicID: Hashable, Sendable {
     package static let zero = TopicID(high: 0, low: 0)
     /// Reserved, because Kafka uses this id for its own metadata topic.
     package static let metadata = TopicID(high: 0, low: 1)
+
+    /// Last 32 bits in the id of a topic that no client has asked to create. The id says so, so no format changes.
+    private static let automaticMark: UInt64 = 0x6175_746f
+
+    /// Whether the topic was created because a client has asked for its metadata.
+    package var isAutomatic: Bool { low & 0xffff_ffff == Self.automaticMark }
+    /// This random id, marked as `isAutomatic`.
+    package var automatic: TopicID { TopicID(high: high, low: low << 32 | Self.automaticMark) }
 }
 
 extension TopicID: Coded {

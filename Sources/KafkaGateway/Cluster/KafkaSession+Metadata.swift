@@ -64,7 +64,8 @@ extension KafkaSession {
     ) {
         let partitions = UInt32(clamping: max(gateway.settings.defaultPartitions, 1))
         let commands = names.map {
-            Command.topics(.create(name: $0, id: gateway.newTopicID(), partitionCount: partitions, configs: []))
+            Command.topics(
+                .create(name: $0, id: gateway.newTopicID().automatic, partitionCount: partitions, configs: []))
         }
         propose(commands, for: call) { outcomes in
             var refused = refused

@@ -182,7 +182,7 @@ extension QueueDesk {
             if changing.contains(name) { return nil }
             if let found = self.queue(named: name) {
                 if found.owner == nil { return found }
-            } else if replica.broker.topicNumber(named: name.topicName) == nil {
+            } else if !isTakenByTopic(name) {
                 guard !replica.isIntakeStopped, hasRoom(for: declaration) else { return nil }
                 ownCommands += 1
                 create(declaration) { [self] result in

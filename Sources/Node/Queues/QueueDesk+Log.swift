@@ -3,6 +3,9 @@ import Broker
 /// Writes to the log. All that clients do in one turn of the event loop becomes one `deliver` entry, unless it is
 /// large.
 extension QueueDesk: ProposalWaiter {
+    /// Ticket of a proposal that is not in `commits`.
+    static let unwatchedTicket: UInt64 = 1
+
     /// Size of the messages that are accepted and not in the log yet, in bytes.
     var openBytes: Int { open.byteCount + commits.unproposedBytes }
 
@@ -78,7 +81,7 @@ extension QueueDesk: ProposalWaiter {
     }
 
     package func proposalEnded(ticket: UInt64, _ outcome: ProposalOutcome) {
-        guard isOpen, case .applied(let result) = outcome,
+        guard isOpen, ticket != Self.unwatchedTicket, case .applied(let result) = outcome,
             case .delivery(let delivery, _, _) = commits.onApplied(result)
         else { return }
         for part in delivery.parts {

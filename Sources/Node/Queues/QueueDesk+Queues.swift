@@ -28,7 +28,7 @@ extension QueueDesk {
                 if !declaration.owner.isEmpty { queue.user = declaration.owner }
                 return try desk.count(queue, answer)
             }
-            if desk.replica.broker.topicNumber(named: name.topicName) != nil {
+            if desk.isTakenByTopic(name) {
                 throw QueueRefusal(.conflict, "a Kafka topic has the name of \(name.words("queue")); delete it first")
             }
             let empty = QueueCounts(ready: 0, consumers: 0)
@@ -37,7 +37,13 @@ extension QueueDesk {
                 return answer(.success(empty))
             }
             guard desk.hasRoom(for: declaration) else { throw QueueRefusal(usedUp: "queues", by: declaration.owner) }
-            desk.create(declaration) { answer($0.map { empty }) }
+            desk.create(declaration) { [declaration] result in
+                // The creation of a topic was in the log already. The queue may still take its place.
+                guard case .failure(QueueRefusal(.topicExists(name: name.topicName))) = result else {
+                    return answer(result.map { empty })
+                }
+                desk.declare(declaration, isExclusive: false, by: client, answer)
+            }
         }
     }
 
@@ -75,7 +81,26 @@ extension QueueDesk {
         QueueRefusal(.locked, "cannot obtain exclusive access to locked \(queue.name.words("queue"))")
     }
 
+    /// Whether a topic keeps a new queue from its name. A topic that a mere reader may have caused does not: it was
+    /// created automatically, and has never had a record.
+    func isTakenByTopic(_ name: QueueName) -> Bool {
+        guard let number = replica.broker.topicNumber(named: name.topicName),
+            let topic = replica.broker.topic(number: number)
+        else { return false }
+        guard topic.id.isAutomatic else { return true }
+        work.charge(topic.partitions.count)
+        return topic.partitions.indices.contains {
+            replica.admission?.endOffset(of: PartitionKey(topic: number, partition: UInt32($0)), replica.broker) != 0
+        }
+    }
+
+    /// Makes a queue in the log. The caller has just checked `isTakenByTopic`.
     func create(_ declaration: QueueDeclaration, _ answer: @escaping QueueAnswer<Void>) {
+        // The deletion of the empty topic goes into the log at once, so that no record can come before it.
+        if let number = replica.broker.topicNumber(named: declaration.name.topicName) {
+            guard case .accepted = replica.propose(.topics(.delete(number)), waiter: self, ticket: Self.unwatchedTicket)
+            else { return answer(.failure(.notLeading)) }
+        }
         let id = TopicID(high: entropy.next() | 1, low: entropy.next())
         propose(.queues(.declare(declaration, id: id)), changing: declaration.name) { [self] result in
             // The desk watches only the queues that it has looked up.
