@@ -10,6 +10,7 @@ struct QueueHistoryTests {
         QueueRules(name: "work", deadLetters: .routed, deliveryLimit: 1, lifetimeMilliseconds: 60_000),
         QueueRules(name: "short", maximumLength: 1, refusesPublishes: true),
         QueueRules(name: "own", keepsAll: false, isExclusive: true),
+        QueueRules(name: "ranked", hasPriorities: true),
     ])
 
     private func publish(in transaction: Int? = nil) -> Copy {
@@ -110,6 +111,15 @@ struct QueueHistoryTests {
         #expect(history.delivered(first, to: taker, isFlagged: false) == nil)
         history.settled(first, .requeue, on: taker.channel)
         expect(history.delivered(second, to: taker, isFlagged: false), "Q6")
+    }
+
+    @Test func aHigherPriorityGoesFirst() {
+        let copies = (0..<3).map { _ in Copy(message: history.publish(on: 0, to: [3]), queue: 3) }
+        #expect(history.answered(copies[1].message, isConfirmed: true) == nil)
+        let taker = consumer(isAlone: true)
+        #expect(history.answered(copies[2].message, isConfirmed: true) == nil)
+        expect(history.delivered(copies[0], to: taker, isFlagged: false), "Q6")
+        for copy in [copies[1], copies[0]] { #expect(history.delivered(copy, to: taker, isFlagged: false) == nil) }
     }
 
     @Test func aTransactionShowsWholeOrNotAtAll() {

@@ -78,6 +78,8 @@ final class QueueHistory {
     private var latest: [Path: Int] = [:]
     /// Last copy that each channel has returned, until its next delivery.
     private var returned: [Int: Copy] = [:]
+    /// Confirmed copies in queues with priorities that no client has seen, and the value of `moment` at the confirm.
+    private var unseen: [(copy: Copy, since: Int)] = []
     private var channels = 0
     /// Logical clock. It tells which of two events came first.
     private var moment = 0
@@ -139,6 +141,9 @@ final class QueueHistory {
             return "Q1: message \(message) was refused, but none of its queues can be full"
         }
         if isConfirmed { confirmedCount += 1 }
+        for queue in routes where isConfirmed && queues[queue].hasPriorities {
+            unseen.append((Copy(message: message, queue: queue), nextMoment()))
+        }
         return ended(messages[message].unit, commits: isConfirmed)
     }
 
@@ -267,13 +272,21 @@ final class QueueHistory {
     }
 
     private func checkOrder(_ copy: Copy, _ subscription: Subscription, isFlagged: Bool) -> String? {
-        if let first = returned.removeValue(forKey: subscription.channel), subscription.isAlone, first != copy {
+        let rank = { (other: Copy) in self.queues[other.queue].hasPriorities ? Self.priority(of: other.message) : 0 }
+        if subscription.isAlone {
+            unseen.removeAll { self[$0.copy].seenAt != nil }
+            for (other, since) in unseen where other.queue == copy.queue && since < subscription.since {
+                if rank(other) > rank(copy) { return "Q6: \(name(copy)) came before the more urgent \(other.message)" }
+            }
+        }
+        if let first = returned.removeValue(forKey: subscription.channel), subscription.isAlone, first != copy,
+            rank(copy) <= rank(first)
+        {
             return "Q6: \(name(first)) was returned, but message \(copy.message) has taken its place"
         }
         guard !copy.isDead, !isFlagged || subscription.isAlone else { return nil }
         let path = Path(
-            publisher: messages[copy.message].channel, queue: copy.queue,
-            priority: queues[copy.queue].hasPriorities ? Self.priority(of: copy.message) : 0,
+            publisher: messages[copy.message].channel, queue: copy.queue, priority: rank(copy),
             consumer: subscription.channel)
         guard let before = latest.updateValue(copy.message, forKey: path), before > copy.message else { return nil }
         return "Q6: \(name(copy)) came after message \(before), which was published later"

@@ -117,6 +117,7 @@ struct QueuePlan: Sendable {
         hasHostileClients = random.chance(perMille: 350)
         stepsPerTurn = random.pick([100, 1_000, 5_000, 100_000])
         routingSteps = random.pick([1_000, 250_000])
+        queues[Queue.line.rawValue].hasPriorities = random.chance(perMille: 500)
     }
 
     private static func competed(_ name: String, _ random: inout SimulationRandom) -> QueueRules {
