@@ -186,6 +186,31 @@ struct QueueTests {
         #expect(dispatch.next == 6 && dispatch.raise(now: 0) == 22 && dispatch.raise(now: 0) == nil)
     }
 
+    @Test func theOldestMessageGoesFirstWhileTheGapsTakeTooMuchMemory() {
+        var (dispatch, random) = (Dispatch(), SplitMix64(seed: 2))
+        let messages = (Int64(0)..<2_000).map {
+            Dispatch.Summary(offset: $0, size: 0, priority: UInt8(random.below(2)))
+        }
+        dispatch.usePriorities(saved: nil)
+        dispatch.maximumSpans = 8
+        dispatch.extend(to: 2_000)
+        while let offset = dispatch.nextToRank { dispatch.rank(messages[Int(offset)]) }
+        while let offset = dispatch.next {
+            if dispatch.confirmNext(messages[Int(offset)]) { dispatch.take(messages[Int(offset)]) }
+            #expect(dispatch.ready.spanCount <= 10)
+        }
+    }
+
+    @Test func anIndexOfPrioritiesNeedsItsLevel() throws {
+        var step = Delivery.Step(queue: 0)
+        step.priorities = PriorityIndex()
+        step.priorities?.extend(to: 9)
+        step.priorities?.read(.init(offset: 0, size: 0, priority: 3))
+        let delivery = Delivery(steps: [step])
+        #expect(Command.queues(.deliver(delivery)).refusal(at: .queues) != nil)
+        #expect(try Delivery(payload: delivery.encode()) == delivery)
+    }
+
     @Test func higherPrioritiesGoFirstAndReturnedMessagesKeepTheirPlace() {
         let messages = [0, 2, 1, 2, 0].enumerated().map {
             Dispatch.Summary(offset: Int64($0.offset), size: 10, priority: UInt8($0.element))
