@@ -41,6 +41,13 @@ struct HandshakeTests {
         }
     }
 
+    @Test func aClientThatAsksForNoReasonLosesOnlyItsSocket() throws {
+        let client = try clusterWithUser().dial(needsLogin: true)
+        let start = AMQPMethod.connectionStartOk(properties: [:], mechanism: "PLAIN", response: "\0ann\0no", locale: "")
+        try client.call(AMQPFrame.protocolHeader)
+        #expect(try client.call(.methods(start, on: 0)).isEmpty && client.socket.closeReason != nil)
+    }
+
     @Test func deletingAUserEndsItsLoginsByPasswordOnly() throws {
         let cluster = try clusterWithUser()
         let (first, second) = (cluster.dial(needsLogin: true), cluster.dial(needsLogin: true, user: "ann"))

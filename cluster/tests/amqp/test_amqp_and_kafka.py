@@ -175,3 +175,11 @@ def test_a_kafka_topic_is_not_a_queue(amqp, cluster, topic):
     assert not amqp.is_routed(name)
     amqp.channel.queue_delete(name)
     assert produce_to_leader(kafka_ports(cluster), name, 0, batch([b"still there"])) == (NO_ERROR, 0)
+
+
+def test_a_reader_does_not_take_the_name_of_a_deleted_queue(amqp, cluster, new_queue):
+    queue = new_queue()
+    amqp.channel.queue_delete(queue)
+    asker = producer(cluster)
+    wait_until(lambda: asker.list_topics(queue, SECONDS).topics[queue].error is None, SECONDS, "the automatic topic")
+    amqp.channel.queue_declare(queue, durable=True, arguments={"x-message-ttl": 60_000})
