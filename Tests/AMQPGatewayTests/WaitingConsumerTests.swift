@@ -34,6 +34,18 @@ struct WaitingConsumerTests {
         #expect(try client.call(.methods(.txCommit), .get).last?.body == "a")
     }
 
+    @Test func neitherACancelNorANewConsumerOvertakesAPublish() throws {
+        let client = try AMQPCluster(count: 3).connect()
+        try client.declare("q", .autoDelete)
+        try client.call(.consume())
+        let second = AMQPMethod.consume(queue: "q", consumer: "second", arguments: ["x-priority": .int8(1)])
+        let first = AMQPMethod.deliver(consumer: "q", tag: 1, isRedelivered: false, exchange: "", key: "q")
+        try client.expect([first, .consumeOk(consumer: "second")], for: .publish("a"), .methods(second))
+        let replies = try client.call(
+            .methods(.cancel(consumer: "q")), .publish("b"), .methods(.cancel(consumer: "second")))
+        #expect(replies.delivered == ["b"] && replies.last?.method == .cancelOk(consumer: "second"))
+    }
+
     @Test func limitsComeBeforeRequests() throws {
         let client = try AMQPCluster(count: 3).connect()
         try client.declare("q", [], ["x-max-length": .int32(2)])

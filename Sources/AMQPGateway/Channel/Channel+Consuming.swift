@@ -41,6 +41,18 @@ extension Channel {
         }
     }
 
+    /// Ends a subscription, after the deliveries that earlier frames have caused.
+    func cancel(_ tag: ByteString, noWait: Bool) {
+        let confirm = { [self] in if !noWait, state == .open { send(.cancelOk(consumer: tag)) } }
+        let end = { [self] in
+            consumers[tag]?.cancel()
+            if session.cascade.isDone { confirm() } else { whenStored(confirm) }
+        }
+        guard let consumer = consumers[tag], let queue = consumer.queue, desk.owesDeliveries(to: consumer, of: queue)
+        else { return end() }
+        ask({ desk.whenServed(queue, $0) }) { _ in end() }
+    }
+
     private func consumeReplies(_ consumer: Consumer, _ options: ConsumeOptions) throws(AMQPError) {
         if !options.contains(.noAck) { throw AMQPError(.preconditionFailed, "reply consumer cannot acknowledge") }
         guard replyKey == nil else { throw AMQPError(.preconditionFailed, "reply consumer already set") }

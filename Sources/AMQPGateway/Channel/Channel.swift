@@ -95,10 +95,7 @@ final class Channel {
         case .accessRequest: send(.accessRequestOk)
         case .qos(let size, let count, let isGlobal): try limitPrefetch(size: size, count: count, isGlobal: isGlobal)
         case .consume(let queue, let tag, let options, let arguments): try consume(queue, tag, options, arguments)
-        case .cancel(let tag, let noWait):
-            consumers[tag]?.cancel()
-            let confirm = { [self] in if !noWait, state == .open { send(.cancelOk(consumer: tag)) } }
-            if session.cascade.isDone { confirm() } else { whenStored(confirm) }
+        case .cancel(let tag, let noWait): cancel(tag, noWait: noWait)
         // Some clients answer the server's `basic.cancel`, although it asks for no answer.
         case .cancelOk: break
         case .get(let queue, let noAck): try get(queue, acknowledges: !noAck)

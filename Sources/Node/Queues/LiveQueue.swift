@@ -24,7 +24,7 @@ final class LiveQueue {
         }
     }
 
-    /// A count, a purge or a deletion that waits until consumers and limits have taken their messages.
+    /// A request, such as a purge, that waits until consumers and limits have taken their messages.
     struct Operation {
         let patience: Patience
         /// Carries the operation out, or ends it with the refusal.

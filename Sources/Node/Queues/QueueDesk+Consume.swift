@@ -11,20 +11,46 @@ extension QueueDesk {
     ) {
         perform(on: [name], answer) { desk throws(QueueRefusal) in
             let queue = try desk.existing(queue: name, for: client)
-            if queue.consumers.hasExclusive || options.isExclusive && queue.consumers.count > 0 {
-                throw QueueRefusal(.forbidden, "\(name.words("queue")) in exclusive use")
+            try desk.afterServing(queue, answer) { desk throws(QueueRefusal) in
+                try desk.subscribe(consumer, options, to: queue)
+                answer(.success(queue.id))
             }
-            guard queue.consumers.count < Self.maximumConsumers else {
-                throw QueueRefusal(.conflict, "\(name.words("queue")) has \(Self.maximumConsumers) consumers already")
-            }
-            desk.trimPromises(of: queue)
-            queue.rankGoal = nil
-            queue.consumers.add(consumer, options)
-            if queue.declaration.isAutoDelete { desk.add(.wasConsumed, to: queue) }
-            // Otherwise the first message would wait for a second commit, and arrive after its confirm.
-            desk.reserveDeliveries(of: queue)
-            desk.markDue(queue)
-            answer(.success(queue.id))
+        }
+    }
+
+    private func subscribe(
+        _ consumer: any QueueConsumer, _ options: ConsumerOptions, to queue: LiveQueue
+    ) throws(QueueRefusal) {
+        if queue.consumers.hasExclusive || options.isExclusive && queue.consumers.count > 0 {
+            throw QueueRefusal(.forbidden, "\(queue.name.words("queue")) in exclusive use")
+        }
+        guard queue.consumers.count < Self.maximumConsumers else {
+            throw QueueRefusal(.conflict, "\(queue.name.words("queue")) has \(Self.maximumConsumers) consumers already")
+        }
+        queue.rankGoal = nil
+        queue.consumers.add(consumer, options)
+        if queue.declaration.isAutoDelete { add(.wasConsumed, to: queue) }
+        // Otherwise the first message would wait for a second commit, and arrive after its confirm.
+        reserveDeliveries(of: queue)
+        markDue(queue)
+    }
+
+    /// Whether messages are on their way to a consumer: it has room, and its queue has some or is about to.
+    package func owesDeliveries(to consumer: any QueueConsumer, of id: QueueID) -> Bool {
+        guard let queue = queues[id] else { return false }
+        refresh(queue)
+        return consumer.credit > 0 && (queue.arriving.count > 0 || !queue.dispatch.ready.isEmpty)
+    }
+
+    /// Answers when the consumers of a queue have got what was published so far, or when the queue is deleted.
+    package func whenServed(_ id: QueueID, _ answer: @escaping QueueAnswer<Void>) {
+        let served: QueueAnswer<Void> = { result in
+            answer(result.flatMapError { $0.kind == .notFound ? .success(()) : .failure($0) })
+        }
+        perform(on: [], served) { desk throws(QueueRefusal) in
+            guard let queue = desk.queues[id] else { return answer(.success(())) }
+            desk.refresh(queue)
+            try desk.afterServing(queue, served) { _ in answer(.success(())) }
         }
     }
 

@@ -96,17 +96,6 @@ extension QueueDesk {
         queue.promised.insert(start..<start + count)
     }
 
-    /// Ends the promises to consumers that have left, so that a new consumer does not inherit them.
-    func trimPromises(of queue: LiveQueue) {
-        let wanted = max(queue.promised.count, queue.awaited)
-        guard wanted > 0 else { return }
-        let kept = credit(of: queue, upTo: wanted, ignoring: queue.dispatch.ready.count)
-        queue.awaited = min(queue.awaited, kept)
-        if kept < queue.promised.count, let first = queue.promised.first {
-            queue.promised.remove(first + kept..<queue.dispatch.end)
-        }
-    }
-
     private enum Head {
         case dropped, stays
         /// The message must be read first.
