@@ -64,6 +64,17 @@ struct WaitingConsumerTests {
         #expect(again == [type == "quorum" ? "a" : "c"])
     }
 
+    @Test(arguments: [[], .exclusive] as [QueueOptions])
+    func aFullQueueCountsOnlyWhatStays(_ kind: QueueOptions) throws {
+        let client = try AMQPCluster().connect()
+        try client.declare("q", kind, ["x-max-length": .int32(2), "x-overflow": .text("reject-publish")])
+        try client.call(.publish("a", "b", "c") { $0.expiration = "0" }, .publish("d", "e", "f"))
+        #expect(try client.drain() == ["d", "e"])
+        try client.call(.methods(.qos(size: 0, count: 2, isGlobal: false)), .consume())
+        #expect(try client.call(.publish("a", "b", "c", "d", "e")).delivered == ["a", "b"])
+        #expect(try client.drain() == ["c", "d"])
+    }
+
     @Test func aLifetimeOfZeroReachesNoLaterConsumer() throws {
         let cluster = try AMQPCluster(count: 3)
         let (client, slow) = (try cluster.connect(), try cluster.connect())

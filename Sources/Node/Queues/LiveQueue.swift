@@ -75,6 +75,8 @@ final class LiveQueue {
     var unstable: Int64 = 0
     /// Published messages that are not applied yet, and the size of their bodies in bytes.
     var arriving: (count: Int64, bytes: Int64) = (0, 0)
+    /// The first of the waiting messages, if their time to live is 0. They are gone before a length limit counts.
+    var fleeting: (count: Int64, bytes: Int64) = (0, 0)
     /// `QueueState.marks`, with those that are not applied yet.
     var marks: QueueState.Marks = []
     /// Memory of an exclusive queue and its messages, in bytes.

@@ -87,6 +87,8 @@ extension QueueDesk: ProposalWaiter {
         for part in delivery.parts {
             let queue = part.queue
             queue.arriving = (queue.arriving.count - part.added.count, queue.arriving.bytes - part.added.bytes)
+            let left = (count: queue.fleeting.count - part.added.count, bytes: queue.fleeting.bytes - part.added.bytes)
+            queue.fleeting = left.count > 0 ? left : (0, 0)
             guard !part.moved.isEmpty, let settled = replica.broker.queue(ofTopic: part.step.queue)?.settled,
                 let start = replica.broker.partition(PartitionKey(queue: part.step.queue))?.logStartOffset
             else { continue }

@@ -209,7 +209,7 @@ extension QueueDesk {
         refresh(queue)
         survey(queue)
         var more = (count: queue.arriving.count + Int64(count), bytes: queue.arriving.bytes + Int64(bytes))
-        more.count += queue.unstable
+        more = (more.count + queue.unstable - queue.fleeting.count, more.bytes - queue.fleeting.bytes)
         // Dead letters that cannot leave count, too. Otherwise the limit would not bound the queue.
         var stuck: (count: Int64, bytes: Int64) = (0, 0)
         if queue.settings.isAtLeastOnce, let backlog = queue.backlogs.first(where: \.isForLimits) {
@@ -218,7 +218,7 @@ extension QueueDesk {
         if !queue.exceedsLimit(adding: more.count + stuck.count, bytes: more.bytes + stuck.bytes) { return true }
         // Messages that consumers are waiting for do not count. Their sizes are taken to be the average.
         let (ready, all) = (queue.dispatch.ready.count, queue.dispatch.ready.count + more.count)
-        let awaited = credit(of: queue, upTo: all)
+        let awaited = max(credit(of: queue, upTo: all), min(queue.promised.count, all))
         if awaited == all { return true }
         more.bytes -= (queue.dispatch.noted.bytes + more.bytes) / all * awaited
         more.count = all - awaited - ready
@@ -236,6 +236,11 @@ extension QueueDesk {
         queue.traffic.onPublished(now: now)
         work.charge(Steps.message + Steps.copying(publication.size) + (queue.openPart == nil ? 2 * Steps.queue : 0))
         if publication.lifetime != nil { add(.hasExpiry, to: queue) }
+        if publication.lifetime == 0 || queue.settings.messageLifetime == 0,
+            queue.dispatch.ready.count + queue.arriving.count == queue.fleeting.count
+        {
+            queue.fleeting = (queue.fleeting.count + 1, queue.fleeting.bytes + Int64(publication.message.body.count))
+        }
         guard queue.owner == nil else { return storeInMemory(publication, in: queue) }
         if headers.isEmpty {
             headers = [RecordHeader(name: QueueMessage.envelopeHeader, value: publication.message.envelope)]

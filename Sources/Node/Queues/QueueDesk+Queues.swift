@@ -159,7 +159,7 @@ extension QueueDesk {
             count += backlog.count
             queue.backlogs.removeAll { $0 === backlog }
         }
-        queue.promised = OffsetRanges()
+        (queue.promised, queue.fleeting) = (OffsetRanges(), (0, 0))
         for range in purged.ranges {
             work.charge(1)
             makeRoom(for: OpenDelivery.settleBytes)

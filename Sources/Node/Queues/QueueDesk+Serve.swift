@@ -11,6 +11,7 @@ extension QueueDesk {
     func serve(_ queue: LiveQueue, mayDeliver: Bool) {
         refresh(queue)
         finishRead(of: queue)
+        if queue.owner != nil { queue.fleeting = (0, 0) }
         // A queue that cannot be read, or has much to drop, must not hold up its own deletion.
         while let first = queue.operations.first, now >= first.patience.deadline, !work.isSpent {
             queue.operations.removeFirst().run(nil)
