@@ -40,6 +40,12 @@ struct ConsumeTests {
         #expect(try client.call(.ack(0, multiple: true), cancels).delivered.count == Int(limit))
     }
 
+    @Test func aPrefetchForEachConsumerLiftsThatOfTheChannel() throws {
+        let client = try AMQPCluster().connect(declaring: "q")
+        try client.call(.publish("a", "b", "c"), Self.qos(1, isGlobal: true), Self.qos(2))
+        #expect(try client.call(.consume()).delivered == ["a", "b"])
+    }
+
     @Test func queuesTakeTurnsAtAFullSocket() throws {
         let client = try AMQPCluster().connect(declaring: "q", "r")
         client.socket.queuedBytes = 1 << 20

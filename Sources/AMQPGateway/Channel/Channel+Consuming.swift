@@ -67,6 +67,8 @@ extension Channel {
         guard size == 0 else { throw AMQPError(.notImplemented, "prefetch_size!=0 (\(size))") }
         send(.qosOk)
         if isGlobal { return sharedPrefetch.change(to: Int(count)) }
+        // As in RabbitMQ, both limits hold together only if the channel's is set last.
+        sharedPrefetch.change(to: 0)
         consumerPrefetch = Int(count)
         guard session.terms.changesRunningPrefetch else { return }
         for consumer in consumers.values { consumer.prefetch = consumerPrefetch }
