@@ -88,6 +88,19 @@ struct DeclarationTests {
         #expect(try client.drain("copy") == ["a"] && client.drain("blind") == ["a"])
     }
 
+    @Test func aDeadLetterKeyLeavesTheHeaderCCWithoutEffect() throws {
+        let client = try AMQPCluster().connect(declaring: "last", "copy")
+        try client.declare("q", [], ["x-dead-letter-exchange": .text(""), "x-dead-letter-routing-key": .text("next")])
+        try client.declare("next", [], ["x-dead-letter-exchange": .text("amq.direct"), "x-max-length": .int32(0)])
+        for (name, key) in [("last", "next"), ("copy", "other")] as [(ByteString, ByteString)] {
+            try client.call(.methods(.queueBind(queue: name, exchange: "amq.direct", key: key)))
+        }
+        let keys = FieldValue.array([.text("other")])
+        try client.call(.publish("a") { $0.headers = ["CC": keys] }, .get, .methods(.reject(tag: 1, requeue: false)))
+        #expect(try client.call(.methods(.get(queue: "last", noAck: true))).last?.properties.headers?["CC"] == keys)
+        #expect(try client.drain("copy").isEmpty)
+    }
+
     @Test func aTransactionRoutesAMessageWhenItIsPublished() throws {
         let client = try AMQPCluster().connect(declaring: "q", "late", "gone")
         try client.call(.methods(.queueBind(queue: "q", exchange: "amq.fanout", key: ""), .txSelect))

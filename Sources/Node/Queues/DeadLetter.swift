@@ -41,7 +41,7 @@ struct DeadLetter {
             fatalError("DeadLetter: \(message) does not decode a second time: \(error)")
         }
         let further = properties.headers?["CC"]?.array?.prefix(1_000).compactMap(\.text) ?? []
-        keys = [message.routingKey] + further.filter { $0.count <= 255 }
+        keys = [message.routingKey] + (history.hasOneKey ? [] : further.filter { $0.count <= 255 })
     }
 
     /// Records a death in `queue`, and addresses the message to the queue's dead-letter exchange. `time` is in
@@ -60,7 +60,7 @@ struct DeadLetter {
         addDeath(in: queue.name.name, reason, time: time)
         properties.expiration = nil
         if let key = queue.settings.deadLetterKey {
-            properties.headers?["CC"] = nil
+            history.hasOneKey = properties.headers?["CC"] != nil
             (message.routingKey, keys, history.hiddenKeys) = (key, [key], [])
         }
         message.exchange = queue.settings.deadLetterExchange ?? message.exchange

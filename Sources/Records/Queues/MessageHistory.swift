@@ -29,13 +29,15 @@ package struct MessageHistory: Equatable, Sendable {
     package var visited: [ByteString] = []
     /// Routing keys of the header BCC, which the broker has removed; at most 1,000.
     package var hiddenKeys: [ByteString] = []
+    /// Whether a dead-letter routing key has replaced the keys of the header CC, which the message still shows.
+    package var hasOneKey = false
     /// Nil unless the message is a dead letter.
     package var origin: Origin?
 
     package init() {}
 
     /// Format: payer, flag, copies (u32), number of visited queues (u8) and their names, number of hidden keys (u16)
-    /// and the keys, then the origin if there is one. Later versions may add fields after the origin.
+    /// and the keys, then the origin if there is one, and a flag if `hasOneKey` is set. Later versions may add fields.
     package init(_ bytes: ByteSlice) throws(DecodeError) {
         var reader = ByteReader(bytes)
         payer = try reader.longString()
@@ -43,10 +45,12 @@ package struct MessageHistory: Equatable, Sendable {
         copies = try reader.uint32()
         for _ in 0..<(try reader.uint8()) { visited.append(try reader.shortString()) }
         for _ in 0..<(try reader.uint16()) { hiddenKeys.append(try reader.shortString()) }
-        guard try reader.uint8() != 0 else { return }
-        origin = Origin(
-            queue: try reader.shortString(), exchange: try reader.shortString(), routingKey: try reader.shortString(),
-            keysAreDenied: try reader.uint8() != 0)
+        if try reader.uint8() != 0 {
+            origin = Origin(
+                queue: try reader.shortString(), exchange: try reader.shortString(),
+                routingKey: try reader.shortString(), keysAreDenied: try reader.uint8() != 0)
+        }
+        if !reader.isAtEnd { hasOneKey = try reader.uint8() != 0 }
     }
 
     package func encode() -> ByteSlice {
@@ -63,6 +67,7 @@ package struct MessageHistory: Equatable, Sendable {
             for name in [origin.queue, origin.exchange, origin.routingKey] { writer.shortString(name) }
             writer.uint8(origin.keysAreDenied ? 1 : 0)
         }
+        if hasOneKey { writer.uint8(1) }
         return writer.finish()
     }
 }
