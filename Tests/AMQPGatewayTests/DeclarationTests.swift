@@ -59,6 +59,17 @@ struct DeclarationTests {
         #expect(try client.ending(after: .methods(first)) == "channel 406")
     }
 
+    @Test func argumentsOfStreamsAreRefused() throws {
+        let cluster = try AMQPCluster()
+        let methods: [AMQPMethod] = [
+            .queueDeclare(name: "new", arguments: ["x-max-age": .text("1D")]),
+            .consume(queue: "q", consumer: "", arguments: ["x-stream-offset": .text("first")]),
+        ]
+        for method in methods {
+            #expect(try cluster.connect(declaring: "q").ending(after: .methods(method)) == "channel 406")
+        }
+    }
+
     @Test func headersMatchByValueNotByType() throws {
         let client = try AMQPCluster().connect(declaring: "q")
         let wanted: FieldTable = ["a": .text("north"), "b": .double(bits: (-1.5).bitPattern), "c": .int8(1)]

@@ -27,6 +27,9 @@ extension Channel {
         wishes.isExclusive = options.contains(.exclusive)
         wishes.acknowledges = !options.contains(.noAck)
         wishes.maximumPropertyBytes = session.maximumPropertyBytes
+        guard arguments["x-stream-offset"] == nil else {
+            throw AMQPError(.preconditionFailed, "invalid arg 'x-stream-offset': queue '\(queue.name)' is not a stream")
+        }
         if let value = arguments["x-priority"] {
             guard let priority = value.integer else {
                 throw AMQPError(.preconditionFailed, "invalid arg 'x-priority' for queue '\(queue.name)'")

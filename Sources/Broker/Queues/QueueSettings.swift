@@ -23,6 +23,10 @@ package struct QueueSettings: Equatable, Sendable {
         "x-max-length-bytes", "x-overflow", "x-max-priority", "x-single-active-consumer", "x-delivery-limit",
         "x-dead-letter-strategy",
     ]
+    /// Arguments that only streams have. They are refused, because their users expect old messages to go.
+    private static let forStreams: [ByteString] = [
+        "x-max-age", "x-stream-max-segment-size-bytes", "x-initial-cluster-size",
+    ]
     /// Delivery limit of a queue that is declared as `quorum`. Other queues have none unless they ask for one.
     package static let defaultDeliveryLimit: Int64 = 20
 
@@ -50,7 +54,7 @@ package struct QueueSettings: Equatable, Sendable {
 
     package init(_ arguments: FieldTable) {
         // The queue type comes first, because it sets a default. Of repeated arguments only the first one counts.
-        for name in arguments.isEmpty ? [] : ["x-queue-type"] + Self.compared {
+        for name in arguments.isEmpty ? [] : ["x-queue-type"] + Self.compared + Self.forStreams {
             guard let value = arguments[name] else { continue }
             do throws(ArgumentFault) {
                 try set(FieldTable.Field(name: name, value: value))
@@ -77,7 +81,7 @@ package struct QueueSettings: Equatable, Sendable {
         case "x-max-length-bytes": maximumBytes = try field.integer(in: 0...Int64.max)
         case "x-max-priority": (maximumPriority, defaultPriority) = (UInt8(try field.integer(in: 0...255)), 0)
         case "x-delivery-limit":
-            let limit = try field.integer(in: -1...Int64.max)
+            let limit = try field.integer(in: Int64.min...Int64.max)
             deliveryLimit = limit < 0 ? nil : limit
         case "x-dead-letter-strategy":
             isAtLeastOnce = try field.word(of: ["at-most-once", "at-least-once"]) == "at-least-once"
@@ -93,7 +97,7 @@ package struct QueueSettings: Equatable, Sendable {
         case "x-single-active-consumer":
             guard case .bool(let isSet) = field.value else { throw field.fault("true or false") }
             hasSingleActiveConsumer = isSet
-        default: break
+        default: throw field.fault("no such argument, because the queue is not a stream")
         }
     }
 }
