@@ -32,7 +32,7 @@ struct HandshakeTests {
             (.login("PLAIN", "\0ann\0wrong"), "ann", "connection 403"), (amqplain("wrong"), nil, "connection 403"),
             (.login(), nil, "connection 403"), (.login("PLAIN", "ann"), nil, "connection 403"),
             (.login("AMQPLAIN", "\u{9}a"), nil, "connection 502"), (.login("ODD", ""), nil, "connection 503"),
-            (AMQPFrame.protocolHeader, "ann", "connection 504"),
+            (AMQPFrame.protocolHeader, "ann", "connection 504"), (.login("ANONYMOUS", ""), nil, "connection 403"),
         ]
         for (number, (login, certificate, ending)) in cases.enumerated() {
             let client = cluster.dial(from: "10.0.0.9", needsLogin: true, user: certificate)

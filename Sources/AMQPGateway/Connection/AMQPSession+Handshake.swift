@@ -44,7 +44,8 @@ extension AMQPSession {
         ]
         phase = .awaitsStartOk
         // py-amqp chooses EXTERNAL whenever it is offered, even if it has a password and no certificate.
-        let mechanisms: ByteString = link.client.isAnonymous ? "PLAIN AMQPLAIN" : "PLAIN AMQPLAIN EXTERNAL"
+        let further = !link.client.isAnonymous ? " EXTERNAL" : link.mustLogIn ? "" : " ANONYMOUS"
+        let mechanisms = ByteString("PLAIN AMQPLAIN" + further)
         send(.connectionStart(properties: properties, mechanisms: mechanisms, locales: "en_US"))
     }
 
@@ -96,7 +97,7 @@ extension AMQPSession {
         switch mechanism {
         case "PLAIN": credentials = ClientLink.plainCredentials(ByteSlice(response.bytes))
         case "AMQPLAIN": credentials = try Self.tableCredentials(response)
-        case "EXTERNAL": credentials = nil
+        case "EXTERNAL", "ANONYMOUS": credentials = nil
         default: throw AMQPError(.commandInvalid, "unknown authentication mechanism '\(mechanism)'")
         }
         guard link.mustLogIn else { return try admitGuest(named: credentials?.name) }
