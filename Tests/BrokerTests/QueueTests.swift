@@ -205,7 +205,7 @@ struct QueueTests {
         var step = Delivery.Step(queue: 0)
         step.priorities = PriorityIndex()
         step.priorities?.extend(to: 9)
-        step.priorities?.read(.init(offset: 0, size: 0, priority: 3))
+        step.priorities?.read(0..<1, priority: 3)
         let delivery = Delivery(steps: [step])
         #expect(Command.queues(.deliver(delivery)).refusal(at: .queues) != nil)
         #expect(try Delivery(payload: delivery.encode()) == delivery)

@@ -129,7 +129,11 @@ package struct Dispatch: Sendable {
         }
     }
 
-    package mutating func rank(_ message: Summary) { priorities?.read(message) }
+    package mutating func rank(_ message: Summary) { rank(message.offset..<message.offset + 1, as: message.priority) }
+
+    package mutating func rank(_ offsets: Range<Int64>, as priority: UInt8) {
+        priorities?.read(offsets, priority: priority)
+    }
 
     /// Value for `QueueState.priorities`. The next leader finds the taken messages ready, and must read them again.
     package var savedPriorities: PriorityIndex? {
@@ -187,7 +191,7 @@ package struct Dispatch: Sendable {
     package mutating func putBack(_ message: Summary, _ attempts: Attempts = Attempts()) {
         if !taken.isEmpty { taken.remove(message.offset) }
         guard message.offset >= start else { return }
-        priorities?.insert(message)
+        priorities?.insert(message.offset..<message.offset + 1, priority: message.priority)
         ready.insert(message.offset..<message.offset + 1)
         returned[message.offset] = attempts
         if message.offset < notedBelow { count(message) }

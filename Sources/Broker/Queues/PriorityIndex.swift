@@ -43,7 +43,9 @@ package struct PriorityIndex: Equatable, Sendable {
         }
 
         mutating func remove(below offset: Int64) {
-            ranges.removeFirst(ranges.lowerBound { $0.upperBound <= offset })
+            if ranges.first?.upperBound ?? .max <= offset {
+                ranges.removeFirst(ranges.lowerBound { $0.upperBound <= offset })
+            }
             if let first = ranges.first, first.lowerBound < offset { ranges[0] = offset..<first.upperBound }
         }
     }
@@ -85,20 +87,20 @@ package struct PriorityIndex: Equatable, Sendable {
 
     mutating func firstUnread(of ready: OffsetRanges) -> Int64? { unread.advance(toFirstOf: ready) }
 
-    /// Files the message that `firstUnread` has named.
-    mutating func read(_ message: Dispatch.Summary) {
-        unread.remove(below: message.offset + 1)
-        insert(message)
+    /// Files messages of one priority. The first must be the one that `firstUnread` has named.
+    mutating func read(_ offsets: Range<Int64>, priority: UInt8) {
+        unread.remove(below: offsets.upperBound)
+        insert(offsets, priority: priority)
     }
 
-    mutating func insert(_ message: Dispatch.Summary) {
-        guard message.priority > 0 else { return }
-        let place = levels.lowerBound { $0.priority < message.priority }
-        if place == levels.count || levels[place].priority != message.priority {
-            levels.insert(Level(priority: message.priority), at: place)
+    mutating func insert(_ offsets: Range<Int64>, priority: UInt8) {
+        guard priority > 0 else { return }
+        let place = levels.lowerBound { $0.priority < priority }
+        if place == levels.count || levels[place].priority != priority {
+            levels.insert(Level(priority: priority), at: place)
         }
         let limit = min(Self.maximumRanges, 8 * Self.maximumRanges / levels.count)
-        levels[place].cover.insert(message.offset..<message.offset + 1, limit: limit)
+        levels[place].cover.insert(offsets, limit: limit)
     }
 
     /// The first ready offset that may have the highest priority; nil if no ready message is known to be above 0.

@@ -85,6 +85,8 @@ final class LiveQueue {
     /// Deliveries wait until the priorities of all ready messages below this offset are known. A client's request or
     /// ack resets it, so that the client meets all messages that were confirmed before.
     var rankGoal: Int64?
+    /// Recent publishes that need not be read for their priority, because all of their entry had the same one.
+    var knownPriorities = Deque<(offsets: Range<Int64>, priority: UInt8)>()
     /// Work on the priorities since their index was last saved in the log, in messages and KiB.
     var unsavedRanking = 0
 

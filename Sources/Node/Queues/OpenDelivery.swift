@@ -12,6 +12,8 @@ struct OpenDelivery {
         var moved: [(message: Dispatch.Summary, reason: DeathReason?)] = []
         /// Number of new messages, and the size of their bodies in bytes.
         var added: (count: Int64, bytes: Int64) = (0, 0)
+        /// Priority of the new messages; nil if they have several.
+        var priority: UInt8?
         fileprivate var full: [ByteSlice] = []
         fileprivate var builder: RecordBatchBuilder?
     }
@@ -51,6 +53,8 @@ struct OpenDelivery {
         }
         let body = publication.message.body
         parts[place].builder?.append(key: publication.key, value: body, headers: headers, timestamp: timestamp)
+        let priority = queue.settings.priority(of: publication.priority)
+        parts[place].priority = parts[place].added.count == 0 || parts[place].priority == priority ? priority : nil
         parts[place].added.count += 1
         parts[place].added.bytes += Int64(body.count)
         byteCount += size

@@ -70,7 +70,9 @@ extension QueueDesk: ProposalWaiter {
         if isLast || open.isUrgent || commits.isIdle || commits.awaitsOpenEntry { closeEntry() }
         while isOpen, !commits.unproposed.isEmpty, replica.raft.transferTarget == nil {
             switch commits.takeUnproposed() {
-            case .delivery(_, let batches, let steps): replica.deliver(batches, steps, waiter: self)
+            case .delivery(let delivery, let batches, let steps):
+                replica.deliver(batches, steps, waiter: self)
+                for part in delivery.parts where part.queue.hasPriorities { rememberPriority(of: part) }
             case .command(let command, _):
                 let outcome = replica.propose(command, waiter: self, ticket: 0)
                 guard case .accepted = outcome else { fatalError("QueueDesk: \(outcome) for \(command)") }

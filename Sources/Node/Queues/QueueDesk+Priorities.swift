@@ -9,7 +9,20 @@ extension QueueDesk {
     /// would have to read the whole queue first.
     private static let lookAhead: Int64 = 16_384
 
+    /// Maximum number of `LiveQueue.knownPriorities`. An open Kafka transaction makes them pile up.
+    private static let maximumKnown = 64
+
     private var savesPriorities: Bool { replica.broker.level >= .fourth }
+
+    /// Call it just after the part's entry is proposed.
+    func rememberPriority(of part: OpenDelivery.Part) {
+        let queue = part.queue
+        guard let priority = part.priority, queue.knownPriorities.count < Self.maximumKnown,
+            let end = queue.key.flatMap({ replica.admission?.endOffset(of: $0, replica.broker) })
+        else { return }
+        queue.knownPriorities.append((end - part.added.count..<end, priority))
+        queue.unsavedRanking += Int(part.added.count + part.added.bytes >> 10)
+    }
 
     /// Reads the priorities of new messages. Returns false if deliveries must wait for that.
     ///
@@ -20,6 +33,13 @@ extension QueueDesk {
         while let offset = queue.dispatch.nextToRank {
             let goal = queue.rankGoal ?? min(queue.dispatch.end, savesPriorities ? .max : offset + Self.lookAhead)
             queue.rankGoal = goal
+            while queue.knownPriorities.first?.offsets.upperBound ?? .max <= offset {
+                queue.knownPriorities.removeFirst()
+            }
+            if let (offsets, priority) = queue.knownPriorities.first, offsets.contains(offset) {
+                queue.dispatch.rank(offsets.clamped(to: 0..<queue.dispatch.end), as: priority)
+                continue
+            }
             if offset >= goal { break }
             guard !work.isSpent else {
                 markDue(queue)
