@@ -13,7 +13,7 @@ package final class Rights {
     private static let maximumKnown = 10_000
 
     private unowned let hub: GatewayHub
-    private let client: ClientIdentity
+    package let client: ClientIdentity
     package let areUnlimited: Bool
     private var known: [Question: Bool] = [:]
     /// Log index of the last rule change when `known` was filled. After a newer change, `known` is emptied.

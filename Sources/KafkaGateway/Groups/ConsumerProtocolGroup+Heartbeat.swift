@@ -29,7 +29,7 @@ extension ConsumerProtocolGroup {
         if member.id != id { member = member.replaced(by: id) }
         member.update(request, client)
         if let pattern = member.pattern, pattern != before?.pattern { try take(pattern) }
-        if member.pattern != nil { note(rights, of: member.id) }
+        if member.pattern != nil { note(rights, of: member) }
         try take(member, before: before, owned: owned, now: now) { [settings, catalog] after, code in
             let isTold = request.memberEpoch == 0 || request.isFull || after.held != before?.held
             let response = ConsumerGroupHeartbeatResponse(

@@ -120,8 +120,12 @@ final class ConsumerProtocolGroup {
     }
 
     /// Notes the rights of a member with a pattern. They may differ from those with which its target was computed.
-    func note(_ rights: Rights, of id: String) {
-        if patterns.note(rights, of: id) { seen = nil }
+    /// A new leader does this for every member, so only this member's topics are looked at.
+    func note(_ rights: Rights, of member: ConsumerMember) {
+        guard patterns.note(rights, of: member.id) else { return }
+        let wanted = Set(patterns.topics(of: member).compactMap { catalog.find($0)?.number })
+        let covered = Set(state.members.lazy.flatMap(\.target).map(\.topic))
+        if !wanted.isSubset(of: covered) || member.target.contains(where: { !wanted.contains($0.topic) }) { seen = nil }
     }
 
     /// Whether subscribed topics were created or deleted, or got partitions, since the targets were computed. For a
@@ -133,7 +137,9 @@ final class ConsumerProtocolGroup {
         var wanted: [UInt32: Int] = [:]
         let subscriptions = subscriptions(of: next.members)
         for (member, names) in zip(next.members, subscriptions) where member.pattern != nil {
-            if !Set(catalog.named(member.target).map(\.topic)).isSubset(of: names) { return true }
+            for topic in catalog.named(member.target).map(\.topic) {
+                if names.dropFirst(names.lowerBound { $0 < topic }).first != topic { return true }
+            }
         }
         for name in Set(subscriptions.joined()) {
             if let topic = catalog.find(name) { wanted[topic.number] = topic.partitions }

@@ -1,4 +1,5 @@
 import Broker
+import Bytes
 import GatewayCore
 import NamePatterns
 
@@ -8,6 +9,9 @@ struct SubscribedPatterns {
     private var matches: [String: Matches] = [:]
     /// Rights of the members, by member id. The log does not have them, so a new leader learns them from heartbeats.
     private var rights: [String: Rights] = [:]
+
+    /// Results of `describable`, and the state of topics and rules for which they hold.
+    private var filtered: (stamp: TopicCatalog.Stamp?, names: [[String]: [String]]) = (nil, [:])
 
     private struct Matches {
         let pattern: NamePattern
@@ -31,19 +35,32 @@ struct SubscribedPatterns {
 
     /// Notes the rights of a member. Returns true if they may differ from those noted before.
     mutating func note(_ new: Rights, of id: String) -> Bool {
-        catalog.checksRights && rights.updateValue(new, forKey: id) !== new
+        catalog.checksRights && rights.updateValue(new, forKey: id)?.client != new.client
     }
 
     /// Sorted names of the topics that `member` reads. Topics that it subscribes to by name may not exist.
     mutating func topics(of member: ConsumerMember) -> [String] {
         guard let text = member.pattern, var names = names(matching: text) else { return member.topics }
         if let rights = rights[member.id] {
-            names = names.filter { rights.allow(.describe, .topic, $0) }
+            names = describable(names, matching: text, by: rights)
         } else if catalog.checksRights {
             // The member keeps its topics until its rights are known.
-            names = Set(catalog.named(member.target).map(\.topic)).intersection(names).sorted()
+            let all = names
+            names = catalog.named(member.target).map(\.topic).sorted().filter { topic in
+                all.dropFirst(all.lowerBound { $0 < topic }).first == topic
+            }
         }
         return member.topics.isEmpty ? names : Set(names).union(member.topics).sorted()
+    }
+
+    /// Members of one user on one host share the result, because a group may have thousands of members and topics.
+    private mutating func describable(_ names: [String], matching text: String, by rights: Rights) -> [String] {
+        if filtered.stamp != catalog.stamp { filtered = (catalog.stamp, [:]) }
+        let key = [text, rights.client.principal, rights.client.host, rights.client.listener.name]
+        if let known = filtered.names[key] { return known }
+        let allowed = names.filter { rights.allow(.describe, .topic, $0) }
+        filtered.names[key] = allowed
+        return allowed
     }
 
     /// Matching topics; nil if this node cannot compile the pattern. A comparison with too many steps is no match.
@@ -86,6 +103,7 @@ struct SubscribedPatterns {
     /// Removes the patterns that none of `members` uses, and the rights of other members.
     mutating func keep(_ members: [ConsumerMember]) {
         if matches.isEmpty { return }
+        filtered.names = [:]
         let ids = Set(members.map(\.id))
         rights = rights.filter { ids.contains($0.key) }
         let used = Set(members.compactMap(\.pattern))
