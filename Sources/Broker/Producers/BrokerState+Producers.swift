@@ -8,21 +8,31 @@ extension BrokerState {
         case .expire(let time):
             let index = lastIndex(storedBy: time.saturatingAdding(-1))
             producers.expire(through: index)
-            directory.expireProducers(through: index)
+            directory.expireProducers(through: index, at: level)
             return .done
         }
     }
 }
 
 extension TopicDirectory {
-    fileprivate mutating func expireProducers(through index: UInt64) {
+    fileprivate mutating func expireProducers(through index: UInt64, at level: ClusterLevel) {
         forgetDeparted(through: index)
         for slot in topics.indices {
-            for partition in topics[slot].partitions.indices
-            where topics[slot].partitions[partition].producers.hasExpired(through: index) {
-                topics[slot].partitions[partition].producers.expire(through: index)
+            for partition in topics[slot].partitions.indices {
+                let open = topics[slot].partitions[partition].transactionsThatKeepProducers(at: level)
+                guard topics[slot].partitions[partition].producers.hasExpired(through: index, keeping: open) else {
+                    continue
+                }
+                topics[slot].partitions[partition].producers.expire(through: index, keeping: open)
             }
         }
+    }
+}
+
+extension PartitionState {
+    /// A producer with an open transaction does not expire: a batch that it repeats would be stored twice.
+    fileprivate func transactionsThatKeepProducers(at level: ClusterLevel) -> [PartitionTransactions.Open] {
+        level >= .fourth ? transactions.open : []
     }
 }
 
@@ -32,7 +42,9 @@ extension Broker {
         let index = state.lastIndex(storedBy: time.saturatingAdding(-1))
         return state.producers.hasExpired(through: index) || state.directory.hasDeparted(through: index)
             || state.directory.topics.contains { topic in
-                topic.partitions.contains { $0.producers.hasExpired(through: index) }
+                topic.partitions.contains {
+                    $0.producers.hasExpired(through: index, keeping: $0.transactionsThatKeepProducers(at: level))
+                }
             }
     }
 }

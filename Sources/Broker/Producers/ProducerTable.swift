@@ -18,10 +18,16 @@ package struct ProducerTable: Sendable {
         }
     }
 
-    /// Forgets producers whose last batch is in log entry `index` or an earlier one.
-    mutating func expire(through index: UInt64) { states.removeAll { $0.lastIndex <= index } }
+    /// Forgets producers whose last batch is in log entry `index` or an earlier one, except those of `open`.
+    mutating func expire(through index: UInt64, keeping open: [PartitionTransactions.Open] = []) {
+        let kept = Set(open.map(\.producer))
+        states.removeAll { $0.lastIndex <= index && !kept.contains($0.id) }
+    }
 
-    func hasExpired(through index: UInt64) -> Bool { states.contains { $0.lastIndex <= index } }
+    func hasExpired(through index: UInt64, keeping open: [PartitionTransactions.Open] = []) -> Bool {
+        let kept = Set(open.map(\.producer))
+        return states.contains { $0.lastIndex <= index && !kept.contains($0.id) }
+    }
 }
 
 extension ProducerTable {

@@ -69,6 +69,21 @@ struct TransactionVersion2Tests {
         #expect(try one.end(commits: false) == .producerFenced)
     }
 
+    @Test func aProducerWithAnOpenTransactionDoesNotExpire() throws {
+        let one = try TransactionClient(try TestCluster.ready(node: {
+            ($0.duties.producerExpirationMilliseconds, $0.duties.expirationCheckMilliseconds) = (1_000, 1_000)
+        }))
+        one.usesVersion2 = true
+        try one.client.create("t")
+        try one.initialize()
+        #expect(try one.produce(["a"], to: "t") == .none)
+        for number in 0..<10 {
+            try one.client.create("other-\(number)")
+            one.cluster.run(milliseconds: 2_000)
+        }
+        #expect(try one.produce(["b"], to: "t") == .none)
+    }
+
     /// The batch and the end are proposed in one turn. The partition must get its marker all the same.
     @Test(arguments: [false, true]) func anEndCoversBatchesThatAreNotAppliedYet(isFenced: Bool) throws {
         let one = try begin()
