@@ -5,7 +5,8 @@ package struct TimestampLimits: Hashable, Sendable {
     /// `message.timestamp.after.max.ms`
     var after: Int64 = 3_600_000
 
-    package static let standard = TimestampLimits()
+    /// Whether a limit is stricter than its default.
+    package var isStrict: Bool { before < Int64.max || after < TimestampLimits().after }
 
     /// Returns an error if `timestamp` is too far from every time in `now`. -1 stands for no timestamp, and is allowed.
     /// `positions` become part of the error.

@@ -4,7 +4,7 @@ package struct TopicSettings: Hashable, Sendable {
     package internal(set) var isQueue = false
     package private(set) var maximumMessageBytes = 1_048_588
     package private(set) var usesLogAppendTime = false
-    package private(set) var timestampLimits = TimestampLimits.standard
+    package private(set) var timestampLimits = TimestampLimits()
     /// `retention.ms` and `retention.bytes`; -1 means that there is no limit.
     package private(set) var retentionMilliseconds: Int64 = 604_800_000
     package private(set) var retentionBytes: Int64 = -1

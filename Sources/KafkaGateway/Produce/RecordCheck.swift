@@ -91,7 +91,7 @@ extension KafkaSession {
     private func mustCheckTimestamps(of records: ByteSlice, _ settings: TopicSettings) -> Bool {
         guard !settings.usesLogAppendTime, records.count >= RecordBatchHeader.size else { return false }
         let (first, largest) = (records.int64(at: 27), records.int64(at: 35))
-        if settings.timestampLimits != .standard || largest < first { return true }
+        if settings.timestampLimits.isStrict || largest < first { return true }
         let now = gateway.node.clock.wallMilliseconds
         return settings.timestampLimits.refusal(of: largest, at: now...now) != nil
     }
