@@ -10,6 +10,8 @@ extension Replica {
     /// The leader's view of the voters; nil if this node knows no leader.
     package var voterStatus: VoterStatus? {
         guard let leader else { return nil }
+        // An older build sends no reports, and an earlier one would stay for ever.
+        if leader != node, !exchangesVoterReports(with: leader) { return VoterStatus() }
         // The report may be that of the previous leader. And a node that hears from the leader is not offline.
         var status = voterMonitor.status
         status.offline.removeAll { $0 == leader || $0 == node }
@@ -20,6 +22,11 @@ extension Replica {
     /// Milliseconds since a voter last had all committed entries, as far as this leader knows; nil if unknown.
     package func millisecondsBehind(_ voter: NodeID) -> Int64? {
         voterMonitor.caughtUpAt(voter).map { monotonicMilliseconds - $0 }
+    }
+
+    private func exchangesVoterReports(with peer: NodeID) -> Bool {
+        settings.levels.contains(.fourth)
+            && members.acquaintances.introduction(of: peer.rawValue)?.levels.contains(.fourth) != false
     }
 
     private var monotonicMilliseconds: Int64 { Int64(clock.monotonicNanoseconds / 1_000_000) }
