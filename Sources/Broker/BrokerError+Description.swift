@@ -16,9 +16,9 @@ extension BrokerError: CustomStringConvertible {
             "the topic has \(current) partitions and cannot be changed to \(requested): partitions are only added"
         case .tooManyTopics(let limit): "the cluster's limit of \(limit) topics is reached"
         case .tooManyPartitions(let limit): "the cluster's limit of \(limit) partitions is reached"
-        case .unknownConfig(let name): "unknown topic configuration '\(name)'"
+        case .unknownConfig(let name): "unknown setting '\(name)'"
         case .invalidConfig(let name, let value, let expected): "\(name) cannot be '\(value)': expected \(expected)"
-        case .duplicateConfig(let name): "topic configuration '\(name)' is given twice"
+        case .duplicateConfig(let name): "setting '\(name)' is given twice"
         case .invalidBatch(let reason): "\(reason)"
         case .messageTooLarge(let size, let limit): "a batch of \(size) bytes, the topic allows \(limit)"
         case .headersTooLarge(let size, let limit):
