@@ -57,6 +57,7 @@ struct CommandCodingTests {
                 ], removed: ["o", ""]))),
         .groups(.change(ConsumerMembershipChange(group: "é", to: ofBothProtocols))),
         .groups(.change(ConsumerMembershipChange(group: "é", to: withAssignmentEpochs))),
+        .queues(.deliver(withPriorities)),
         .transactions(.end(
             TransactionEnd(name: "é", producer: ProducerIdentity(id: 9, epoch: 4), commits: false, next: .bump))),
         .offsets(.commit(
@@ -126,6 +127,14 @@ struct CommandCodingTests {
         var membership = ofBothProtocols
         membership[0].assignmentEpochs = [AssignmentEpoch(key: PartitionKey(topic: 1, partition: 2), epoch: 3)]
         return membership
+    }()
+
+    private static let withPriorities: Delivery = {
+        var step = Delivery.Step(queue: 3)
+        step.priorities = PriorityIndex()
+        step.priorities?.extend(to: 9)
+        step.priorities?.read(0..<2, priority: 3)
+        return Delivery(steps: [step])
     }()
 
     private static let name = QueueName(host: "é", name: ByteString([0xff, 0]))
