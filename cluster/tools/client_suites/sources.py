@@ -59,7 +59,6 @@ KAFKA_PYTHON = Suite(
      "test/integration/test_ssl_integration.py"),
     "f1eae7ef5f8ca00ad1e2a1bca22b68db5237d96bf391ea551bf51ca97ed379f8",
     serve_options=("--default-partitions", "4", *LIKE_KAFKA), kafka_version="4.2.0",
-    # The client guesses this version from the API versions that Holdfast serves.
     kafka_version_alone="4.2.0",
     plugin="kafka_python_plugin.py",
     # Without this delay, the consumer sometimes misses its topics: it does not ask for those added during its first

@@ -32,6 +32,8 @@ IN_QUEUES = {
     "settles-unrouted", "shows-open-transaction", "snapshot-forgets-settled", "splits-publish", "stamps-by-own-clock",
     "trusts-kafka-headers", "trusts-old-deaths",
 }
+# These defects need the newest cluster level, which the seeds from NEWEST_LEVEL_SEED on have.
+AT_NEWEST_LEVEL, NEWEST_LEVEL_SEED = {"end-forgets-joined", "end-keeps-epoch"}, 1_000_000
 # These defects show only in runs with a spool.
 IN_SPOOL = {"spool-forgets-returns", "spool-ignores-progress"}
 
@@ -127,6 +129,8 @@ def check_without_defect(program, jobs):
 
 def find(program, bug, first, limit, jobs):
     """Seeds run until the defect showed, from `first` on and at most `limit`; None if it did not. And how it did."""
+    if bug in AT_NEWEST_LEVEL:
+        first += NEWEST_LEVEL_SEED
     if bug in IN_LINK_GRAPHS:
         arguments = ["--link-graphs"]
     else:
