@@ -142,6 +142,9 @@ struct DeclarationTests {
         try client.call(.methods(.reject(tag: 1, requeue: true)))
         #expect(try client.drain("dlq.source") == ["a"])
         #expect(try client.ending(after: .methods(.queueDeclare(name: "wanted"))) == "channel 406")
+        let (id, kept) = (TopicID(high: 8, low: 8).automatic, ConfigEntry(name: "retention.ms", value: "-1"))
+        cluster.apply(.topics(.create(name: "tuned", id: id, partitionCount: 1, configs: [kept])))
+        #expect(try cluster.connect().ending(after: .methods(.queueDeclare(name: "tuned"))) == "channel 406")
 
         // The record is admitted when the declaration is checked, but not applied yet.
         let (late, replica) = (try cluster.connect(), cluster.gateway.hub.replica)

@@ -89,6 +89,11 @@ extension Channel {
             throw AMQPError(.accessRefused, "queue name '\(name)' contains reserved prefix 'amq.*'")
         }
         try require(.create, .queue, name)
+        // The declaration may delete an empty topic of this name.
+        let broker = session.gateway.hub.replica.broker
+        if let topic = broker.topicNumber(named: named(name).topicName), broker.isQueue(topic: topic) == false {
+            try requireNoDenialOfDelete(.queue, name)
+        }
         try requireDeadLetterRights(name, arguments.withTexts)
         let declaration = QueueDeclaration(
             name: named(name), isDurable: options.contains(.durable), isAutoDelete: options.contains(.autoDelete),

@@ -82,12 +82,12 @@ extension QueueDesk {
     }
 
     /// Whether a topic keeps a new queue from its name. A topic that a mere reader may have caused does not: it was
-    /// created automatically, and has never had a record.
+    /// created automatically, has no settings of its own, and has never had a record.
     func isTakenByTopic(_ name: QueueName) -> Bool {
         guard let number = replica.broker.topicNumber(named: name.topicName),
             let topic = replica.broker.topic(number: number)
         else { return false }
-        guard topic.id.isAutomatic else { return true }
+        guard topic.id.isAutomatic, topic.overrides.isEmpty else { return true }
         work.charge(topic.partitions.count)
         return topic.partitions.indices.contains {
             replica.admission?.endOffset(of: PartitionKey(topic: number, partition: UInt32($0)), replica.broker) != 0
