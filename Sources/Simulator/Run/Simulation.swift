@@ -284,6 +284,8 @@ package final class Simulation {
         note("node \(machine.id)", "stopped", "\(fault)")
         crash(machine, .killed)
         if machine.data == .posing, case .foreignData = fault { return refused(machine, .lostDiskAsFounder) }
+        // A removed node may find that all members it knew have new data directories. It stops, as it should.
+        if case .foreignData = fault, clusterOperator.hasRemoved(machine) { return }
         if case .stateFetched = fault {
             coverage[.stateFetched] += 1
             if !machine.isDamaged { return fail("node \(machine.id) has lost its snapshot, and nothing was damaged") }
