@@ -42,6 +42,7 @@ extension Simulation {
         coverage[.committedUnflushed] += observer.unflushedCommits
         coverage[.leaderAckLost] += history.lostLeaderAcks
         for machine in machines { machine.gateways?.abandon() }
+        dropTimers()
         return SimulationResult(
             seed: plan.seed, hasQueues: plan.queues != nil, violation: violation, coverage: coverage,
             eventHash: eventHash, events: eventCount, simulated: now,

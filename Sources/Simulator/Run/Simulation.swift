@@ -88,6 +88,9 @@ package final class Simulation {
         schedule(.timer(token), after: delay)
     }
 
+    /// Forgets the timers of a finished run. Some refer to this simulation, which would then never be freed.
+    func dropTimers() { timers = timers.map { _ in nil } }
+
     /// Handles the next event. Returns false if there is none, or after a violation.
     func step() -> Bool {
         guard violation == nil, let entry = queue.pop() else { return false }
