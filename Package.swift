@@ -75,13 +75,17 @@ let package = Package(
     swiftLanguageModes: [.v6]
 )
 
+func name(of dependency: Target.Dependency) -> String {
+    guard case .byNameItem(let name, _) = dependency else { fatalError("\(dependency) is not the name of a target") }
+    return name
+}
+
 /// Names of the targets that `target` depends on, directly or through others.
 func allDependencies(of target: Target, in package: Package) -> Set<String> {
     var names: Set<String> = []
-    for dependency in target.dependencies {
-        guard case .byNameItem(let name, _) = dependency, let other = package.targets.first(where: { $0.name == name })
-        else { fatalError("\(target.name): \(dependency) is not the name of a target") }
-        if !names.contains(name) { names.formUnion(allDependencies(of: other, in: package).union([name])) }
+    for name in target.dependencies.map(name(of:)) where !names.contains(name) {
+        guard let other = package.targets.first(where: { $0.name == name }) else { fatalError("no target \(name)") }
+        names.formUnion(allDependencies(of: other, in: package).union([name]))
     }
     return names
 }
@@ -102,4 +106,19 @@ if let wanted = Context.environment["CLUSTER_TARGETS"]?.split(separator: " ").ma
 for target in package.targets where target.name != "CPageAccess" && !target.dependencies.isEmpty {
     let names = allDependencies(of: target, in: package).subtracting(["CPage"])
     target.dependencies = names.sorted().map { .byName(name: $0) }
+}
+
+// SwiftPM wants the names of all targets in an application's packages to differ, and swift-system has a CSystem, too.
+// So the module of the folder Sources/Raft is HoldfastRaft. The table above and CLUSTER_TARGETS use the folders' names.
+func moduleName(ofFolder name: String) -> String { name.lowercased().hasPrefix("holdfast") ? name : "Holdfast" + name }
+
+for target in package.targets {
+    let names = target.dependencies.map { moduleName(ofFolder: name(of: $0)) }
+    target.dependencies = names.map { .byName(name: $0) }
+    if !target.isTest {
+        target.path = target.path ?? "Sources/\(target.name)"
+        target.name = moduleName(ofFolder: target.name)
+    }
+    // A file sees the members of a type only if it imports their module. So the imports show all that a file uses.
+    if target.type != .system { target.swiftSettings = [.enableUpcomingFeature("MemberImportVisibility")] }
 }

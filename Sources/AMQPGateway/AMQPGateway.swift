@@ -1,8 +1,9 @@
-import AMQPWire
-import Broker
-import Bytes
-import GatewayCore
-import Node
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
 
 /// Serves AMQP 0-9-1 on one node. Has the state that all AMQP sessions share. Only the event loop uses it.
 package final class AMQPGateway: Gateway {

@@ -1,5 +1,5 @@
-import Bytes
-import GatewayCore
+import HoldfastBytes
+import HoldfastGatewayCore
 
 package struct AMQPSettings: Sendable {
     /// Version that clients are told. Some choose features by it, so it is that of a RabbitMQ with the same features.

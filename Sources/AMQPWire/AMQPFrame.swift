@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// One frame. Format: kind (u8), channel (u16), size of the payload (u32), payload, end mark (u8).
 package struct AMQPFrame: Equatable, Sendable {

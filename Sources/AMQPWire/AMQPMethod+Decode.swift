@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 extension AMQPMethod {
     /// Throws 501 if the fields are malformed, and 540 if the method is unknown.

@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 extension AMQPMethod {
     package func encode(into writer: inout ByteWriter) {

@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// Payload of a method frame: every method of AMQP 0-9-1 and of RabbitMQ's extensions. Methods of class `basic` have no
 /// prefix. `consumer` is a consumer tag, `tag` a delivery tag, `key` a routing key. Reserved fields are left out.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Splits a byte stream into frames. A frame inside one chunk is a slice of it; only one across chunks is copied.
 package struct FrameSplitter {

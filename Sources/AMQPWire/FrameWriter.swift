@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Collects the frames for one connection. Small parts are copied into one buffer; large bodies are only referred to.
 package struct FrameWriter {

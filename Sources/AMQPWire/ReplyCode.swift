@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Code in `connection.close`, `channel.close` and `basic.return`.
 package enum ReplyCode: UInt16, Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 extension Broker {
     /// Applies one committed log entry. `timestamp` is the entry's time, in milliseconds since 1970. `payload` need not

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Snapshots: the broker's state as bytes. Only the indexes of partitions (`PartitionIndex`) may differ between nodes.
 extension Broker {

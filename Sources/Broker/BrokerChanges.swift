@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Parts of the state that applied entries may have changed. Gateways look only at what depends on these parts.
 package struct BrokerChanges: Equatable, Sendable {

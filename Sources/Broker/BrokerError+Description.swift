@@ -1,4 +1,4 @@
-import Records
+import HoldfastRecords
 
 extension BrokerError: CustomStringConvertible {
     /// Message for users. Gateways send it if their protocol has a field for it.

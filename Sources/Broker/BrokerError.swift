@@ -1,4 +1,4 @@
-import Records
+import HoldfastRecords
 
 /// Reason why the broker refuses a command or a batch. This is a normal answer, and the same on every node.
 package enum BrokerError: Error, Equatable, Sendable {

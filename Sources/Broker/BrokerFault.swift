@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Reason why a log entry cannot be applied. This is a defect in the program: checksums have ruled out damage. The node
 /// must stop, or its state would differ from the other nodes.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Layout of a command: kind (u8), version (u8), fields (`Coded`). Each command has its own kind. Do not use kind 8: it
 /// belonged to a command that was removed.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 protocol Named {
     var name: String { get }

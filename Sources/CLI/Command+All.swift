@@ -1,8 +1,8 @@
-import CLICore
-import Server
+import HoldfastCLICore
+import HoldfastServer
 
 /// `Broker` has a type of this name, too.
-typealias Command = CLICore.Command
+typealias Command = HoldfastCLICore.Command
 
 extension Command {
     /// All commands, in the order in which `holdfast help` lists them.

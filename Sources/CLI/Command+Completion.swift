@@ -1,4 +1,4 @@
-import CLICore
+import HoldfastCLICore
 
 extension Command {
     /// Prints the completion script for a shell. The script calls this command again, with the words typed so far.

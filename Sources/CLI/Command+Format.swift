@@ -1,11 +1,11 @@
-import CLICore
 import Glibc
-import LogStore
-import Node
-import Ports
-import Raft
-import Server
-import SystemIO
+import HoldfastCLICore
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastServer
+import HoldfastSystemIO
 
 extension Command {
     static let format = Command(

@@ -1,10 +1,10 @@
-import Bytes
-import CLICore
+import HoldfastBytes
+import HoldfastCLICore
 import HoldfastClient
-import Ports
-import Server
-import Spool
-import SystemIO
+import HoldfastPorts
+import HoldfastServer
+import HoldfastSpool
+import HoldfastSystemIO
 
 extension Command {
     private static let spoolAdmin = "127.0.0.1:8181"

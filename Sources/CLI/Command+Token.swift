@@ -1,5 +1,5 @@
-import CLICore
-import SystemIO
+import HoldfastCLICore
+import HoldfastSystemIO
 
 extension Command {
     static let token = Command(

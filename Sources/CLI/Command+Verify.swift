@@ -1,8 +1,8 @@
-import CLICore
 import Glibc
-import LogStore
-import Ports
-import SystemIO
+import HoldfastCLICore
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastSystemIO
 
 extension Command {
     static let verify = Command(

@@ -1,5 +1,5 @@
-import CLICore
-import Server
+import HoldfastCLICore
+import HoldfastServer
 
 extension Command {
     static let version = Command(

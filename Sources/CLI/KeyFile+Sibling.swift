@@ -1,8 +1,8 @@
-import CLICore
 import Glibc
-import Node
-import Ports
-import SystemIO
+import HoldfastCLICore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastSystemIO
 
 extension KeyFile {
     /// Key file of a data directory of `cluster` that is beside `directory` and belongs to this user; nil if there is

@@ -1,5 +1,5 @@
-import Bytes
-import CLICore
+import HoldfastBytes
+import HoldfastCLICore
 
 /// Text of `holdfast spool status`, made from the member "spool" of `/status`.
 enum SpoolText {

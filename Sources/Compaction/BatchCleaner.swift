@@ -1,6 +1,6 @@
-import Bytes
-import Compression
-import Records
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastRecords
 
 /// Rules for the records that a compaction removes from the batches of a partition.
 package struct CleaningRules: Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Offset of the last record of each key. Keys are stored in full, not only their hashes: if two keys had the same
 /// hash, a record would be lost. Only one thread may use the map at a time.

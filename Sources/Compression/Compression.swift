@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 package enum CompressionError: Error, Equatable, Sendable {
     /// The bytes do not follow the codec's format, or end too early.

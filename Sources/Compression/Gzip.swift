@@ -1,6 +1,6 @@
-import Bytes
-import CZlib
-import Records
+import HoldfastBytes
+import HoldfastCZlib
+import HoldfastRecords
 
 /// The gzip format (RFC 1952), with one or more members.
 enum Gzip {

@@ -1,6 +1,6 @@
-import Bytes
-import CLz4
-import Records
+import HoldfastBytes
+import HoldfastCLz4
+import HoldfastRecords
 
 /// LZ4 frames. Each block is compressed independently, because Kafka's own clients cannot read dependent blocks.
 enum Lz4 {

@@ -1,6 +1,6 @@
-import Bytes
-import CSnappy
-import Records
+import HoldfastBytes
+import HoldfastCSnappy
+import HoldfastRecords
 
 /// Snappy as Kafka's clients use it: a single block without a frame, or the frame of the library snappy-java. That
 /// frame has a header of 16 bytes, then blocks, each with its length in front.

@@ -1,6 +1,6 @@
-import Bytes
-import CZstd
-import Records
+import HoldfastBytes
+import HoldfastCZstd
+import HoldfastRecords
 
 /// The Zstandard format (RFC 8878). Frames with a window above 128 MiB are refused, because consumers refuse them.
 enum Zstandard {

@@ -1,5 +1,5 @@
-import Bytes
-import COpenSSL
+import HoldfastBytes
+import HoldfastCOpenSSL
 
 /// Base64 with padding (RFC 4648, section 4).
 package enum Base64 {

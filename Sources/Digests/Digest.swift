@@ -1,5 +1,5 @@
-import Bytes
-import COpenSSL
+import HoldfastBytes
+import HoldfastCOpenSSL
 
 /// SHA-2 hashes, and two functions that are based on them: HMAC (RFC 2104) and PBKDF2 (RFC 8018).
 package enum Digest: Sendable {

@@ -1,5 +1,5 @@
-import Broker
-import Bytes
+import HoldfastBroker
+import HoldfastBytes
 
 /// Acknowledgements that wait although their entries are applied. A spool with `--through` holds them until the cluster
 /// has the records. They are released in the order in which they were added.

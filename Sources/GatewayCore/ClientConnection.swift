@@ -1,5 +1,5 @@
-import Bytes
-import Node
+import HoldfastBytes
+import HoldfastNode
 
 /// Network connection of one client: a real socket in `Server`, a simulated one in `Simulator` and in tests.
 package protocol ClientConnection: AnyObject {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Listener of a node: a port for the clients of one protocol, with or without TLS and login.
 package struct ClientListener: Hashable, Sendable {

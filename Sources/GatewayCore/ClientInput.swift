@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Receives the events of a client's socket. None may be reported from inside a call of its `ClientConnection`.
 package protocol ClientInput: AnyObject {

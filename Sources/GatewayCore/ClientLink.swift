@@ -1,6 +1,7 @@
-import Broker
-import Bytes
-import Node
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
 
 /// One client connection of any protocol: its flow control, identity and rights. A link reads only while the session
 /// and the node can take more requests, and no quota is exceeded. While leadership changes, received frames wait.

@@ -1,4 +1,4 @@
-import Ports
+import HoldfastPorts
 
 /// Facts about one connection that only operators need.
 package struct ClientSummary {

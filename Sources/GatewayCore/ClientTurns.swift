@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Queue of long jobs, such as comparisons of passwords. Few jobs run at a time. Hosts take turns, and so do the
 /// clients of one host: more connections do not buy a host more time.

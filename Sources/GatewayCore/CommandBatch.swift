@@ -1,5 +1,5 @@
-import Broker
-import Node
+import HoldfastBroker
+import HoldfastNode
 
 /// Commands that are proposed together and answered together, usually those of one request.
 package final class CommandBatch: ProposalWaiter {

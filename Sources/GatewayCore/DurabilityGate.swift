@@ -1,4 +1,4 @@
-import Node
+import HoldfastNode
 
 /// Condition for acknowledging a produce request: enough nodes have its records on disk. Usually that is a majority. A
 /// topic may ask for more nodes, or only for the leader's own disk.

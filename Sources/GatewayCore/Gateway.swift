@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import Node
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
 
 /// One client protocol on a node: it makes a session for each connection, and translates between protocol and broker.
 /// The leader's periodic duties belong to `Node`, and rules that several protocols need belong to this module.

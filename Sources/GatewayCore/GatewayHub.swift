@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import Node
-import Ports
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
 
 /// Connections, logins and quotas of a node's clients in all protocols, and the way of their requests to the leader.
 /// The event loop calls `tick` about 20 times a second, and `endTurn` after each burst of events (a turn).

@@ -1,4 +1,4 @@
-import Broker
+import HoldfastBroker
 
 /// Definitions of the settings that Kafka's tools can read and change. Each list is sorted by name.
 extension ConfigCatalog {

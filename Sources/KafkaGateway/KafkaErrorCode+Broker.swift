@@ -1,6 +1,6 @@
-import Broker
-import KafkaWire
-import Records
+import HoldfastBroker
+import HoldfastKafkaWire
+import HoldfastRecords
 
 extension KafkaErrorCode {
     init(_ error: BrokerError) {

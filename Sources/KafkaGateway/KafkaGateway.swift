@@ -1,9 +1,10 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
-import Node
-import Ports
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
 
 /// Serves Kafka's protocol on one node. Has the state that all Kafka sessions share. Only the event loop uses it.
 package final class KafkaGateway: Gateway {

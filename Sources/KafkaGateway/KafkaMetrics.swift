@@ -1,5 +1,5 @@
-import Broker
-import KafkaWire
+import HoldfastBroker
+import HoldfastKafkaWire
 
 /// Counters of the Kafka gateway since the process started.
 package struct KafkaMetrics: Sendable {

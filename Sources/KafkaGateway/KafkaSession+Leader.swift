@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
 
 extension KafkaSession {
     /// Longest timeout that a request may set; a longer one is shortened to this.

@@ -1,8 +1,8 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
-import Node
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
 
 /// Session of one Kafka client: turns requests into commands and queries, and answers in request order, without I/O.
 package final class KafkaSession: ClientSession {

@@ -1,4 +1,4 @@
-import Node
+import HoldfastNode
 
 package struct KafkaSettings: Sendable {
     package var autoCreateTopics = true

@@ -1,7 +1,7 @@
-import Bytes
-import GatewayCore
-import KafkaWire
-import Node
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
 
 /// Request that only the leader can execute. It exists while the request waits for a leader or for the leader's answer.
 final class LeaderCall: LeaderRequest {

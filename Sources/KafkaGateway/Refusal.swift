@@ -1,6 +1,6 @@
-import Broker
-import GatewayCore
-import KafkaWire
+import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastKafkaWire
 
 /// Error code and message for one item of an administrative request.
 struct Refusal: Error {

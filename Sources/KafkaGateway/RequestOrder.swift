@@ -1,4 +1,4 @@
-import KafkaWire
+import HoldfastKafkaWire
 
 /// Parts of the replicated state that a request may change or read.
 struct StateParts: OptionSet {

@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
 
 /// Records that clients have written and read through this node since it started. Bytes are as stored.
 package struct Traffic: Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Truncation of all entries above index `after`. Recovery ignores their headers: these have an epoch below `epoch`.
 struct Truncation: Equatable, Sendable {

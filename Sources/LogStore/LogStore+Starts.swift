@@ -1,4 +1,4 @@
-import Ports
+import HoldfastPorts
 
 /// Facts in the state file by which an older copy of the data directory is recognised.
 extension LogStore {

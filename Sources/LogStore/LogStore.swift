@@ -1,5 +1,5 @@
-import Bytes
-import Ports
+import HoldfastBytes
+import HoldfastPorts
 
 /// Durable log of one Raft group. It belongs to the event loop. After `open` it never touches the disk itself: each
 /// change returns operations, which the owner submits in the same order.

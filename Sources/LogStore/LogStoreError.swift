@@ -1,4 +1,4 @@
-import Ports
+import HoldfastPorts
 
 /// Reason why a log cannot be used. Do not start an empty one instead: vote and acknowledged entries would be lost.
 package enum LogStoreError: Error, Equatable, Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Start numbers of this node and of its peers. They reveal a node that runs from an older copy of its data: a peer
 /// then remembers a start that the node does not know. See "Old copies" in `Node.docc/Node.md`.

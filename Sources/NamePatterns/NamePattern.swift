@@ -1,4 +1,4 @@
-import CPcre2
+import HoldfastCPcre2
 
 /// A regular expression for names of topics (KIP-848) or transactional ids (KIP-1152). It must match the whole name.
 /// The syntax is that of PCRE2, which includes almost all of Kafka's RE2. The number of steps is limited, because

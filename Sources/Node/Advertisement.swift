@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Rack and client addresses of a node. Each node sends its own to the others, and the leader writes them into the log.
 package struct Advertisement: Hashable, Sendable {

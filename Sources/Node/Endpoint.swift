@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 package struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     /// Host name or IP address, 1 to 255 bytes.

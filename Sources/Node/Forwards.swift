@@ -1,5 +1,5 @@
-import Bytes
-import Ports
+import HoldfastBytes
+import HoldfastPorts
 
 /// Requests that this node has passed on to the leader and that are not answered yet, oldest first.
 struct Forwards {

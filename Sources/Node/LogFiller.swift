@@ -1,8 +1,9 @@
-import Broker
-import Bytes
-import LogStore
-import Ports
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastRecords
 
 /// Fills the empty log of a one-node cluster with entries of one small record each, for measurements. It writes the
 /// same files as a running node, but syncs only once for thousands of entries. All calls block.

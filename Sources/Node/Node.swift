@@ -1,6 +1,6 @@
-import Bytes
-import Ports
-import Raft
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastRaft
 
 /// One node: its replica, its links to the other nodes, and the requests that it passes on to the leader.
 /// The event loop calls `tick` every `tickMilliseconds`, and `endTurn` after each burst of events.

@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import LogStore
-import Ports
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
 
 /// Why a node must stop. A fault is final: the process ends, with the description as its message.
 package enum NodeFault: Error, Sendable {

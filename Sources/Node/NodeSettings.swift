@@ -1,6 +1,6 @@
-import Broker
-import LogStore
-import Raft
+import HoldfastBroker
+import HoldfastLogStore
+import HoldfastRaft
 
 /// Settings of one node. Sizes are in bytes, times in the unit of their names.
 package struct NodeSettings: Sendable {

@@ -1,5 +1,6 @@
-import Ports
-import Raft
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 /// State of a node, for the admin port, the status command and metrics.
 package struct NodeStatus: Sendable {

@@ -1,6 +1,6 @@
-import Broker
-import LogStore
-import Ports
+import HoldfastBroker
+import HoldfastLogStore
+import HoldfastPorts
 
 extension OwnerFormats {
     /// Version checks for the broker's state and index rows.

@@ -1,7 +1,8 @@
-import Bytes
-import LogStore
-import Ports
-import Raft
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 extension PeerFrame {
     /// Encodes the frame as pieces, to be sent one after the other. Large payloads are not copied.

@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import LogStore
-import Raft
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastRaft
 
 /// Message on a link between two nodes, after the transport's handshake.
 /// Byte layout: kind u8, group u32, then the fields of the kind in declaration order, big-endian.

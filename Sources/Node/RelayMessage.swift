@@ -1,5 +1,5 @@
-import Bytes
-import Ports
+import HoldfastBytes
+import HoldfastPorts
 
 /// Message of the relay, which carries the bytes of a follower's clients to the leader and back. Needs cluster level 3.
 /// A `stream` is the number of one client's connection. Layout: kind u8, then the fields in declaration order.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Id of an open file. Only the `Disk` that has opened the file knows it.
 package struct DiskFile: Hashable, Sendable {

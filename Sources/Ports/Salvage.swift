@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Result of reading a file on a disk that may be damaged. Blocks that the disk cannot read any more are skipped.
 package struct Salvage {

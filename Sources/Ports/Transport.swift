@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Event on the network link to another node. It is delivered on the event loop.
 package enum TransportEvent: Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 package enum Partitioner {
     /// Positive murmur2 hash of the key, modulo the number of partitions. Kafka's Java client computes the same.

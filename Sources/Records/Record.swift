@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 package struct RecordHeader: Equatable, Sendable {
     package var name: String

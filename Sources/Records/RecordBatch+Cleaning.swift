@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Removal of records from stored batches. The offset and timestamp of a record are stored as differences to values in
 /// the header. These values are kept, so the bytes of the remaining records do not change.

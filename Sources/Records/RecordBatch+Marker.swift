@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Control batches: markers that tell consumers how a transaction ended (KIP-98).
 extension RecordBatch {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Changes the bytes of a batch in place. Only the code that has received these bytes may do that. Once the disk,
 /// another node or another thread has got them, they must not change any more.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Operations on the bytes of record batches, message format 2. The broker checks a batch, and sets some fields of its
 /// header (`RecordBatch+Rewrite.swift`). The records stay as the producer sent them.

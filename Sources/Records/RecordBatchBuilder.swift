@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Builds one uncompressed batch.
 package struct RecordBatchBuilder {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// The 61 bytes before the records of a batch, in message format 2 (KIP-98). All fields are big-endian.
 package struct RecordBatchHeader: Equatable, Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Reason why bytes are not a valid record batch, or not a valid record.
 package enum RecordError: Error, Equatable, Sendable {

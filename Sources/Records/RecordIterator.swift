@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Reads the records of one batch, and checks every field. Throws if a field is not valid.
 package struct RecordIterator {

@@ -1,5 +1,5 @@
-import Node
-import SystemIO
+import HoldfastNode
+import HoldfastSystemIO
 
 extension Address {
     var endpoint: Endpoint { Endpoint(host: host, port: port) }

@@ -1,4 +1,4 @@
-import SystemIO
+import HoldfastSystemIO
 
 /// Decides who may use the admin port. Every request passes it before it is routed, so new routes are protected, too.
 struct AdminGuard {

@@ -1,8 +1,8 @@
-import Broker
-import Bytes
-import Node
-import Raft
-import SystemIO
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRaft
+import HoldfastSystemIO
 
 /// Reason to refuse a request of the admin port: a text for people, and a code for programs, which never changes.
 struct AdminProblem: Error {

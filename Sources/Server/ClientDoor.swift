@@ -1,5 +1,5 @@
-import GatewayCore
-import SystemIO
+import HoldfastGatewayCore
+import HoldfastSystemIO
 
 /// One port for clients, and the gateway behind it.
 struct ClientDoor {

@@ -1,7 +1,8 @@
-import AMQPGateway
-import GatewayCore
-import KafkaGateway
-import SystemIO
+import HoldfastAMQPGateway
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastNode
+import HoldfastSystemIO
 
 /// Ports of a node for Kafka and RabbitMQ clients.
 final class ClientListeners {

@@ -1,6 +1,6 @@
-import Bytes
-import Ports
-import SystemIO
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastSystemIO
 
 protocol JSONConvertible {
     var jsonValue: JSONValue { get }

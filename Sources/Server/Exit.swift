@@ -1,5 +1,5 @@
 import Glibc
-import SystemIO
+import HoldfastSystemIO
 
 /// While the process starts, lets `signals` end it with exit code 0. `EventLoop.handleSignals` changes this later.
 func endProcess(on signals: [Int32]) {

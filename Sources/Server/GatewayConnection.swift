@@ -1,8 +1,8 @@
-import Bytes
-import GatewayCore
-import Node
-import Ports
-import SystemIO
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastSystemIO
 
 /// Connects the socket of a client with its session in the gateway. Serves clients of every protocol.
 final class GatewayConnection: ConnectionHandler, ClientConnection {

@@ -1,8 +1,11 @@
-import Broker
-import Bytes
-import Node
-import Ports
-import SystemIO
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSystemIO
 
 extension HoldfastServer {
     /// Answers a request of the admin port. Only backups and changes use POST.

@@ -1,6 +1,7 @@
-import Bytes
-import Node
-import SystemIO
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastSystemIO
 
 /// Requests of `holdfast backup`. They reveal all records, so they use POST, which needs the admin token.
 extension HoldfastServer {

@@ -1,8 +1,8 @@
-import LogStore
-import Node
-import Ports
-import Raft
-import SystemIO
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSystemIO
 
 /// Damage on a node without peers, such as a spool. Nobody has copies, so the node writes its log anew without the
 /// damaged data. It does so by itself only if nobody needs that data.

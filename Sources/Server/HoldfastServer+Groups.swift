@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import Node
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
 
 /// Figures of consumer groups for `/metrics`. There may be very many, so another thread makes their text.
 struct GroupMetrics: Sendable {

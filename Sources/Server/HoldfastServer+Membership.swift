@@ -1,10 +1,10 @@
-import Broker
-import Bytes
-import KafkaGateway
-import Node
-import Ports
-import Raft
-import SystemIO
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSystemIO
 
 // Peers of this node, and the requests of the admin port that change the membership.
 

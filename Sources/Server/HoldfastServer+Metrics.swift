@@ -1,10 +1,13 @@
-import AMQPGateway
-import Bytes
-import KafkaGateway
-import Node
-import Ports
-import Raft
-import SystemIO
+import HoldfastAMQPGateway
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSystemIO
+import Synchronization
 
 extension HoldfastServer {
     /// Answers with all metrics in Prometheus text format 0.0.4.

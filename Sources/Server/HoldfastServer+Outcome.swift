@@ -1,8 +1,9 @@
-import Broker
-import Bytes
-import Node
-import Ports
-import SystemIO
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSystemIO
 
 /// Admin request that tells whether a producer's record was committed.
 extension HoldfastServer {

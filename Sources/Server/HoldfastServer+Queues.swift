@@ -1,8 +1,8 @@
-import Broker
-import Bytes
-import GatewayCore
-import Node
-import SystemIO
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastSystemIO
 
 /// Requests of the admin port about queues and exchanges. Only the leader knows their consumers, so it answers.
 extension HoldfastServer {

@@ -1,4 +1,7 @@
-import KafkaGateway
+import HoldfastAMQPGateway
+import HoldfastBroker
+import HoldfastKafkaGateway
+import HoldfastNode
 
 extension HoldfastServer {
     /// Traffic of all clients of this node, in both protocols.

@@ -1,12 +1,13 @@
-import AMQPGateway
-import Bytes
-import GatewayCore
-import KafkaGateway
-import LogStore
-import Node
-import Ports
-import Raft
-import SystemIO
+import HoldfastAMQPGateway
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSystemIO
 
 /// Running node: event loop, disk, links to the other nodes, client ports and admin port.
 package final class HoldfastServer {

@@ -1,7 +1,7 @@
-import Bytes
-import Node
-import Ports
-import SystemIO
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+import HoldfastSystemIO
 
 /// Request of the admin port that changes the membership, the leader or the cluster level.
 enum MembershipRequest {

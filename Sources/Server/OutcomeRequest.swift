@@ -1,5 +1,5 @@
-import Broker
-import Bytes
+import HoldfastBroker
+import HoldfastBytes
 
 /// Parameters of `GET /outcome`: a record, and how far to search for it. Other nodes send them to the leader as JSON.
 struct OutcomeRequest {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Parameters of a request to the admin port: the members of a JSON object. Those of a GET request are all texts.
 struct Parameters {

@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import Node
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
 
 // Queues and exchanges as the admin port shows them.
 

@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import Node
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
 
 /// Request of the admin port about queues or exchanges. The parameters are the members of a JSON object; those of a
 /// GET request come from its query. `vhost` is "/" unless it is given.

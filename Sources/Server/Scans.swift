@@ -1,4 +1,4 @@
-import SystemIO
+import HoldfastSystemIO
 
 /// Long loops of the admin port. They run in short steps, one step in a turn of the event loop, so that clients are
 /// served in between. Only the event loop uses it.

@@ -1,6 +1,6 @@
-import Node
-import Ports
-import SystemIO
+import HoldfastNode
+import HoldfastPorts
+import HoldfastSystemIO
 
 package enum ServerFault: Error, CustomStringConvertible {
     case system(SystemError)

@@ -1,4 +1,4 @@
-import SystemIO
+import HoldfastSystemIO
 
 /// Costly answer that is made for one group of requests at a time. Requests that arrive meanwhile share the next one,
 /// so no answer is older than its request. Only the event loop uses it.

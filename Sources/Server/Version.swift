@@ -1,4 +1,4 @@
-import Broker
+import HoldfastBroker
 
 /// Version of this build. `Server.docc/Changelog.md` lists all versions.
 package enum Version {

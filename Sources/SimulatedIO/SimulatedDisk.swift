@@ -1,5 +1,5 @@
-import Bytes
-import Ports
+import HoldfastBytes
+import HoldfastPorts
 
 /// Disk in memory that can lose data like a real one. A power failure may undo any write without a later `sync`, and
 /// any new, renamed or removed file name without a later `syncDirectory`. Not thread-safe.

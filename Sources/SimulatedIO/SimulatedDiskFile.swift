@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Contents of one simulated file: as the running system reads them, and as they are on the medium.
 final class SimulatedDiskFile {

@@ -1,6 +1,6 @@
-import Bytes
-import LogStore
-import Ports
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
 
 /// Disk threads of a simulated node: log writer, reader and jobs. Work waits until `runNext` or a similar call runs it.
 package final class SimulatedDiskQueue: DiskQueue {

@@ -1,4 +1,4 @@
-import Ports
+import HoldfastPorts
 
 /// Names of the files and directories on a simulated disk. A change is durable once its directory was synced.
 struct SimulatedDiskTree {

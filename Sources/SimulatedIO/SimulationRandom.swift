@@ -1,4 +1,4 @@
-import Ports
+import HoldfastPorts
 
 /// SplitMix64 generator: the same seed gives the same numbers on every platform.
 package struct SimulationRandom: RandomNumberGenerator {

@@ -1,7 +1,7 @@
 import HoldfastClient
-import Server
+import HoldfastServer
+import HoldfastSystemIO
 import Synchronization
-import SystemIO
 
 /// Running spool: a node without peers, and a forwarder thread for each route to the cluster.
 package final class Spool {

@@ -1,6 +1,6 @@
-import Bytes
+import HoldfastBytes
 import HoldfastClient
-import SystemIO
+import HoldfastSystemIO
 
 /// Clock, connections and event loop, as one forwarder reaches them. `SystemHost` has the real ones, and the simulator
 /// has its own. Calls block.

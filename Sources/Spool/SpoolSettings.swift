@@ -1,7 +1,7 @@
-import Bytes
+import HoldfastBytes
 import HoldfastClient
-import Ports
-import Server
+import HoldfastPorts
+import HoldfastServer
 
 /// Settings of `holdfast spool`, besides those of its node.
 package struct SpoolSettings: Sendable {

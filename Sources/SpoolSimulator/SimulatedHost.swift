@@ -1,7 +1,11 @@
-import Bytes
+import HoldfastBytes
 import HoldfastClient
-import Simulator
-import Spool
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastNode
+import HoldfastPorts
+import HoldfastSimulator
+import HoldfastSpool
 
 /// A program's end of a simulated connection.
 protocol Socket: AnyObject {

@@ -1,11 +1,12 @@
-import AMQPGateway
-import Bytes
-import GatewayCore
-import KafkaGateway
-import Node
-import Simulator
-import Spool
-import SystemIO
+import HoldfastAMQPGateway
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastNode
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import HoldfastSpool
+import HoldfastSystemIO
 
 /// One life of a simulated spool: the event loop around its node, from a start until a crash.
 final class SpoolProcess: SpoolLoop {

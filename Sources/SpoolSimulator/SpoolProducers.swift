@@ -1,8 +1,12 @@
-import AMQPWire
-import Broker
-import Bytes
-import KafkaWire
-import Records
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastRecords
+import HoldfastSimulatedIO
+import HoldfastSimulator
 
 /// A Kafka producer and an AMQP publisher on the spool's machine. They end with its process, and repeat nothing.
 final class SpoolProducers {

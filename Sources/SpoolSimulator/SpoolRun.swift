@@ -1,10 +1,13 @@
-import Bytes
+import HoldfastBytes
 import HoldfastClient
-import KafkaWire
-import Node
-import SimulatedIO
-import Simulator
-import Spool
+import HoldfastKafkaWire
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastRaft
+import HoldfastRecords
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import HoldfastSpool
 
 /// One run of a spool beside a simulated cluster. Store and forwarders are the production code. Besides the faults of
 /// the cluster, the spool crashes and its connections break. The run depends only on the seed.

@@ -1,4 +1,4 @@
-import CSystem
+import HoldfastCSystem
 
 /// Random number that the kernel chooses at each boot. If it has changed since a write without a sync, the machine was
 /// restarted, and the write may be lost. Containers have the number of their host, and also share its page cache.

@@ -1,4 +1,4 @@
-import CSystem
+import HoldfastCSystem
 
 /// Figures about this process from the operating system. Each reading costs a few system calls.
 package enum ProcessMetrics {

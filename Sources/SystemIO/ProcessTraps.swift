@@ -1,4 +1,4 @@
-import CSystem
+import HoldfastCSystem
 
 /// Makes a crashing process print what the failing thread was doing, for example after a broken invariant.
 package enum ProcessTraps {

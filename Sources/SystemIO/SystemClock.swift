@@ -1,5 +1,5 @@
-import CSystem
 import Glibc
+import HoldfastCSystem
 
 /// The operating system's clocks for code without an event loop: tools, client libraries, tests.
 package enum SystemClock {

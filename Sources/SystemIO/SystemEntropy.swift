@@ -1,6 +1,6 @@
-import Bytes
-import CSystem
-import Ports
+import HoldfastBytes
+import HoldfastCSystem
+import HoldfastPorts
 
 /// Random bits of the operating system (getrandom).
 package final class SystemEntropy: Entropy {

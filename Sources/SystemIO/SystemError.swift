@@ -1,4 +1,4 @@
-import CSystem
+import HoldfastCSystem
 
 /// Failed system call that does not concern a file of a `Disk`.
 package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible {

@@ -1,8 +1,8 @@
-import CLICore
-import Simulator
-import SpoolSimulator
+import HoldfastCLICore
+import HoldfastSimulator
+import HoldfastSpoolSimulator
+import HoldfastSystemIO
 import Synchronization
-import SystemIO
 
 /// Runs the simulation once for each of many seeds, on several threads. A seed determines all random choices.
 struct Campaign: Sendable {

@@ -1,5 +1,5 @@
-import CLICore
-import Simulator
+import HoldfastCLICore
+import HoldfastSimulator
 
 struct CampaignReport {
     private(set) var runs = 0

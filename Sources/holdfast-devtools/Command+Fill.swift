@@ -1,6 +1,6 @@
-import CLICore
-import Node
-import SystemIO
+import HoldfastCLICore
+import HoldfastNode
+import HoldfastSystemIO
 
 extension Command {
     static let fill = Command(

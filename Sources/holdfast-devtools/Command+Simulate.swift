@@ -1,6 +1,6 @@
-import CLICore
-import Simulator
-import SpoolSimulator
+import HoldfastCLICore
+import HoldfastSimulator
+import HoldfastSpoolSimulator
 
 extension Command {
     static let simulate = Command(

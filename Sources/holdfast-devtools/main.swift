@@ -1,4 +1,4 @@
-import CLICore
+import HoldfastCLICore
 
 CommandLineTool(
     program: "holdfast-devtools", title: "Tools for the developers of Holdfast.", commands: [.simulate, .fill, .help]

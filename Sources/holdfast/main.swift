@@ -1,4 +1,4 @@
-import CLI
-import CLICore
+import HoldfastCLI
+import HoldfastCLICore
 
 CommandLineTool.holdfast.main()

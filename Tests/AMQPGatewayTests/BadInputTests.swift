@@ -1,8 +1,8 @@
-import AMQPGateway
-import AMQPWire
-import Bytes
-import Records
-import TestSupport
+import HoldfastAMQPGateway
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
 /// Bad input ends its own channel or connection, stores nothing, and leaves no memory behind.

@@ -1,12 +1,14 @@
-import AMQPWire
-import Broker
-import Bytes
-import Records
-import TestSupport
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastRecords
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
-@testable import AMQPGateway
-@testable import Node
+@testable import HoldfastAMQPGateway
+@testable import HoldfastNode
 
 struct ConsumeTests {
     private static func qos(_ count: UInt16, isGlobal: Bool = false) -> ByteSlice {

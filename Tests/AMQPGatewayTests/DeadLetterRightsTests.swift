@@ -1,10 +1,12 @@
-import AMQPGateway
-import AMQPWire
-import Broker
-import Bytes
-import GatewayCore
-import Records
-import TestSupport
+import HoldfastAMQPGateway
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastRecords
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
 /// Rights and quotas of the messages that the leader moves by itself.

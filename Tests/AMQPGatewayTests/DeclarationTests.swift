@@ -1,9 +1,12 @@
-import AMQPWire
-import Broker
-import Bytes
-import Node
-import Records
-import TestSupport
+import HoldfastAMQPGateway
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastRecords
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
 struct DeclarationTests {

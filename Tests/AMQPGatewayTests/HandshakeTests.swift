@@ -1,11 +1,13 @@
-import AMQPGateway
-import AMQPWire
-import Broker
-import Bytes
-import Digests
-import GatewayCore
-import Records
-import TestSupport
+import HoldfastAMQPGateway
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastDigests
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastRecords
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
 struct HandshakeTests {

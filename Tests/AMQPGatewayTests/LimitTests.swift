@@ -1,10 +1,13 @@
-import AMQPGateway
-import AMQPWire
-import Broker
-import Bytes
-import GatewayCore
-import Records
-import TestSupport
+import HoldfastAMQPGateway
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastRecords
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
 /// Rights, quotas, and the bounds on memory, log and disk.

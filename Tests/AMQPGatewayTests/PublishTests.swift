@@ -1,8 +1,9 @@
-import AMQPGateway
-import AMQPWire
-import Bytes
-import Records
-import TestSupport
+import HoldfastAMQPGateway
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
 /// Confirms, transactions and `close-ok` wait for the commit, and keep their order.

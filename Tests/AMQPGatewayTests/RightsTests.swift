@@ -1,9 +1,9 @@
-import AMQPGateway
-import AMQPWire
-import Broker
-import Bytes
-import GatewayCore
-import Records
+import HoldfastAMQPGateway
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastRecords
 import Testing
 
 struct RightsTests {

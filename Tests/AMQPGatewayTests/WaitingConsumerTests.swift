@@ -1,7 +1,7 @@
-import AMQPWire
-import Bytes
-import Records
-import TestSupport
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
 /// A message becomes ready one commit after its publish. Clients must not be able to tell.

@@ -1,6 +1,6 @@
-import AMQPWire
-import Bytes
-import Records
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastRecords
 
 extension AMQPMethod {
     /// One of each method. Fields of the same type have different values, so that a mix-up shows.

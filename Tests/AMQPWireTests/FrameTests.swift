@@ -1,6 +1,6 @@
-import AMQPWire
-import Bytes
-import TestSupport
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastTestSupport
 import Testing
 
 struct FrameTests {

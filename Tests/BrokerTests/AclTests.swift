@@ -1,8 +1,8 @@
-import Bytes
-import TestSupport
+import HoldfastBytes
+import HoldfastTestSupport
 import Testing
 
-@testable import Broker
+@testable import HoldfastBroker
 
 /// Rules follow those of Kafka's authorizer (KIP-11, KIP-290).
 struct AclTests {

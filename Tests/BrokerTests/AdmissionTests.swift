@@ -1,9 +1,9 @@
-import Bytes
-import Records
-import TestSupport
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
-@testable import Broker
+@testable import HoldfastBroker
 
 struct AdmissionTests {
     private func key(_ topic: UInt32, _ partition: UInt32 = 0) -> PartitionKey {

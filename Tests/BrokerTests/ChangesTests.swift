@@ -1,7 +1,7 @@
-import TestSupport
+import HoldfastTestSupport
 import Testing
 
-@testable import Broker
+@testable import HoldfastBroker
 
 struct ChangesTests {
     private func key(_ partition: Int) -> PartitionKey { PartitionKey(topic: 0, partition: UInt32(partition)) }

@@ -1,8 +1,9 @@
-import Bytes
-import TestSupport
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
-@testable import Broker
+@testable import HoldfastBroker
 
 /// Idempotent producers, a link that loses requests and answers, and changing leaders. Each record must be stored once,
 /// in order, at the offset that was acknowledged.

@@ -1,8 +1,8 @@
-import Bytes
-import Records
-import TestSupport
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastTestSupport
 
-@testable import Broker
+@testable import HoldfastBroker
 
 /// A committed entry.
 struct LogEntry {

@@ -1,8 +1,8 @@
-import Bytes
-import TestSupport
+import HoldfastBytes
+import HoldfastTestSupport
 import Testing
 
-@testable import Broker
+@testable import HoldfastBroker
 
 struct GroupTests {
     private func member(_ id: String) -> GroupMember {

@@ -1,7 +1,7 @@
-import TestSupport
+import HoldfastTestSupport
 import Testing
 
-@testable import Broker
+@testable import HoldfastBroker
 
 /// Compares with a list of the epoch of each offset.
 struct LeaderEpochTests {

@@ -1,7 +1,7 @@
-import TestSupport
+import HoldfastTestSupport
 import Testing
 
-@testable import Broker
+@testable import HoldfastBroker
 
 /// Compares with a list of batches that is searched from its beginning.
 struct PartitionIndexTests {

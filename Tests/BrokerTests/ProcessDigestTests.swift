@@ -1,8 +1,8 @@
 import Foundation
-import TestSupport
+import HoldfastTestSupport
 import Testing
 
-@testable import Broker
+@testable import HoldfastBroker
 
 /// The digest at the end of a random log.
 func randomLogDigest(seed: UInt64) throws -> UInt64 {

@@ -1,9 +1,9 @@
-import Bytes
-import Records
-import TestSupport
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
-@testable import Broker
+@testable import HoldfastBroker
 
 extension Leader {
     @discardableResult mutating func declare(_ name: ByteString, host: ByteString = "/") throws -> UInt32 {

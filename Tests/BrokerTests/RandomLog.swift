@@ -1,7 +1,7 @@
-import Bytes
-import TestSupport
+import HoldfastBytes
+import HoldfastTestSupport
 
-@testable import Broker
+@testable import HoldfastBroker
 
 /// A random history of a cluster, determined by its seed. Topics come and go, producers write, time passes, leaders
 /// change.

@@ -1,8 +1,9 @@
-import Bytes
-import TestSupport
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
-@testable import Broker
+@testable import HoldfastBroker
 
 /// Effects of `retention.ms` and `retention.bytes`.
 struct RetentionTests {

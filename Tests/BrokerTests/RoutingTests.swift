@@ -1,9 +1,9 @@
-import Bytes
-import Records
-import TestSupport
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
-@testable import Broker
+@testable import HoldfastBroker
 
 struct RoutingTests {
     private var leader = Leader()

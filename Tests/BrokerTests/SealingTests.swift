@@ -1,8 +1,8 @@
-import Bytes
-import TestSupport
+import HoldfastBytes
+import HoldfastTestSupport
 import Testing
 
-@testable import Broker
+@testable import HoldfastBroker
 
 /// Compares a broker whose rows go to index files with one that keeps all rows in memory.
 struct SealingTests {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Broker
+@testable import HoldfastBroker
 
 /// The clock of a leader may be behind. Its stamps must not let anything expire early.
 struct TimeTests {

@@ -1,9 +1,9 @@
-import Bytes
-import Records
-import TestSupport
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
-@testable import Broker
+@testable import HoldfastBroker
 
 struct TransactionTests {
     private func begin(partitions: UInt32 = 2) throws -> (Leader, UInt32, ProducerIdentity) {

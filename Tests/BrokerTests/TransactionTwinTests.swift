@@ -1,9 +1,9 @@
-import Bytes
-import Records
-import TestSupport
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
-@testable import Broker
+@testable import HoldfastBroker
 
 /// Random transactions of several producers over several partitions, compared with a model that remembers the fate of
 /// each record.

@@ -1,8 +1,8 @@
-import CSystem
-import TestSupport
+import HoldfastCSystem
+import HoldfastTestSupport
 import Testing
 
-@testable import Bytes
+@testable import HoldfastBytes
 
 @Suite struct CRC32CTests {
     /// Examples of RFC 3720, appendix B.4.

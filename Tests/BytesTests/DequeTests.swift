@@ -1,5 +1,5 @@
-import Bytes
-import TestSupport
+import HoldfastBytes
+import HoldfastTestSupport
 import Testing
 
 @Suite struct DequeTests {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Bytes
+@testable import HoldfastBytes
 
 @Suite struct FrameAssemblerTests {
     private func stream(_ frames: [[UInt8]]) -> ByteSlice {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 import Testing
 
 @Suite struct HostSharesTests {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Bytes
+@testable import HoldfastBytes
 
 @Suite struct ReaderWriterTests {
     @Test func integersRoundTrip() throws {

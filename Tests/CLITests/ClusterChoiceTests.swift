@@ -1,9 +1,9 @@
 import HoldfastClient
-import Server
-import SystemIO
+import HoldfastServer
+import HoldfastSystemIO
 import Testing
 
-@testable import CLICore
+@testable import HoldfastCLICore
 
 struct ClusterChoiceTests {
     private static let contexts = """

@@ -1,8 +1,8 @@
-import Bytes
-import SystemIO
+import HoldfastBytes
+import HoldfastSystemIO
 import Testing
 
-@testable import CLICore
+@testable import HoldfastCLICore
 
 struct ClusterStatusTests {
     private func address(_ node: Int) throws -> Address { try #require(Address("127.0.0.1:808\(node)")) }

@@ -1,8 +1,9 @@
-import Bytes
+import HoldfastBytes
+import HoldfastSystemIO
 import Testing
 
-@testable import CLI
-@testable import CLICore
+@testable import HoldfastCLI
+@testable import HoldfastCLICore
 
 struct CommandLineTests {
     private static let sample = Command(

@@ -1,7 +1,7 @@
 import Testing
 
-@testable import CLI
-@testable import CLICore
+@testable import HoldfastCLI
+@testable import HoldfastCLICore
 
 struct CompletionTests {
     private func offered(_ words: String...) -> [String] {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import CLICore
+@testable import HoldfastCLICore
 
 struct SpellingTests {
     @Test func theNearestWordIsSuggestedForAMistypedOne() {

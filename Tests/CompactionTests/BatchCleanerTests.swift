@@ -1,10 +1,10 @@
-import Bytes
-import Compression
-import Records
-import TestSupport
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
-@testable import Compaction
+@testable import HoldfastCompaction
 
 struct BatchCleanerTests {
     /// A batch with these keys and values. A record without a value is a delete marker.

@@ -1,7 +1,7 @@
-import Bytes
+import HoldfastBytes
 import Testing
 
-@testable import Compaction
+@testable import HoldfastCompaction
 
 struct KeyMapTests {
     /// Comparison with a dictionary. The keys have many lengths, and some are prefixes of others.

@@ -1,8 +1,8 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 import Testing
 
-@testable import Compression
+@testable import HoldfastCompression
 
 struct CompressionTests {
     private static let codecs: [CompressionCodec] = [.none, .gzip, .snappy, .lz4, .zstd]

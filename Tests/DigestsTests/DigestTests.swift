@@ -1,7 +1,7 @@
-import Bytes
+import HoldfastBytes
 import Testing
 
-@testable import Digests
+@testable import HoldfastDigests
 
 struct DigestTests {
     private func hex(_ bytes: ByteSlice) -> String {

@@ -1,5 +1,5 @@
-import Bytes
 import Glibc
+import HoldfastBytes
 
 // The two entry points of libFuzzer. FUZZ_TARGET names the target. With FUZZ_SEEDS the program only writes the target's
 // seeds to that folder; with FUZZ_LIST it only prints the list of targets.

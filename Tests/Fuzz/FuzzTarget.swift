@@ -1,5 +1,5 @@
-import Bytes
-import TestSupport
+import HoldfastBytes
+import HoldfastTestSupport
 
 /// A decoder, or a state machine behind decoders, as a function of bytes. It must never trap, hang, or use far more
 /// memory than its input. `require` checks whatever else it promises.

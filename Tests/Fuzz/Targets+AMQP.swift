@@ -1,8 +1,8 @@
-import AMQPGateway
-import AMQPWire
-import Bytes
-import Records
-import TestSupport
+import HoldfastAMQPGateway
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastTestSupport
 
 extension FuzzTarget {
     /// Input: a byte that gives the size of the chunks, then the stream.

@@ -1,7 +1,7 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
-@testable import Broker
+@testable import HoldfastBroker
 
 extension FuzzTarget {
     static let brokerCommand = FuzzTarget(

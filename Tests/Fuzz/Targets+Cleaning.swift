@@ -1,8 +1,8 @@
-import Bytes
-import Compaction
-import Compression
-import Records
-import TestSupport
+import HoldfastBytes
+import HoldfastCompaction
+import HoldfastCompression
+import HoldfastRecords
+import HoldfastTestSupport
 
 extension FuzzTarget {
     static let compressedRecords = FuzzTarget(

@@ -1,11 +1,11 @@
-import Broker
-import Bytes
-import Ports
-import Raft
-import SimulatedIO
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSimulatedIO
 
-@testable import LogStore
-@testable import Node
+@testable import HoldfastLogStore
+@testable import HoldfastNode
 
 extension FuzzTarget {
     static let voteFile = FuzzTarget(

@@ -1,7 +1,7 @@
-import Bytes
-import Ports
+import HoldfastBytes
+import HoldfastPorts
 
-@testable import SystemIO
+@testable import HoldfastSystemIO
 
 extension FuzzTarget {
     static let peerHandshake = FuzzTarget(

@@ -1,5 +1,5 @@
-import Bytes
-import KafkaWire
+import HoldfastBytes
+import HoldfastKafkaWire
 
 extension FuzzTarget {
     static let kafkaRequest = FuzzTarget(

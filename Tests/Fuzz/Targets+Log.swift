@@ -1,8 +1,8 @@
-import Bytes
-import Ports
-import SimulatedIO
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastSimulatedIO
 
-@testable import LogStore
+@testable import HoldfastLogStore
 
 extension FuzzTarget {
     /// Input: a list of changes to the files of a log that has three segments, index files and a snapshot.

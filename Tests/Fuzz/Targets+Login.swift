@@ -1,8 +1,8 @@
-import Broker
-import Bytes
+import HoldfastBroker
+import HoldfastBytes
 
-@testable import GatewayCore
-@testable import KafkaGateway
+@testable import HoldfastGatewayCore
+@testable import HoldfastKafkaGateway
 
 extension FuzzTarget {
     /// Input: the two messages of the client, each with its length in front.

@@ -1,9 +1,9 @@
-import Bytes
-import LogStore
-import Ports
-import Raft
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
-@testable import Node
+@testable import HoldfastNode
 
 extension FuzzTarget {
     static let peerFrame = FuzzTarget(

@@ -1,11 +1,11 @@
-import Bytes
-import KafkaWire
-import Node
-import Records
-import TestSupport
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRecords
+import HoldfastTestSupport
 
-@testable import GatewayCore
-@testable import KafkaGateway
+@testable import HoldfastGatewayCore
+@testable import HoldfastKafkaGateway
 
 extension FuzzTarget {
     /// Input: a list of requests. Each is a byte that says how it arrives, then the frame with its length in front.

@@ -1,8 +1,8 @@
-import Bytes
-import Ports
+import HoldfastBytes
+import HoldfastPorts
 
-@testable import Server
-@testable import SystemIO
+@testable import HoldfastServer
+@testable import HoldfastSystemIO
 
 extension FuzzTarget {
     private static let adminGuard = AdminGuard(

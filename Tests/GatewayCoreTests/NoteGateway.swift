@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import GatewayCore
-import Node
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
 
 /// Gateway for a small test protocol with two requests: "create NAME" creates a topic, and "list" returns the names of
 /// all topics. A response is sent as soon as it is ready, even if an earlier request still waits.

@@ -1,10 +1,12 @@
-import Broker
-import Bytes
-import Node
-import Simulator
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastSimulator
 import Testing
 
-@testable import GatewayCore
+@testable import HoldfastGatewayCore
 
 /// Gateway whose sessions keep what they receive. The tests send through the sessions' links.
 private final class PipeGateway: Gateway {

@@ -1,9 +1,11 @@
-import Bytes
-import GatewayCore
-import KafkaGateway
-import KafkaWire
-import Node
-import Simulator
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastSimulator
 import Testing
 
 /// Client connection that keeps the text that the node sends.

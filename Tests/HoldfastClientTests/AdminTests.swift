@@ -1,4 +1,4 @@
-import KafkaWire
+import HoldfastKafkaWire
 import Testing
 
 @testable import HoldfastClient

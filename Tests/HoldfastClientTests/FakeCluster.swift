@@ -1,6 +1,6 @@
-import Bytes
-import KafkaWire
-import Records
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastRecords
 
 @testable import HoldfastClient
 

@@ -1,6 +1,6 @@
-import Bytes
-import KafkaWire
-import TestSupport
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastTestSupport
 
 @testable import HoldfastClient
 

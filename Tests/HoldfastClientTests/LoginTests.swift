@@ -1,6 +1,6 @@
-import Bytes
-import Digests
-import KafkaWire
+import HoldfastBytes
+import HoldfastDigests
+import HoldfastKafkaWire
 import Testing
 
 @testable import HoldfastClient

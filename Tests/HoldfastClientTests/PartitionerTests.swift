@@ -1,8 +1,8 @@
-import Bytes
+import HoldfastBytes
 import Testing
 
 @testable import HoldfastClient
-@testable import Records
+@testable import HoldfastRecords
 
 struct PartitionerTests {
     /// Values from the tests of Kafka's Java client (`UtilsTest.testMurmur2`).

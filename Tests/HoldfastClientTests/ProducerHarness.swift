@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 @testable import HoldfastClient
 

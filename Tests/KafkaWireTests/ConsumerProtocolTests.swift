@@ -1,5 +1,5 @@
-import Bytes
-import KafkaWire
+import HoldfastBytes
+import HoldfastKafkaWire
 import Testing
 
 /// Subscriptions and assignments of the classic group protocol. The bytes come from kafka-python.

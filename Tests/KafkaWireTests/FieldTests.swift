@@ -1,5 +1,5 @@
-import Bytes
-import KafkaWire
+import HoldfastBytes
+import HoldfastKafkaWire
 import Testing
 
 /// Tests of the field types at the limits of their ranges.

@@ -1,6 +1,6 @@
-import Bytes
-import KafkaWire
-import TestSupport
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastTestSupport
 import Testing
 
 /// Malformed bytes may cause an error, but must never stop the process.

@@ -1,5 +1,5 @@
-import Bytes
-import KafkaWire
+import HoldfastBytes
+import HoldfastKafkaWire
 
 /// API with its message types. Tests of every API take `all` as their arguments.
 struct ApiCase: Sendable, CustomStringConvertible {

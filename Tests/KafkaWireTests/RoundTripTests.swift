@@ -1,5 +1,5 @@
-import Bytes
-import KafkaWire
+import HoldfastBytes
+import HoldfastKafkaWire
 import Testing
 
 /// Tests that decoding gives back what was encoded. They cannot find a field in the wrong place, because decoder and

@@ -1,4 +1,4 @@
-import KafkaWire
+import HoldfastKafkaWire
 import Testing
 
 /// Tests of the tables `SupportedApis` and `KafkaErrorCode.all`.

@@ -1,6 +1,6 @@
-import Bytes
-import KafkaWire
-import TestSupport
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastTestSupport
 
 /// Field values for samples of every message. In counting mode, a value depends only on the number of draws before it.
 /// The golden frames were made by the same rules with another implementation. In random mode, the seed decides.

@@ -1,9 +1,9 @@
-import Bytes
-import Ports
-import SimulatedIO
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastSimulatedIO
 import Testing
 
-@testable import LogStore
+@testable import HoldfastLogStore
 
 /// Damage to every byte of a small log. Recovery must never return wrong data, lose an entry silently, or cut an entry
 /// that was known to be durable.

@@ -1,9 +1,9 @@
-import Bytes
-import Ports
-import SimulatedIO
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastSimulatedIO
 import Testing
 
-@testable import LogStore
+@testable import HoldfastLogStore
 
 /// Files that consumers may still be reading are not overwritten.
 @Suite struct FileReuseTests {

@@ -1,9 +1,9 @@
-import Bytes
-import Ports
-import SimulatedIO
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastSimulatedIO
 import Testing
 
-@testable import LogStore
+@testable import HoldfastLogStore
 
 /// Log on a simulated disk whose queue is run by hand.
 final class Fixture {

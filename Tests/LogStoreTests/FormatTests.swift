@@ -1,7 +1,7 @@
-import Bytes
+import HoldfastBytes
 import Testing
 
-@testable import LogStore
+@testable import HoldfastLogStore
 
 @Suite struct FormatTests {
     private let header = EntryHeader(

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import LogStore
+@testable import HoldfastLogStore
 
 @Suite struct RecoveryTableTests {
     /// Checks all combinations of evidence against the two rules. Only impossible combinations have no decision.

@@ -1,8 +1,9 @@
-import Bytes
-import Ports
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastSimulatedIO
 import Testing
 
-@testable import LogStore
+@testable import HoldfastLogStore
 
 /// Unreadable entries are replaced by copies.
 @Suite struct RepairTests {

@@ -1,6 +1,6 @@
-import Bytes
-import Ports
-import SimulatedIO
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastSimulatedIO
 import Testing
 
 @Suite struct SimulatedDiskTests {

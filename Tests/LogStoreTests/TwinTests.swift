@@ -1,9 +1,9 @@
-import Bytes
-import Ports
-import SimulatedIO
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastSimulatedIO
 import Testing
 
-@testable import LogStore
+@testable import HoldfastLogStore
 
 /// Naive model of the log: a list in memory.
 private struct Twin {

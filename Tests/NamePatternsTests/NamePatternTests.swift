@@ -1,5 +1,5 @@
+import HoldfastNamePatterns
 import Testing
-import NamePatterns
 
 struct NamePatternTests {
     @Test func aPatternMustMatchTheWholeName() throws {

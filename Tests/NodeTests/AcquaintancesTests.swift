@@ -1,8 +1,8 @@
-import Ports
-import Raft
+import HoldfastPorts
+import HoldfastRaft
 import Testing
 
-@testable import Node
+@testable import HoldfastNode
 
 /// Which data directory is at the other end of a link, when several had the same node id.
 @Suite struct AcquaintancesTests {

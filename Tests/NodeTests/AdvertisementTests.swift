@@ -1,7 +1,8 @@
-import Simulator
+import HoldfastPorts
+import HoldfastSimulator
 import Testing
 
-@testable import Node
+@testable import HoldfastNode
 
 /// The addresses of nodes, for clients of other nodes.
 @Suite struct AdvertisementTests {

@@ -1,8 +1,9 @@
-import Ports
-import Simulator
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastSimulator
 import Testing
 
-@testable import Node
+@testable import HoldfastNode
 
 /// The time by which records expire, agreed on by a majority of the clocks.
 @Suite struct ClockTests {

@@ -1,10 +1,11 @@
-import Broker
-import Bytes
-import Node
-import Ports
-import Records
-import SimulatedIO
-import Simulator
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRecords
+import HoldfastSimulatedIO
+import HoldfastSimulator
 import Testing
 
 /// Whole nodes over simulated disks and links.

@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import LogStore
-import Node
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastNode
 import Testing
 
 @Suite struct EntryCacheTests {

@@ -1,9 +1,10 @@
-import Bytes
-import Ports
-import Simulator
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastSimulator
 import Testing
 
-@testable import Node
+@testable import HoldfastNode
 
 /// Requests that a node passes on to the leader.
 struct ForwardsTests {

@@ -1,8 +1,8 @@
-import Bytes
-import Raft
+import HoldfastBytes
+import HoldfastRaft
 import Testing
 
-@testable import Node
+@testable import HoldfastNode
 
 @Suite struct GroupConfigurationTests {
     private let configuration = GroupConfiguration(

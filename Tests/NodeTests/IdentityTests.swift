@@ -1,7 +1,9 @@
-import Simulator
+import HoldfastLogStore
+import HoldfastSimulatedIO
+import HoldfastSimulator
 import Testing
 
-@testable import Node
+@testable import HoldfastNode
 
 /// The identity of a data directory, which is kept in two copies.
 @Suite struct IdentityTests {

@@ -1,10 +1,11 @@
-import Broker
-import Bytes
-import Raft
-import Simulator
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastRaft
+import HoldfastSimulator
 import Testing
 
-@testable import Node
+@testable import HoldfastNode
 
 /// Clusters whose nodes support different levels. Each test begins with three nodes of a build that has only level 1.
 @Suite struct LevelTests {

@@ -1,12 +1,13 @@
-import Broker
-import Bytes
-import Ports
-import Raft
-import SimulatedIO
-import Simulator
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSimulatedIO
+import HoldfastSimulator
 import Testing
 
-@testable import Node
+@testable import HoldfastNode
 
 /// Members are added, removed and replaced while the cluster serves.
 @Suite struct MembershipTests {

@@ -1,9 +1,9 @@
-import Bytes
-import Ports
-import TestSupport
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastTestSupport
 import Testing
 
-@testable import Node
+@testable import HoldfastNode
 
 @Suite struct PeerFrameTests {
     private let encoded = PeerFrame.samples.map { ByteSlice.joined($0.encode(group: GroupID(0))) }

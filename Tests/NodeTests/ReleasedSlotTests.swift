@@ -1,8 +1,9 @@
-import LogStore
-import Simulator
+import HoldfastLogStore
+import HoldfastSimulatedIO
+import HoldfastSimulator
 import Testing
 
-@testable import Node
+@testable import HoldfastNode
 
 /// Slots of old segments are on disk only. Reading, replication and repair must work as if they were in memory.
 @Suite struct ReleasedSlotTests {

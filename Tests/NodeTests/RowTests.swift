@@ -1,10 +1,11 @@
-import Broker
-import LogStore
-import Ports
-import Simulator
+import HoldfastBroker
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastSimulatedIO
+import HoldfastSimulator
 import Testing
 
-@testable import Node
+@testable import HoldfastNode
 
 /// Index files of sealed segments. They keep memory small, and every record is found even if they are damaged or lost.
 @Suite struct RowTests {

@@ -1,7 +1,10 @@
-import Simulator
+import HoldfastLogStore
+import HoldfastRaft
+import HoldfastSimulatedIO
+import HoldfastSimulator
 import Testing
 
-@testable import Node
+@testable import HoldfastNode
 
 /// A slow disk neither fills a node's memory nor holds up the cluster.
 @Suite struct SlowDiskTests {

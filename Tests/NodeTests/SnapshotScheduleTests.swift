@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Node
+@testable import HoldfastNode
 
 @Suite struct SnapshotScheduleTests {
     /// Number of snapshots of `size` bytes while the log grows by 8 GiB.

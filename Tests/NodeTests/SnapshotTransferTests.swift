@@ -1,10 +1,12 @@
-import Broker
-import LogStore
-import Ports
-import Simulator
+import HoldfastBroker
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSimulatedIO
+import HoldfastSimulator
 import Testing
 
-@testable import Node
+@testable import HoldfastNode
 
 /// Followers whose next entry the leader has deleted. They fetch a state snapshot in small pieces, begin their log
 /// anew, and receive the live entries, whatever happens in between.

@@ -1,10 +1,13 @@
-import Broker
-import Bytes
-import Ports
-import Simulator
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSimulatedIO
+import HoldfastSimulator
 import Testing
 
-@testable import Node
+@testable import HoldfastNode
 
 /// The watermark: a leader refuses records before disks are full.
 @Suite struct SpaceTests {

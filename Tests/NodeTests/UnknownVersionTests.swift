@@ -1,10 +1,10 @@
-import Bytes
-import SimulatedIO
-import Simulator
+import HoldfastBytes
+import HoldfastSimulatedIO
+import HoldfastSimulator
 import Testing
 
-@testable import LogStore
-@testable import Node
+@testable import HoldfastLogStore
+@testable import HoldfastNode
 
 /// A file of another build has a valid checksum and an unknown version. The node must not start, and change nothing.
 @Suite struct UnknownVersionTests {

@@ -1,8 +1,10 @@
-import LogStore
-import Simulator
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastSimulatedIO
+import HoldfastSimulator
 import Testing
 
-@testable import Node
+@testable import HoldfastNode
 
 @Suite struct UpkeepTests {
     private func settings() -> NodeSettings {

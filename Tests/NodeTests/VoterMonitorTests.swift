@@ -1,7 +1,7 @@
-import Ports
+import HoldfastPorts
 import Testing
 
-@testable import Node
+@testable import HoldfastNode
 
 struct VoterMonitorTests {
     private let voter = NodeID(2)

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Raft
+@testable import HoldfastRaft
 
 /// Time at which a follower that has every entry hears of a commit.
 @Suite struct CommitUpdateTests {

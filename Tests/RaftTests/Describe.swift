@@ -1,4 +1,4 @@
-import Raft
+import HoldfastRaft
 
 /// Text of the traces in the scripts.
 enum Describe {

@@ -1,4 +1,4 @@
-import Raft
+import HoldfastRaft
 import Testing
 
 /// One test per rule of the paper's Figure 2, in its order.

@@ -1,5 +1,5 @@
-import Raft
-import TestSupport
+import HoldfastRaft
+import HoldfastTestSupport
 
 /// A second, naive implementation of `Progress`.
 struct ProgressTwin {

@@ -1,4 +1,4 @@
-import Raft
+import HoldfastRaft
 import Testing
 
 /// Entries that are committed before they are flushed, and members that have lost such entries.

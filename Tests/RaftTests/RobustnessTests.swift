@@ -1,5 +1,5 @@
-import Raft
-import TestSupport
+import HoldfastRaft
+import HoldfastTestSupport
 import Testing
 
 /// No message from a peer and no late call from a shell may trap. Nonsense must change nothing.

@@ -7,7 +7,7 @@ import Testing
     static let directory = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("Scripts")
 
     static func names() throws -> [String] {
-        try FileManager.default.contentsOfDirectory(atPath: directory.path).filter { $0.hasSuffix(".txt") }.sorted()
+        try FileManager.default.subpathsOfDirectory(atPath: directory.path).filter { $0.hasSuffix(".txt") }.sorted()
     }
 
     @Test func scriptsAreFound() throws {

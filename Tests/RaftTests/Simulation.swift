@@ -1,5 +1,5 @@
-import Raft
-import TestSupport
+import HoldfastRaft
+import HoldfastTestSupport
 
 /// A group of `TestMember`s with faults of network and machines, all driven by one seed.
 final class Simulation {

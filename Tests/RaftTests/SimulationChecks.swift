@@ -1,4 +1,4 @@
-import Raft
+import HoldfastRaft
 import Testing
 
 /// Checks of the simulation: the properties of the paper's Figure 3 and those of this project. They compare with the

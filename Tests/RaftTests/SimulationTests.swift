@@ -1,5 +1,5 @@
 import Foundation
-import Raft
+import HoldfastRaft
 import Testing
 
 /// Random schedules with loss, duplicates, reordering, cuts, crashes, slow disks, snapshots and transfers. A failing

@@ -1,4 +1,4 @@
-import Raft
+import HoldfastRaft
 
 extension Stage {
     // One `case` per command. Scripts/README.md explains the commands.

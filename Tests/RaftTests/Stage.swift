@@ -1,4 +1,4 @@
-import Raft
+import HoldfastRaft
 
 /// The members of a script, the messages between them, and the trace of their outputs.
 final class Stage {

@@ -1,4 +1,4 @@
-import Raft
+import HoldfastRaft
 
 /// A log entry of the tests. `payload` is unique, so that logs with different entries can be told apart.
 struct Entry: Hashable {

@@ -1,4 +1,4 @@
-import Raft
+import HoldfastRaft
 
 /// A message under way, with the entries the shell attached to an append.
 struct Envelope: Hashable {

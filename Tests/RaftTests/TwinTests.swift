@@ -1,5 +1,5 @@
-import Raft
-import TestSupport
+import HoldfastRaft
+import HoldfastTestSupport
 import Testing
 
 /// Comparisons with naive second implementations, in random cases.

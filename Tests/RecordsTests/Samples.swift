@@ -1,6 +1,6 @@
-import Bytes
-import Records
-import TestSupport
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastTestSupport
 
 /// `batch` with one field replaced, and the checksum computed again unless the field is outside it.
 func patched<Integer: FixedWidthInteger>(

@@ -1,6 +1,6 @@
-import Bytes
-import Records
-import TestSupport
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
 struct ValidationTests {

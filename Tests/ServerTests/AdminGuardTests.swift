@@ -1,7 +1,7 @@
 import Testing
 
-@testable import Server
-@testable import SystemIO
+@testable import HoldfastServer
+@testable import HoldfastSystemIO
 
 @Suite struct AdminGuardTests {
     private static let key = ClusterKey.random()

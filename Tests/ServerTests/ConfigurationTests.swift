@@ -1,9 +1,11 @@
-import KafkaGateway
-import Ports
-import SystemIO
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastNode
+import HoldfastPorts
+import HoldfastSystemIO
 import Testing
 
-@testable import Server
+@testable import HoldfastServer
 
 @Suite struct ConfigurationTests {
     private static let minimum = [

@@ -1,10 +1,10 @@
-import Bytes
-import Node
-import Ports
-import Raft
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
 import Testing
 
-@testable import Server
+@testable import HoldfastServer
 
 @Suite struct MembershipRequestTests {
     private func refusal(_ path: String, _ body: String) -> (status: Int, words: String)? {

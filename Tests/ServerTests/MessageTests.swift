@@ -1,9 +1,9 @@
-import Bytes
-import Ports
-import SystemIO
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastSystemIO
 import Testing
 
-@testable import Server
+@testable import HoldfastServer
 
 /// Messages for the mistakes that operators make most often.
 @Suite struct MessageTests {

@@ -1,7 +1,7 @@
-import SystemIO
+import HoldfastSystemIO
 import Testing
 
-@testable import Server
+@testable import HoldfastServer
 
 @Suite struct MetricsPageTests {
     @Test func helpComesOncePerName() {

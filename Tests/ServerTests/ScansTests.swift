@@ -1,7 +1,7 @@
-import SystemIO
+import HoldfastSystemIO
 import Testing
 
-@testable import Server
+@testable import HoldfastServer
 
 @Suite final class ScansTests {
     private let loop: EventLoop

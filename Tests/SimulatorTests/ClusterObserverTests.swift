@@ -1,10 +1,10 @@
-import Bytes
-import Ports
-import SimulatedIO
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastSimulatedIO
 import Testing
 
-@testable import Node
-@testable import Simulator
+@testable import HoldfastNode
+@testable import HoldfastSimulator
 
 /// Replica with values that a test sets.
 private struct SampleReplica: ObservedReplica {

@@ -1,4 +1,4 @@
-import Simulator
+import HoldfastSimulator
 import Testing
 
 /// `GroupHistory` must report each kind of violation, and accept correct histories.

@@ -1,10 +1,10 @@
-import GatewayCore
-import KafkaGateway
-import Node
-import SimulatedIO
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastNode
+import HoldfastSimulatedIO
 import Testing
 
-@testable import Simulator
+@testable import HoldfastSimulator
 
 /// A campaign plays a hundred thousand runs in one process, so each run must free its memory.
 struct MemoryTests {

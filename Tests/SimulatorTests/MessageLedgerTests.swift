@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Simulator
+@testable import HoldfastSimulator
 
 struct MessageLedgerTests {
     @Test func aConfirmedMessageNeedsAnAckOrALimit() {

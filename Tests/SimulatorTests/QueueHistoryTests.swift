@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Simulator
+@testable import HoldfastSimulator
 
 /// Hand-made histories. Each test breaks one rule, next to the nearest history that is allowed.
 struct QueueHistoryTests {

@@ -1,10 +1,10 @@
-import Bytes
-import KafkaWire
-import Records
-import TestSupport
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
-@testable import Simulator
+@testable import HoldfastSimulator
 
 /// Checks that the simulated consumers make on each response.
 struct ReadingTests {

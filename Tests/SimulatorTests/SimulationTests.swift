@@ -1,10 +1,10 @@
-import Bytes
-import KafkaGateway
-import Node
-import SimulatedIO
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastNode
+import HoldfastSimulatedIO
 import Testing
 
-@testable import Simulator
+@testable import HoldfastSimulator
 
 struct SimulationTests {
     /// Plays a seed. Returns the lines of its trace, and its result.

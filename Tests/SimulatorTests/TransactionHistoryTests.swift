@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Simulator
+@testable import HoldfastSimulator
 
 /// `TransactionHistory` must report each kind of violation, and accept correct histories.
 struct TransactionHistoryTests {

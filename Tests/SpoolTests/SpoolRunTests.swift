@@ -1,6 +1,7 @@
+import HoldfastSimulator
 import Testing
 
-@testable import SpoolSimulator
+@testable import HoldfastSpoolSimulator
 
 @Suite struct SpoolRunTests {
     @Test func noConfirmedMessageIsLostThroughCrashesAndBrokenConnections() {

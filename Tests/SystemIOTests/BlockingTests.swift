@@ -1,11 +1,11 @@
-import Bytes
-import CSystem
 import Glibc
+import HoldfastBytes
+import HoldfastCSystem
+import HoldfastTestSupport
 import Synchronization
-import TestSupport
 import Testing
 
-@testable import SystemIO
+@testable import HoldfastSystemIO
 
 @Suite struct BlockingTests {
     /// Event loop on its own thread, until `stop`.

@@ -1,10 +1,10 @@
-import Bytes
-import CSystem
 import Glibc
-import TestSupport
+import HoldfastBytes
+import HoldfastCSystem
+import HoldfastTestSupport
 import Testing
 
-@testable import SystemIO
+@testable import HoldfastSystemIO
 
 @Suite struct ConnectionTests {
     private func frames(_ maximum: Int = 1 << 20) -> ConnectionSettings {

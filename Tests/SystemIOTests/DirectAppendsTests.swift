@@ -1,10 +1,11 @@
-import Bytes
-import CSystem
-import Ports
-import TestSupport
+import HoldfastBytes
+import HoldfastCSystem
+import HoldfastPorts
+import HoldfastTestSupport
+import Synchronization
 import Testing
 
-@testable import SystemIO
+@testable import HoldfastSystemIO
 
 /// Compares writes past the page cache with a plain array, for random sizes and offsets.
 @Suite struct DirectAppendsTests {

@@ -1,9 +1,9 @@
-import Bytes
-import Ports
-import TestSupport
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastTestSupport
 import Testing
 
-@testable import SystemIO
+@testable import HoldfastSystemIO
 
 @Suite struct DiskBurstTests {
     private let a = DiskFile(id: 1)

@@ -1,10 +1,10 @@
-import CSystem
 import Glibc
+import HoldfastCSystem
+import HoldfastTestSupport
 import Synchronization
-import TestSupport
 import Testing
 
-@testable import SystemIO
+@testable import HoldfastSystemIO
 
 @Suite struct EventLoopTests {
     @Test func timersFireInOrderAndNotAfterCancellation() throws {

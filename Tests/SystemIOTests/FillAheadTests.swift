@@ -1,9 +1,9 @@
-import Bytes
-import CSystem
-import Ports
+import HoldfastBytes
+import HoldfastCSystem
+import HoldfastPorts
 import Testing
 
-@testable import SystemIO
+@testable import HoldfastSystemIO
 
 /// Zeros written ahead of the log's end, as reported by the file system.
 @Suite(.enabled(if: tellsWhatWasWritten(), "the file system does not tell which blocks were written"))

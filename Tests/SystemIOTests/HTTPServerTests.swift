@@ -1,10 +1,10 @@
-import Bytes
-import CSystem
 import Glibc
+import HoldfastBytes
+import HoldfastCSystem
 import Synchronization
 import Testing
 
-@testable import SystemIO
+@testable import HoldfastSystemIO
 
 @Suite struct HTTPServerTests {
     private func settings(_ change: (inout HTTPServerSettings) -> Void = { _ in }) -> HTTPServerSettings {

@@ -1,9 +1,9 @@
-import CSystem
 import Glibc
-import TestSupport
+import HoldfastCSystem
+import HoldfastTestSupport
 import Testing
 
-@testable import SystemIO
+@testable import HoldfastSystemIO
 
 @Suite struct ObservabilityTests {
     /// Lines that `body` logs.

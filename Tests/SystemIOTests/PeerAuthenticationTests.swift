@@ -1,8 +1,8 @@
-import Bytes
-import Ports
+import HoldfastBytes
+import HoldfastPorts
 import Testing
 
-@testable import SystemIO
+@testable import HoldfastSystemIO
 
 @Suite struct PeerAuthenticationTests {
     private static let key = ClusterKey.random()

@@ -1,10 +1,10 @@
-import Bytes
-import CSystem
 import Glibc
-import TestSupport
+import HoldfastBytes
+import HoldfastCSystem
+import HoldfastTestSupport
 import Testing
 
-@testable import SystemIO
+@testable import HoldfastSystemIO
 
 /// Frames of 30,000 bytes, on connections with a buffer of 4,096 bytes.
 @Suite struct ReceiveMemoryTests {

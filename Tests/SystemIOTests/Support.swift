@@ -1,10 +1,10 @@
-import Bytes
-import CSystem
 import Glibc
-import Ports
+import HoldfastBytes
+import HoldfastCSystem
+import HoldfastPorts
 import Testing
 
-@testable import SystemIO
+@testable import HoldfastSystemIO
 
 /// Runs turns of the loop until `condition` holds; false if it does not within the time limit.
 func turn(_ loop: EventLoop, seconds: UInt64 = 20, until condition: () -> Bool) -> Bool {

@@ -1,12 +1,12 @@
-import Bytes
-import CSystem
 import Glibc
-import Ports
+import HoldfastBytes
+import HoldfastCSystem
+import HoldfastPorts
+import HoldfastTestSupport
 import Synchronization
-import TestSupport
 import Testing
 
-@testable import SystemIO
+@testable import HoldfastSystemIO
 
 @Suite struct SystemDiskQueueTests {
     private let directory = TemporaryDirectory()

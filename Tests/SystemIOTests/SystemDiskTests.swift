@@ -1,11 +1,11 @@
-import Bytes
-import CSystem
 import Glibc
-import Ports
-import TestSupport
+import HoldfastBytes
+import HoldfastCSystem
+import HoldfastPorts
+import HoldfastTestSupport
 import Testing
 
-@testable import SystemIO
+@testable import HoldfastSystemIO
 
 @Suite struct SystemDiskTests {
     private let directory = TemporaryDirectory()

@@ -1,8 +1,9 @@
-import Bytes
 import Glibc
+import HoldfastBytes
+import HoldfastPorts
 import Testing
 
-@testable import SystemIO
+@testable import HoldfastSystemIO
 
 @Suite struct TLSTests {
     private let directory = TemporaryDirectory()

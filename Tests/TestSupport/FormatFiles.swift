@@ -1,5 +1,5 @@
-import Bytes
 import Glibc
+import HoldfastBytes
 
 /// Encoded samples in `Tests/Formats`, as released builds wrote them. A file has a length u32 before each sample.
 package enum FormatFiles {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 extension ByteSlice {
     package static func joined(_ pieces: [ByteSlice]) -> ByteSlice {

@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 extension ByteSlice {
     /// Record batch with these values and no keys. The record at position n has the timestamp `timestamp` + n.

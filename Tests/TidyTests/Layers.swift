@@ -7,7 +7,7 @@ enum Layers {
     private static let gateways: Set<String> = ["KafkaGateway", "AMQPGateway", "RocketMQGateway"]
     private static let cores: Set<String> = ["Bytes", "Ports", "Raft", "Records", "Broker", "LogStore", "Node"]
 
-    /// Our own modules that each module may import.
+    /// Our own modules that each module may import, by the names of their folders.
     static let own: [String: Set<String>] = [
         "CSystem": [],
         "CPage": [],
@@ -55,8 +55,9 @@ enum Layers {
     /// Modules that may call the operating system.
     static let withSystem: Set<String> = ["SystemIO", "Server", "CLICore", "CLI"]
 
+    /// Names of the modules that the files in the folder `module` may import. Our own have the prefix `Holdfast`.
     static func mayImport(_ module: String) -> Set<String> {
-        var allowed = own[module] ?? []
+        var allowed = Set(own[module, default: []].map { $0.hasPrefix("Holdfast") ? $0 : "Holdfast" + $0 })
         if !pure.contains(module) { allowed.insert("Synchronization") }
         if withSystem.contains(module) { allowed.insert("Glibc") }
         return allowed

@@ -7,18 +7,18 @@ import Testing
     }
 
     @Test(arguments: [
-        ("Sources/Raft/A.swift", "import Bytes"),
+        ("Sources/Raft/A.swift", "import HoldfastBytes"),
         ("Sources/Raft/A.swift", "@preconcurrency import Foundation"),
         ("Sources/Broker/A.swift", "import Synchronization"),
         ("Sources/Broker/A.swift", "import struct Foundation.Date"),
-        ("Sources/Bytes/A.swift", "/* import Bytes */ package import Glibc"),
-        ("Sources/Node/A.swift", "import SystemIO"),
+        ("Sources/Bytes/A.swift", "/* import HoldfastBytes */ package import Glibc"),
+        ("Sources/Node/A.swift", "import HoldfastSystemIO"),
         ("Sources/Node/A.swift", "import Glibc"),
-        ("Sources/KafkaGateway/A.swift", "import AMQPWire"),
-        ("Sources/LogStore/A.swift", "let a = 1; import Raft"),
-        ("Sources/Simulator/A.swift", "import Server"),
+        ("Sources/KafkaGateway/A.swift", "import HoldfastAMQPWire"),
+        ("Sources/LogStore/A.swift", "let a = 1; import HoldfastRaft"),
+        ("Sources/Simulator/A.swift", "import HoldfastServer"),
         ("Sources/Server/A.swift", "import Foundation"),
-        ("Sources/HoldfastClient/A.swift", "import Raft"),
+        ("Sources/HoldfastClient/A.swift", "import HoldfastRaft"),
         ("Sources/Nowhere/A.swift", "struct A {}"),
     ])
     func importsOutsideTheTableAreRejected(path: String, text: String) {
@@ -27,9 +27,9 @@ import Testing
 
     @Test(arguments: [
         ("Sources/Raft/A.swift", "// import Foundation\nlet a = \"import Foundation\""),
-        ("Sources/Node/A.swift", "import Raft\nimport Synchronization\n@preconcurrency import Broker"),
-        ("Sources/Server/A.swift", "import Glibc\nimport struct Broker.Topic"),
-        ("Sources/CLI/A.swift", "import Server\nimport Glibc"),
+        ("Sources/Node/A.swift", "import HoldfastRaft\nimport Synchronization\n@preconcurrency import HoldfastBroker"),
+        ("Sources/Server/A.swift", "import Glibc\nimport struct HoldfastBroker.Topic"),
+        ("Sources/CLI/A.swift", "import HoldfastServer\nimport Glibc"),
         ("Tests/RaftTests/A.swift", "import Foundation"),
     ])
     func importsWithinTheTableAreAccepted(path: String, text: String) {

@@ -33,6 +33,16 @@ DEBUG_OPTIONS = ("-Xswiftc", "-O", "-Xswiftc", "-whole-module-optimization", "-X
 FIRST_TARGETS = ("Broker", "Compaction", "LogStore", "Raft", "AMQPWire", "Digests")
 
 
+def module_name(folder):
+    """Name of the module in Sources/`folder`. Package.swift gives it a prefix; the scripts use the folders' names."""
+    return folder if folder.lower().startswith("holdfast") else f"Holdfast{folder}"
+
+
+def folder_name(module):
+    """Name of the folder that holds `module`."""
+    return module if module.startswith("HoldfastClient") else module.removeprefix("Holdfast")
+
+
 @dataclass(frozen=True)
 class Build:
     """One way to build the package in `package`, with its results below `folder`.
@@ -118,7 +128,7 @@ class Build:
         """Object files of `modules`. Those of source files that were deleted are left out."""
         found = []
         for module in modules:
-            outputs = self.products / f"{module}.build" / "output-file-map.json"
+            outputs = self.products / f"{module_name(module)}.build" / "output-file-map.json"
             if outputs.exists():
                 found += [Path(files["object"]) for source, files in json.loads(outputs.read_text()).items() if source]
             else:
@@ -132,7 +142,7 @@ class Build:
                                self.folder / "manifest", "dump-package"], capture_output=True, text=True)
         if done.returncode != 0:
             raise ClusterError(f"Package.swift cannot be read:\n{done.stderr}")
-        return {target["name"]: {entry["byName"][0] for entry in target["dependencies"]}
+        return {folder_name(target["name"]): {folder_name(entry["byName"][0]) for entry in target["dependencies"]}
                 for target in json.loads(done.stdout)["targets"]}
 
 
@@ -151,7 +161,7 @@ class Progress:
 
     def add(self, line):
         if compiled := re.match(r"\[\d+/\d+\] Compiling (\S+) .*\.swift$", line):
-            self.modules.append(compiled[1])
+            self.modules.append(folder_name(compiled[1]))
 
     def show(self):
         if self.is_live:

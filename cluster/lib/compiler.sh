@@ -6,7 +6,7 @@
 set -euo pipefail
 
 module='' purpose=''
-[[ " $* " =~ " -module-name "([A-Za-z_]+)" " ]] && module="${BASH_REMATCH[1]}"
+[[ " $* " =~ " -module-name "([A-Za-z_]+)" " ]] && module="${BASH_REMATCH[1]#Holdfast}"
 [[ " $* " =~ " -D PURPOSE_"([a-z]+)" " ]] && purpose="${BASH_REMATCH[1]}"
 
 optimisation=-O
@@ -15,9 +15,9 @@ case "$purpose $module" in
     "tests TidyTests") ;;
     # Other tests run these modules with optimisation, in the release build.
     "tests "*Tests | "tests Server" | "tests Spool" | "tests Simulator" | "tests "*Gateway*) optimisation=-Onone ;;
-    "tests SystemIO" | "tests HoldfastClient" | "tests CLI"*) optimisation=-Onone ;;
+    "tests SystemIO" | "tests Client" | "tests CLI"*) optimisation=-Onone ;;
     # This program only simulates.
-    "planted SystemIO" | "planted HoldfastClient" | "planted CLICore") optimisation=-Onone ;;
+    "planted SystemIO" | "planted Client" | "planted CLICore") optimisation=-Onone ;;
     # Only two small parsers of this module are fuzzed.
     "fuzzer Server") optimisation=-Onone ;;
 esac

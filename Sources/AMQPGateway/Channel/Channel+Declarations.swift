@@ -1,9 +1,9 @@
-import AMQPWire
-import Broker
-import Bytes
-import GatewayCore
-import Node
-import Records
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastRecords
 
 /// Methods of the classes `exchange` and `queue`. AMQPGateway.md lists the rights that they need.
 extension Channel {

@@ -1,8 +1,8 @@
-import AMQPWire
-import Broker
-import Bytes
-import Node
-import Records
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
 
 /// Queue in which a spool keeps the publishes and declarations of one virtual host, in their order. A spool routes
 /// nothing, because only the cluster knows all bindings.

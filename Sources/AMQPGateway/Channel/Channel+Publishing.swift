@@ -1,9 +1,9 @@
-import AMQPWire
-import Broker
-import Bytes
-import GatewayCore
-import Node
-import Records
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastRecords
 
 /// A message between `basic.publish` and its last body frame.
 struct IncomingMessage {

@@ -1,8 +1,8 @@
-import AMQPWire
-import Broker
-import Bytes
-import GatewayCore
-import Node
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
 
 /// Rights for the methods that remove messages. An exclusive queue ends with its connection anyway, so its owner needs
 /// no right to delete.

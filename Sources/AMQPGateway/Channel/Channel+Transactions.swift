@@ -1,8 +1,8 @@
-import AMQPWire
-import Broker
-import Bytes
-import Node
-import Records
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
 
 /// Publishes and acks of a channel since its last `tx.commit` or `tx.rollback`.
 struct Transaction {

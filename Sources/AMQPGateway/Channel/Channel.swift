@@ -1,8 +1,8 @@
-import AMQPWire
-import Broker
-import Bytes
-import GatewayCore
-import Node
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
 
 /// One channel from `channel.open` to its end. A channel that is opened again with the same number is a new object, so
 /// late answers for the old one cannot reach it.

@@ -1,4 +1,4 @@
-import AMQPWire
+import HoldfastAMQPWire
 
 /// Numbers the publishes of a channel in confirm mode, and makes the answers for them. Answers are sent in the order
 /// in which they were made. So `multiple` never covers a publish that is still open.

@@ -1,9 +1,9 @@
-import AMQPWire
-import Broker
-import Bytes
-import GatewayCore
-import Node
-import Records
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastRecords
 
 /// One subscription of a channel, to a queue or to direct replies.
 final class Consumer: QueueConsumer {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// The prefetch limit for all consumers of a channel (`basic.qos` with `global`). They take turns at the free room.
 ///

@@ -1,5 +1,5 @@
-import Bytes
-import Node
+import HoldfastBytes
+import HoldfastNode
 
 struct UnackedDelivery {
     /// Memory that a delivery counts as, in bytes. It is rounded up, because all deliveries of a connection return

@@ -1,9 +1,9 @@
-import AMQPWire
-import Broker
-import Bytes
-import GatewayCore
-import Node
-import Records
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastRecords
 
 /// Results of a connection's handshake.
 struct ConnectionTerms {

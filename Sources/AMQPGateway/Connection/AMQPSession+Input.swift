@@ -1,7 +1,7 @@
-import AMQPWire
-import Bytes
-import GatewayCore
-import Node
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
 
 /// Reasons why a session does not handle its next frame, and the frames that it has put off.
 struct Intake {

@@ -1,5 +1,5 @@
-import AMQPWire
-import GatewayCore
+import HoldfastAMQPWire
+import HoldfastGatewayCore
 
 /// Heartbeats of one connection. Any bytes count as a heartbeat.
 struct Pulse {

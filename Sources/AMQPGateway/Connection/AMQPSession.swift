@@ -1,7 +1,7 @@
-import AMQPWire
-import Bytes
-import GatewayCore
-import Node
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
 
 /// One AMQP connection. It handles frames in their order, and handles none while it waits for an answer of the desk.
 final class AMQPSession: ClientSession {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 extension AclResourceType: Coded {}
 extension AclOperation: Coded {}

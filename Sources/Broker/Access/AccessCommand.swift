@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 package enum AccessCommand: Equatable, Sendable {
     case add([AclBinding])

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// All access rules, sorted by resource.
 package struct AclTable: Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Hash functions for SCRAM (RFC 5802, RFC 7677; KIP-554). The log stores the raw values: never change them.
 package enum ScramMechanism: UInt8, CaseIterable, Sendable {

@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// Checks the format, size, keys and timestamps of produced batches.
 extension Admission {

@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 extension Admission {
     /// The producer of a batch.

@@ -1,4 +1,4 @@
-import Records
+import HoldfastRecords
 
 /// Compares batches of idempotent producers with their earlier batches, including those that are not applied yet.
 extension Admission {

@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// Puts produced batches into log entries on the leader. `admit` checks batches, assigns their offsets, and adds them
 /// to the *open entry*: the log entry that is being filled. `seal` closes this entry, and sets its log index.

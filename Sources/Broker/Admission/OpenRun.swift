@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// Batches of one partition in the log entry that `Admission` is filling, with the rows for them in the `ProduceTable`
 /// of this entry. Positions in these rows are in bytes from the partition's first batch.

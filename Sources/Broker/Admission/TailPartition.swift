@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Changes of one partition that the leader has accepted (`Admission`), but not applied yet.
 struct TailPartition: Sendable {
     /// An idempotent producer with batches in entries that are not applied yet.

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Changes of transactions that the leader has accepted (`Admission`), but not applied yet.
 struct TailTransactions: Sendable {
     /// A partition that a batch adds to the transaction of its producer.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// A value in commands and snapshots. Numbers are big-endian. Texts, bytes and lists begin with their count (u32).
 protocol Coded {

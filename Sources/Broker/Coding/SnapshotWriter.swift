@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Collects a snapshot in pieces of about 1 MiB. One growing buffer would be copied each time it is full.
 struct SnapshotWriter {

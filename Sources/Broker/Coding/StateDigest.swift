@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// A 64-bit hash of bytes. Unlike Swift's `Hasher`, it gives the same value in every process. It is not cryptographic.
 struct StateDigest: Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// A new value for a setting. If `value` is nil, the setting returns to its default.
 package struct ConfigChange: Hashable, Sendable {

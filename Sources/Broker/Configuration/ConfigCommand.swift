@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Commands that change settings of the brokers and of consumer groups. For topics, see `TopicCommand.configure`.
 package enum ConfigCommand: Equatable, Sendable {

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 package struct ConfigDefinition: Hashable, Sendable {
     package let name: String
     package let type: ConfigType

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// A setting with a value that was set by a user. Settings without an entry have their defaults.
 package struct ConfigEntry: Hashable, Sendable {

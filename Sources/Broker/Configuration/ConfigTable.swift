@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Owner of settings: the brokers or a consumer group. Settings of topics are stored with the topics.
 package enum ConfigOwner: Hashable, Sendable {

@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// Identifies a queue: the number of its topic, or a number from 2^32 on for a queue in the leader's memory.
 package typealias QueueID = UInt64

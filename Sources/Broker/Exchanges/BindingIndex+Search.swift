@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// Destinations that a search has found, and its cost in steps. A step is about a tenth of a microsecond.
 struct BindingSearch {

@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// Bindings, sorted by their exchanges and by their destinations. A change takes logarithmic time.
 ///

@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// Rule by which an exchange chooses bindings (AMQP 0-9-1, section 3.1.3).
 package enum ExchangeType: UInt8, CaseIterable, Sendable, Coded {

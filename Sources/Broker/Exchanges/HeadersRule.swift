@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// The arguments of a binding as a headers exchange reads them. Arguments that begin with "x-" count only with
 /// "all-with-x" and "any-with-x". An argument without a value asks only for the presence of the header.

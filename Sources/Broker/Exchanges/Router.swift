@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// Finds the queues for a message, on the leader. It also has the bindings of exclusive queues, which are not in the
 /// log.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Commands that change exchanges and bindings. To repeat one changes nothing.
 package enum RoutingCommand: Equatable, Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Exchanges and their bindings. A standard exchange, such as `amq.topic`, is stored only from its first binding on.
 package struct RoutingTable: Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// The members of a consumer group. In the classic protocol, they are stored after each complete rebalance.
 package struct ConsumerGroup: Equatable, Sendable, Named {

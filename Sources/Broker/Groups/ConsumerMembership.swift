@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// The members of a group that uses the consumer protocol (KIP-848).
 package struct ConsumerMembership: Equatable, Sendable {

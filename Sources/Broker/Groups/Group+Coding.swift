@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 extension ConsumerGroup: Coded {
     func encode(into writer: inout ByteWriter) { writer.write(generation, membership, emptySince) }

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 package enum GroupCommand: Equatable, Sendable {
     /// Stores the members of a group that uses the classic protocol, after a rebalance or when the last one has left.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// The next offset that a consumer group will read in a partition.
 package struct CommittedOffset: Equatable, Sendable {

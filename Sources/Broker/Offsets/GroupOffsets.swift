@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Offsets that a consumer group has committed. Clients can commit offsets for a group without being members.
 package struct GroupOffsets: Equatable, Sendable, Named {

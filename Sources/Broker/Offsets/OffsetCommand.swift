@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 package enum OffsetCommand: Equatable, Sendable {
     case commit(group: String, offsets: [CommittedOffset])

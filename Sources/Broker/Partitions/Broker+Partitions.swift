@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 extension Broker {
     /// State of a partition; nil if there is no such partition. Do not keep the state: `apply` would have to copy it.
     package func partition(_ key: PartitionKey) -> PartitionState? {

@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// Offsets of one partition.
 package struct PartitionOffsets: Equatable, Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// The first offset of each leader epoch in a partition (KIP-101, KIP-320). A leader epoch is a Raft term.
 package struct LeaderEpochs: Hashable, Sendable {

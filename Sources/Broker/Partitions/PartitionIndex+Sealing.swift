@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 extension PartitionIndex {
     /// Replaces the index rows for log entries up to `index` by one `Fence`, which takes less memory.
     mutating func seal(through index: UInt64) {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 extension PartitionIndex {
     func encode(into snapshot: inout SnapshotWriter) {

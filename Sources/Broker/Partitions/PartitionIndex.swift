@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Index of a partition: tells where in the log its batches are stored. Each row (`Item`) stands for neighbouring
 /// batches. Only the rows for the newest log segments are in memory; each older segment has a `Fence` instead. Rows are
 /// kept in chunks: after a copy of the index, a change copies only one chunk.

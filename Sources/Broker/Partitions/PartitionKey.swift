@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Identifies a partition by the number of its topic and its own number in this topic. Topic numbers are never reused.
 package struct PartitionKey: Hashable, Comparable, Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 extension PartitionState {
     func encode(into snapshot: inout SnapshotWriter) {

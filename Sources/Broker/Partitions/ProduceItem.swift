@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Row of a `ProduceTable`. It describes neighbouring batches of one partition, or one batch of an idempotent producer.
 package struct ProduceItem: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Table before the batches in a log entry. It tells their partitions and places, so `apply` need not read the batches.
 ///

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 package enum RecordCommand: Equatable, Sendable {
     /// Appends batches, which follow the command in the log entry.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Index of a log segment: tells where its batches are. It can be made again from the log entries of the segment.
 package struct SegmentRows: Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// File with the index of a log segment (`SegmentRows`). Numbers are big-endian:
 ///

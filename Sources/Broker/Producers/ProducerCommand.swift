@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 package enum ProducerCommand: Equatable, Sendable {
     /// Gives a producer its id and epoch. If `bumping` is the producer's current identity, it keeps the id and gets the

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 package struct ProducerIdentity: Hashable, Sendable {
     package var id: Int64

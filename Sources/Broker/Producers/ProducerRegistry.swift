@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Producer ids that were given out, and have not expired yet. The first id is 0.
 struct ProducerRegistry: Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// State of an idempotent producer in one partition (KIP-98). It has a fixed size, so that changes allocate no memory.
 package struct ProducerState: Sendable {

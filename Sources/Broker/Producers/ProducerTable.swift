@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Idempotent producers of one partition, sorted by id. New ones have the highest ids, so they are added at the end.
 package struct ProducerTable: Sendable {

@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// Batch of messages for one queue. The leader has built it, with log-append time, so nothing in it is checked.
 package struct QueueBatch: Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 extension PartitionKey {
     /// The only partition of the queue whose topic has this number.

@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// The queue `dlq.<queue>`, which the leader makes for dead letters that have no other place. If a Kafka topic or an
 /// exclusive queue has that name, the next ones are `dlq2.<queue>`, `dlq3.<queue>` and so on.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Publishes, acknowledgements and dead letters of any number of queues, in one log entry. So they are atomic.
 ///

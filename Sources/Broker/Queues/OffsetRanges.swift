@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// A set of offsets. Its memory grows with the number of gaps, but by at most 24 bytes for 64 offsets.
 ///

@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// Arguments of a queue or an exchange, and the user who has declared it.
 ///

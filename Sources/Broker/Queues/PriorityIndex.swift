@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Says where the unsettled messages of each priority may be in a queue. Its size does not depend on their number.
 ///

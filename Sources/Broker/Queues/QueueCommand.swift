@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Commands for queues. `TopicCommand.delete` deletes a queue.
 package enum QueueCommand: Equatable, Sendable {

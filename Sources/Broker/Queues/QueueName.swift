@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// Name of a queue or an exchange in its virtual host. Both parts have at most 255 bytes.
 package struct QueueName: Hashable, Comparable, Sendable {

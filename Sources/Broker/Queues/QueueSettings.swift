@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// Reason why the arguments of a declaration are refused.
 package struct ArgumentFault: Error, Equatable, Sendable {

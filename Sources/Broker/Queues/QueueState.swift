@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// A queue as a client has declared it (AMQP 0-9-1, `queue.declare`).
 package struct QueueDeclaration: Equatable, Sendable {

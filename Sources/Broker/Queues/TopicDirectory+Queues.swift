@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 extension Topic {
     /// Settings of every queue's topic. Only settling removes messages, and a confirmed message is on disk.

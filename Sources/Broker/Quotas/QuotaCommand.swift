@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 package enum QuotaCommand: Equatable, Sendable {
     /// Changes the quotas of one entity. `changes` must not contain a kind twice.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Clients that a quota applies to: those of a user, those with a client id, or those of a user with a client id
 /// (KIP-55). At least one of `user` and `client` is set.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Kinds of quotas. The log stores the raw values, so they never change.
 package enum QuotaKind: UInt8, CaseIterable, Sendable {

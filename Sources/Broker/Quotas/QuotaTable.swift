@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// All quotas, sorted by entity.
 package struct QuotaTable: Sendable {

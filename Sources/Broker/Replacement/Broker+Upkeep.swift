@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Finds records that the leader should copy to the end of the log, so that old log segments can be deleted.
 extension Broker {
     /// Records of a partition that can be copied to the end of the log.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Run: part of a partition whose batches are in the log in the order of their offsets. New batches are appended to the
 /// last run, which is `PartitionState.index`. Moved runs come before it. Their batches were stored again later in the

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 extension PartitionState {
     /// Replaces the batches in a range of offsets. Returns an error if that is refused.
     ///

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Replaces batches of partitions by others with the same offsets. The new batches are either copies at the end of the
 /// log, so that old log segments can be deleted, or the result of a compaction.

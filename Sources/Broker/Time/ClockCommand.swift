@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Commands by which the leader tells whether its clock is right. Times are in milliseconds since 1970.
 package enum ClockCommand: Equatable, Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Tells when log entries were stored, by the log's clock (`Broker.clock`). The timestamps of records do not tell this,
 /// because producers choose them. Only some entries have a `Mark`. In an old log, there are fewer marks per hour, to

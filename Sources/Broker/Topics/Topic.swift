@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 package struct Topic: Sendable {
     package let number: UInt32

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Commands that change topics and their settings. Topics are identified by number.
 package enum TopicCommand: Equatable, Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// All topics. Loops use the arrays, so that all nodes have the same order. The order of a dictionary is random.
 struct TopicDirectory: Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Random unique id of a topic (KIP-516), chosen by the leader, so that all nodes have the same one. Zero means no id.
 package struct TopicID: Hashable, Sendable {

@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 extension Admission {
     /// True if the end of the producer's transaction is in the log, but not applied yet.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Transactions with records in one partition: the open ones and the aborted ones.
 package struct PartitionTransactions: Equatable, Sendable {

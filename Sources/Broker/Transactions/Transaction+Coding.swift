@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 extension TransactionDirectory {
     func encode(into snapshot: inout SnapshotWriter) { snapshot.list(transactions) }

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// A transactional id and its newest transaction (KIP-98).
 package struct Transaction: Equatable, Sendable {
     package enum Phase: UInt8, Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 package enum TransactionCommand: Equatable, Sendable {
     /// Gives a transactional id to a producer. Refused while a transaction is open. If `expected` is set, the producer

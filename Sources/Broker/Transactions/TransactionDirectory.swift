@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// All transactional ids. Loops use the arrays, so that all nodes have the same order. Dictionaries have a random one.
 struct TransactionDirectory: Sendable {
     /// The order changes with removals: the last element moves to the place of the removed one.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Ends a transaction. Layout: a `ProduceTable` with one row for each marker, the fields below, the markers.
 package struct TransactionEnd: Equatable, Sendable {

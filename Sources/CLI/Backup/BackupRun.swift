@@ -1,9 +1,9 @@
-import Bytes
-import CLICore
-import LogStore
-import Node
-import Server
-import SystemIO
+import HoldfastBytes
+import HoldfastCLICore
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastServer
+import HoldfastSystemIO
 
 /// Copies a cluster from one node at a time. If that node fails, the next one continues, at a newer log index.
 struct BackupRun {

@@ -1,8 +1,8 @@
-import CLICore
 import Glibc
-import LogStore
-import Node
-import SystemIO
+import HoldfastCLICore
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastSystemIO
 
 extension Command {
     static let backup = Command(

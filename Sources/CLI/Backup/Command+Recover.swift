@@ -1,11 +1,11 @@
-import Broker
-import CLICore
 import Glibc
-import LogStore
-import Node
-import Ports
-import Raft
-import SystemIO
+import HoldfastBroker
+import HoldfastCLICore
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSystemIO
 
 extension Command {
     static let recover = Command(

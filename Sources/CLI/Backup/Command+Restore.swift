@@ -1,12 +1,12 @@
-import Broker
-import Bytes
-import CLICore
-import LogStore
-import Node
-import Ports
-import Raft
-import Server
-import SystemIO
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastCLICore
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastServer
+import HoldfastSystemIO
 
 extension Command {
     static let restore = Command(

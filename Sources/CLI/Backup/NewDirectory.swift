@@ -1,8 +1,8 @@
-import CLICore
-import LogStore
-import Node
-import Ports
-import SystemIO
+import HoldfastCLICore
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastSystemIO
 
 /// Steps that `holdfast restore` and `holdfast recover` share when they write the data directory of a new cluster.
 struct NewDirectory {

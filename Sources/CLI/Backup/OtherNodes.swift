@@ -1,9 +1,9 @@
-import Bytes
-import CLICore
-import Node
-import Ports
-import Server
-import SystemIO
+import HoldfastBytes
+import HoldfastCLICore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastServer
+import HoldfastSystemIO
 
 /// Answers of the other nodes of a survivor's cluster. They decide whether the survivor may become a new cluster.
 struct OtherNodes {

@@ -1,4 +1,4 @@
-import SystemIO
+import HoldfastSystemIO
 
 /// Counts records and bytes, shows the current rate, and prints a summary.
 final class BenchMeter {

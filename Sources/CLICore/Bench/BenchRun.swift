@@ -1,7 +1,8 @@
-import Bytes
+import HoldfastBytes
 import HoldfastClient
-import KafkaWire
-import SystemIO
+import HoldfastKafkaWire
+import HoldfastRecords
+import HoldfastSystemIO
 
 struct BenchRun {
     let plan: BenchPlan

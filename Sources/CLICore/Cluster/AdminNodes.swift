@@ -1,4 +1,4 @@
-import SystemIO
+import HoldfastSystemIO
 
 /// Admin addresses of the nodes that a command asks, and the time limits of its retries.
 package struct AdminNodes {

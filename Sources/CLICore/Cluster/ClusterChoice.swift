@@ -1,5 +1,5 @@
 import HoldfastClient
-import SystemIO
+import HoldfastSystemIO
 
 /// Addresses, TLS and login for the cluster that a command uses. Each value comes from a flag, an environment variable,
 /// a cluster saved with `holdfast context`, or the default, in this order.

@@ -1,5 +1,5 @@
-import Bytes
-import SystemIO
+import HoldfastBytes
+import HoldfastSystemIO
 
 /// Answer of one node to `/status`, or the reason why there is none.
 package enum NodeReport: Sendable {

@@ -1,4 +1,5 @@
 import HoldfastClient
+import HoldfastSystemIO
 
 package struct KafkaCluster {
     package let bootstrap: [BrokerAddress]

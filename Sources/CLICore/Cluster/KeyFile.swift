@@ -1,5 +1,5 @@
 import Glibc
-import SystemIO
+import HoldfastSystemIO
 
 /// Finds and reads files with a cluster key or an admin token.
 package enum KeyFile {

@@ -1,4 +1,5 @@
 import Glibc
+import HoldfastBytes
 
 /// Reads passwords from files, standard input or the terminal, but not from arguments, which other users can see.
 enum Password {

@@ -1,4 +1,4 @@
-import SystemIO
+import HoldfastSystemIO
 
 extension Arguments {
     /// Addresses in the value of a flag: "host:port,host:port", at least one.

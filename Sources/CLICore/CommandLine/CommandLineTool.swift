@@ -1,6 +1,7 @@
-import Bytes
 import Glibc
-import SystemIO
+import HoldfastBytes
+import HoldfastClient
+import HoldfastSystemIO
 
 /// Runs the command that the arguments name and prints errors. Exit codes: 0 success, 1 failure, 2 wrong arguments.
 package struct CommandLineTool: Sendable {

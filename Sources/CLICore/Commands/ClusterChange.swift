@@ -1,5 +1,5 @@
-import Bytes
-import SystemIO
+import HoldfastBytes
+import HoldfastSystemIO
 
 /// Runs one `holdfast cluster` command: sends the request, retries after temporary errors and shows the progress.
 package struct ClusterChange {

@@ -1,5 +1,5 @@
-import Bytes
-import SystemIO
+import HoldfastBytes
+import HoldfastSystemIO
 
 extension Command {
     static let clusterAdd = Command(

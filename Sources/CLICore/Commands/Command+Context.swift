@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 import HoldfastClient
 
 /// Commands for contexts. A context is a cluster whose addresses and login are saved under a name.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 extension Command {
     private static let exchangeFlag = Flag("exchange", "NAME", "name of the exchange", need: .required, isOperand: true)

@@ -1,4 +1,4 @@
-import SystemIO
+import HoldfastSystemIO
 
 extension Command {
     /// Health check for containers and service managers, where curl may be missing.

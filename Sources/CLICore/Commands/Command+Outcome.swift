@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 extension Command {
     static let outcome = Command(

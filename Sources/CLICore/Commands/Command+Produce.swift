@@ -1,5 +1,5 @@
-import Bytes
 import Glibc
+import HoldfastBytes
 import HoldfastClient
 
 extension Command {

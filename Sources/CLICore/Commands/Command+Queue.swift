@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 extension Command {
     private static let queueFlag = Flag("queue", "NAME", "name of the queue", need: .required, isOperand: true)

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 import HoldfastClient
 
 extension Command {

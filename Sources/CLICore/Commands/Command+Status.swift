@@ -1,6 +1,6 @@
-import Bytes
+import HoldfastBytes
+import HoldfastSystemIO
 import Synchronization
-import SystemIO
 
 extension Command {
     static let status = Command(

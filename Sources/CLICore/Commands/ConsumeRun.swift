@@ -1,5 +1,6 @@
 import Glibc
 import HoldfastClient
+import HoldfastRecords
 
 struct ConsumeRun {
     private let topic: String

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Sends the requests of `holdfast queue` and `holdfast exchange` to the admin ports, and prints the answers.
 struct QueueAdmin {

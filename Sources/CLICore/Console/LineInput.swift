@@ -1,5 +1,5 @@
-import Bytes
 import Glibc
+import HoldfastBytes
 
 /// Lines of standard input. All lines that one call of `next` returns share one buffer in memory.
 struct LineInput {

@@ -1,5 +1,5 @@
-import Bytes
 import Glibc
+import HoldfastBytes
 
 /// Buffered standard output. Writes when 64 KiB are in the buffer, and when `flush` is called.
 package struct Output {

@@ -1,6 +1,6 @@
 import Glibc
+import HoldfastSystemIO
 import Synchronization
-import SystemIO
 
 /// Shows the progress of a command that takes more than a second, if standard error is a terminal.
 package enum Progress {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Queues, exchanges and bindings as text for people, from the documents of the admin port.
 enum QueueText {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Table with left-aligned columns, two spaces apart. Rows may have fewer cells than others.
 /// Clients choose names, so unprintable characters are escaped: they could steer the terminal.

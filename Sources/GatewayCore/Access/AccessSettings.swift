@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 package struct AccessSettings: Sendable {
     /// Whether clients may do only what the access rules allow. If false, the rules are ignored.

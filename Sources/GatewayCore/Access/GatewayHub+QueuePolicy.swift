@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import Node
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
 
 /// The leader moves dead letters for a user who need not be connected. That work has the user's rights and quota.
 extension GatewayHub: QueuePolicy {

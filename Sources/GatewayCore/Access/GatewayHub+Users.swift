@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import Digests
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastDigests
 
 extension ScramUsers {
     /// Mechanism whose credential checks the user's PLAIN logins; nil if there is no such user.

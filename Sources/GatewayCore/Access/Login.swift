@@ -1,6 +1,7 @@
-import Broker
-import Bytes
-import Node
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
 
 /// SASL login of one connection: the client chooses a mechanism, then sends the messages of that mechanism.
 struct Login {

@@ -1,4 +1,4 @@
-import Broker
+import HoldfastBroker
 
 /// Decides what one client may do, by the access rules that this node has applied, like Kafka's authorizer (KIP-11).
 package final class Rights {

@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import Digests
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastDigests
 
 /// The server's side of one SCRAM login (RFC 5802): two messages from the client, two answers.
 struct ScramExchange {

@@ -1,5 +1,5 @@
-import Bytes
-import Node
+import HoldfastBytes
+import HoldfastNode
 
 /// A client's request on its way to the leader, with the client's identity: the leader checks the rights.
 /// Format: principal, host and listener name, each with its length (u32); then the frame.

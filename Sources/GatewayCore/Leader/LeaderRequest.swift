@@ -1,5 +1,5 @@
-import Bytes
-import Node
+import HoldfastBytes
+import HoldfastNode
 
 /// A client's request that only the leader can carry out. Times are in monotonic nanoseconds.
 package protocol LeaderRequest: AnyObject {

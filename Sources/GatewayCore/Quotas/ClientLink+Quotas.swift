@@ -1,5 +1,5 @@
-import Broker
-import Bytes
+import HoldfastBroker
+import HoldfastBytes
 
 /// The quotas that limit the client of one connection, looked up again when the client's id or the quotas change.
 struct QuotaUsage {

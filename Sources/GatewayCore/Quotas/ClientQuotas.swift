@@ -1,4 +1,4 @@
-import Broker
+import HoldfastBroker
 
 /// Counts the bytes and the request time that each client uses. Quotas are per node, as in Kafka (KIP-13, KIP-124).
 final class ClientQuotas {

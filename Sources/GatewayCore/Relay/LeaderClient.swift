@@ -1,5 +1,5 @@
-import Bytes
-import Node
+import HoldfastBytes
+import HoldfastNode
 
 /// Client of this node whose session runs on the leader: on this node, or behind a `RelayStream`.
 final class LeaderClient: ClientInput, RelayEnd {

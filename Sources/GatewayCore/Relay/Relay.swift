@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import Node
-import Ports
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
 
 /// Serves clients whose protocol has no redirects. Their sessions run on the leader, and the other nodes pass their
 /// bytes on over the links between the nodes. A relayed connection ends with its link, with the leader's term, and when

@@ -1,6 +1,6 @@
-import Bytes
-import Node
-import Ports
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
 
 /// All relayed connections on the link to one other node. They take turns, and share `budget`.
 final class RelayLink {

@@ -1,5 +1,5 @@
-import Bytes
-import Node
+import HoldfastBytes
+import HoldfastNode
 
 /// Owner of one side of a `RelayStream`: the client's socket on a follower, or its session on the leader.
 protocol RelayEnd: AnyObject {

@@ -1,5 +1,5 @@
-import Bytes
-import Node
+import HoldfastBytes
+import HoldfastNode
 
 /// Replaces the socket, on the leader, for a client of another node. Like a socket, it never calls its link from inside
 /// one of the link's own calls: such work waits for `serve`.

@@ -1,4 +1,4 @@
-import KafkaWire
+import HoldfastKafkaWire
 
 /// A rule that allows or denies a user one operation on a resource. Kafka calls it an ACL (KIP-11, KIP-290).
 public struct AccessRule: Hashable, Sendable {

@@ -1,5 +1,5 @@
-import Bytes
-import KafkaWire
+import HoldfastBytes
+import HoldfastKafkaWire
 
 /// One consumer group in the result of `HoldfastAdmin.listGroups`.
 public struct GroupListing: Equatable, Sendable {

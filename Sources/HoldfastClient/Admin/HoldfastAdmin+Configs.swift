@@ -1,4 +1,4 @@
-import KafkaWire
+import HoldfastKafkaWire
 
 extension HoldfastAdmin {
     /// All settings of a topic, defaults included, sorted by name.

@@ -1,4 +1,4 @@
-import KafkaWire
+import HoldfastKafkaWire
 
 /// Requests about groups go to the controller, which coordinates all groups in Holdfast. In other Kafka clusters
 /// another broker may coordinate the group; then these calls time out with NOT_COORDINATOR.

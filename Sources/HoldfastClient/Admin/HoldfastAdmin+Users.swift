@@ -1,7 +1,7 @@
-import Bytes
-import Digests
-import KafkaWire
-import SystemIO
+import HoldfastBytes
+import HoldfastDigests
+import HoldfastKafkaWire
+import HoldfastSystemIO
 
 /// Users that log in with a password, by SCRAM or PLAIN.
 extension HoldfastAdmin {

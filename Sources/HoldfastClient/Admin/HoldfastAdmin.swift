@@ -1,4 +1,4 @@
-import KafkaWire
+import HoldfastKafkaWire
 
 /// Administers a cluster: topics and their settings, consumer groups, users, access rules and quotas.
 ///

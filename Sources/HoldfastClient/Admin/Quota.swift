@@ -1,4 +1,4 @@
-import KafkaWire
+import HoldfastKafkaWire
 
 /// Clients that a quota applies to (KIP-55): all clients of a user, all with a certain client id, or only those of a
 /// user that have a certain client id. A client without a login or a certificate counts as the user `ANONYMOUS`.

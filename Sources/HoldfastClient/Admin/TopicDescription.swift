@@ -1,3 +1,5 @@
+import HoldfastKafkaWire
+
 public struct TopicDescription: Equatable, Sendable {
     public struct Partition: Equatable, Sendable {
         public let number: Int32

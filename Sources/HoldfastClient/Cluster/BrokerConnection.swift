@@ -1,5 +1,5 @@
-import Bytes
-import KafkaWire
+import HoldfastBytes
+import HoldfastKafkaWire
 
 /// A connection to one broker. `enqueue` collects requests, `flush` sends them, `receive` returns the answers in order.
 final class BrokerConnection {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Connections, clocks and random numbers of a client. `SystemNetwork` has the real ones; tests simulate them.
 package protocol ClientNetwork: AnyObject {

@@ -1,4 +1,4 @@
-import KafkaWire
+import HoldfastKafkaWire
 
 /// Special timestamps in a ListOffsets request.
 enum OffsetLookup {

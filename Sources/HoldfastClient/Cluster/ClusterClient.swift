@@ -1,5 +1,5 @@
-import Bytes
-import KafkaWire
+import HoldfastBytes
+import HoldfastKafkaWire
 
 /// Finds brokers and leaders, sends requests and retries them. Every call blocks. An instance belongs to one thread.
 final class ClusterClient {

@@ -1,4 +1,4 @@
-import KafkaWire
+import HoldfastKafkaWire
 
 /// Brokers, controller and topics of the cluster, from the metadata responses so far.
 struct ClusterMetadata {

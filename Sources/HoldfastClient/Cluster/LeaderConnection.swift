@@ -1,4 +1,4 @@
-import KafkaWire
+import HoldfastKafkaWire
 
 /// One connection to the leader of a Holdfast cluster, without retries. The caller knows that all answers between two
 /// calls of `open` come from the same node. Every call blocks. After an error, call `open` again.

@@ -1,5 +1,5 @@
-import Bytes
-import SystemIO
+import HoldfastBytes
+import HoldfastSystemIO
 
 /// TCP connections, optionally with TLS, and the clocks of the operating system.
 final class SystemNetwork: ClientNetwork {

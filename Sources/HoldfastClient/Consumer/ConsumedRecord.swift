@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// A record that `HoldfastConsumer.poll` returns. Every access to `key`, `value` or `headers` makes a new copy.
 public struct ConsumedRecord: Sendable {

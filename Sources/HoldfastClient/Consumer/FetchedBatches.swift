@@ -1,6 +1,6 @@
-import Bytes
-import Compression
-import Records
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastRecords
 
 /// Complete record batches of one partition, as the broker has stored them: not yet checked or decompressed.
 package struct FetchedBatches: Sendable {

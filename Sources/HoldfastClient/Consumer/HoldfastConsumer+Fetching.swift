@@ -1,6 +1,6 @@
-import Bytes
-import KafkaWire
-import Records
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastRecords
 
 extension HoldfastConsumer {
     /// Sends a fetch request to every leader of assigned partitions that has no unanswered request.

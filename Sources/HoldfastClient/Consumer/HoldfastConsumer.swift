@@ -1,6 +1,6 @@
-import Bytes
-import KafkaWire
-import Records
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastRecords
 
 /// Reads the partitions that `assign` names. It joins no consumer group and commits no offsets.
 ///

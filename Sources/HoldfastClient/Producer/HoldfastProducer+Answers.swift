@@ -1,5 +1,6 @@
-import KafkaWire
-import Records
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastRecords
 
 extension HoldfastProducer {
     func takeAnswers() {

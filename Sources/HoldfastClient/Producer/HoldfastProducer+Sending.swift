@@ -1,6 +1,6 @@
-import Bytes
-import KafkaWire
-import Records
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastRecords
 
 extension HoldfastProducer {
     func sendReady(_ now: UInt64) {

@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// A closed batch: it takes no more records, and waits to be delivered.
 final class ProducerBatch {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// A connection to a leader, with the batches that were sent on it and are not yet answered.
 final class ProducerLane {

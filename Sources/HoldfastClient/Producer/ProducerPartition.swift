@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// Pending records of one partition: in the open batch, in closed batches that wait, and in batches in flight.
 struct ProducerPartition {

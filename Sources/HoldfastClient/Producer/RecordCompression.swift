@@ -1,6 +1,6 @@
-import Bytes
-import Compression
-import Records
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastRecords
 
 /// Compression of record batches, on the network and on the brokers' disks.
 public enum RecordCompression: String, CaseIterable, Sendable {

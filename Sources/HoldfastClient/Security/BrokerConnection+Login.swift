@@ -1,6 +1,6 @@
-import Bytes
-import Digests
-import KafkaWire
+import HoldfastBytes
+import HoldfastDigests
+import HoldfastKafkaWire
 
 extension BrokerConnection {
     /// Logs in by SASL (KIP-43, KIP-152). Call it only while no other request waits for an answer.

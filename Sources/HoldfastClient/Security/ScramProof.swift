@@ -1,5 +1,5 @@
-import Bytes
-import Digests
+import HoldfastBytes
+import HoldfastDigests
 
 /// The client's side of one login by SCRAM (RFC 5802), without channel binding.
 struct ScramProof {

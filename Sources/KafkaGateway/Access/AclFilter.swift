@@ -1,6 +1,6 @@
-import Broker
-import GatewayCore
-import KafkaWire
+import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastKafkaWire
 
 extension AclBinding {
     init(_ acl: KafkaAcl) throws(Refusal) {

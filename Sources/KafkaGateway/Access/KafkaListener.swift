@@ -1,5 +1,5 @@
-import GatewayCore
-import Node
+import HoldfastGatewayCore
+import HoldfastNode
 
 /// A node's port for one of Kafka's security protocols. The raw value names the port in the node's `Advertisement`.
 package enum KafkaListener: String, CaseIterable, Sendable {

@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
 
 /// ACL requests (KIP-140). As in Kafka, they are refused unless the cluster enforces ACLs.
 extension KafkaSession {

@@ -1,6 +1,6 @@
-import Bytes
-import GatewayCore
-import KafkaWire
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
 
 /// SASL login (KIP-43, KIP-152): SaslHandshake chooses the mechanism, SaslAuthenticate carries each SASL message.
 extension KafkaSession {

@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
 
 /// Requests about SCRAM credentials of users (KIP-554). Clients send the salted password, never the password itself.
 extension KafkaSession {

@@ -1,6 +1,6 @@
-import Broker
-import GatewayCore
-import KafkaWire
+import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastKafkaWire
 
 /// A client's rights in Kafka's terms: error codes (nil if allowed), and bit fields of allowed operations (KIP-430).
 extension Rights {

@@ -1,5 +1,6 @@
-import Broker
-import KafkaWire
+import HoldfastBroker
+import HoldfastKafkaWire
+import HoldfastNode
 
 extension KafkaGateway {
     /// Versions of the APIs, and the features that the cluster's level has turned on (KIP-584).

@@ -1,7 +1,8 @@
-import GatewayCore
-import KafkaWire
-import Node
-import Ports
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
 
 /// Node as Kafka clients see it. Host and port are those of the listener that the client uses.
 struct KafkaBroker {

@@ -1,5 +1,7 @@
-import GatewayCore
-import KafkaWire
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastPorts
 
 extension KafkaSession {
     /// DescribeCluster (key 60). Every node answers from its own state.

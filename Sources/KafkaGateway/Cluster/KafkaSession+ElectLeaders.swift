@@ -1,7 +1,9 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRaft
 
 extension KafkaSession {
     /// One node leads all partitions, so a single transfer of leadership serves the whole request.

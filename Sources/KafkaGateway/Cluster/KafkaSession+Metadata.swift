@@ -1,8 +1,8 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
-import Node
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
 
 extension KafkaSession {
     /// This node answers if the request names only topics that it knows. Otherwise the leader answers: a node that has

@@ -1,9 +1,9 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
-import Node
-import Ports
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastPorts
 
 /// Requests about the placement of partitions. They never move data, because every voter has every partition.
 extension KafkaSession {

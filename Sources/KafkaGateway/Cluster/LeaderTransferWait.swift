@@ -1,6 +1,8 @@
-import GatewayCore
-import KafkaWire
-import Ports
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
 
 /// ElectLeaders request that waits for the end of a leadership transfer.
 struct LeaderTransferWait {

@@ -1,8 +1,8 @@
-import Broker
-import GatewayCore
-import KafkaWire
-import Node
-import Ports
+import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastPorts
 
 /// Builds the response to one Metadata request from this node's state at the time of the call.
 struct MetadataDescriber {

@@ -1,5 +1,6 @@
-import Broker
-import Node
+import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastNode
 
 /// Broker setting of this node, as Kafka's tools see it.
 package struct BrokerConfig {

@@ -1,5 +1,5 @@
-import Broker
-import KafkaWire
+import HoldfastBroker
+import HoldfastKafkaWire
 
 /// Changes to the settings of one resource, from an AlterConfigs or IncrementalAlterConfigs request.
 struct ConfigAlteration {

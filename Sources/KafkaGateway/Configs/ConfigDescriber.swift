@@ -1,7 +1,7 @@
-import Broker
-import GatewayCore
-import KafkaWire
-import Node
+import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
 
 struct ConfigDescriber {
     let session: KafkaSession

@@ -1,4 +1,4 @@
-import Broker
+import HoldfastBroker
 
 /// Kafka reads the values of settings with Java's parsers (`ConfigDef.parseType`). The log stores them in a plain form,
 /// which every build can read.

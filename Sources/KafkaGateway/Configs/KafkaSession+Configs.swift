@@ -1,5 +1,5 @@
-import Bytes
-import KafkaWire
+import HoldfastBytes
+import HoldfastKafkaWire
 
 extension KafkaSession {
     /// DescribeConfigs (key 32). The leader answers for topics and groups, because it has their newest settings.

@@ -1,9 +1,9 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
-import Node
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRecords
 
 /// Finds the records that a fetch may return now, and builds the response. An index tells where records are stored.
 /// Parts of it that are not in memory are listed in `missing`: load them, then start a new reader with them.

@@ -1,4 +1,4 @@
-import KafkaWire
+import HoldfastKafkaWire
 
 /// Fetch request that waits until there are `minBytes` of records, or until its deadline.
 final class FetchWait {

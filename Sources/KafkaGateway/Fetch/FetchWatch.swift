@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaWire
 
 /// Everything in a fetch request that decides whether it finds records, and what an answer without records says.
 struct FetchQuestion: Equatable {

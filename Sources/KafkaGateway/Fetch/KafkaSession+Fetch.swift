@@ -1,8 +1,8 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
-import Node
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
 
 extension KafkaSession {
     /// Only the leader returns records. Session id 0 in the response declines fetch sessions (KIP-227).

@@ -1,4 +1,4 @@
-import Node
+import HoldfastNode
 
 /// Applies the cuts of a `FetchReader`: reads one range after the other, and shortens it to the batches to be sent.
 final class RangeCuts {

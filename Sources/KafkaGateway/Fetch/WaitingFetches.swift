@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import GatewayCore
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
 
 /// The node's waiting fetches, by partition and by deadline. A fetch costs nothing until one of its partitions changes
 /// or its deadline comes. The order of the sets never decides the order of answers: simulations must be repeatable.

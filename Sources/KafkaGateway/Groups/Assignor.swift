@@ -1,4 +1,4 @@
-import Broker
+import HoldfastBroker
 
 /// Strategies by which the coordinator assigns partitions to the members of a group (KIP-848).
 enum Assignor: String, CaseIterable {

@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaWire
 
 /// JoinGroup requests, and the rebalance from one generation to the next.
 extension ClassicGroup {

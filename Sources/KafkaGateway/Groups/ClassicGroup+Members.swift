@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaWire
 
 /// SyncGroup, Heartbeat and LeaveGroup requests, and the membership check of offset commits.
 extension ClassicGroup {

@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaWire
 
 /// Online migration (KIP-848): a group uses the consumer protocol while at least one of its members does.
 extension ClassicGroup {

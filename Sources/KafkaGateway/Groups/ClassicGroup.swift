@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaWire
 
 /// State of one group of the classic protocol, at its coordinator: the node that leads the Raft group.
 ///

@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaWire
 
 final class ClassicMember {
     private(set) var id: String

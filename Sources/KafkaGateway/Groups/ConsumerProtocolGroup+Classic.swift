@@ -1,5 +1,6 @@
-import Broker
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaWire
 
 /// Classic members of a group of the consumer protocol (KIP-848). They join without waiting for other members, and get
 /// those partitions of their target assignment that are free. If they must give up partitions or can get more, the next

@@ -1,7 +1,8 @@
-import Broker
-import GatewayCore
-import KafkaWire
-import NamePatterns
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNamePatterns
 
 extension ConsumerProtocolGroup {
     /// The caller has checked the fields of `request`. `id`: member id in the request, or a new one if it has none.

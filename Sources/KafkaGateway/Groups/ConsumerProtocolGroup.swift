@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
 
 /// State of one group of the consumer protocol (KIP-848), at its coordinator: the node that leads the Raft group. The
 /// coordinator assigns partitions and moves each member step by step to its assignment.

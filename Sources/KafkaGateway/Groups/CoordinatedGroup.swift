@@ -1,5 +1,5 @@
-import Broker
-import KafkaWire
+import HoldfastBroker
+import HoldfastKafkaWire
 
 /// Group of the classic or the consumer protocol, for requests that work with both.
 protocol CoordinatedGroup: AnyObject {

@@ -1,7 +1,8 @@
-import Broker
-import GatewayCore
-import KafkaWire
-import Node
+import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastPorts
 
 /// Keeps the consumer groups that have members, on the node that leads. It loads them from the replicated state when
 /// the node becomes the leader, and drops them when the node stops leading.

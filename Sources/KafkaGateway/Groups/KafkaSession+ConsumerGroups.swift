@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
 
 /// Requests about groups of the consumer protocol (KIP-848).
 extension KafkaSession {

@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
 
 extension KafkaSession {
     /// Clients ask every node and combine the answers. So the leader lists all groups, and the other nodes list none.

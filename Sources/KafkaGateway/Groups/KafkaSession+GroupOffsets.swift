@@ -1,7 +1,8 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
 
 /// Requests about committed offsets of groups. A commit is acknowledged when a majority has it on disk.
 extension KafkaSession {

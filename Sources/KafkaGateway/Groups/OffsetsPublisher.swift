@@ -1,8 +1,10 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRecords
 
 /// Copies changed offsets to the topic `__consumer_offsets` once a second, for tools that read them there. A new leader
 /// copies all offsets again: it does not know what its predecessor has copied. Compaction removes duplicates.

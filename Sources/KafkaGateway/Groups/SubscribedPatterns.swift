@@ -1,7 +1,8 @@
-import Broker
-import Bytes
-import GatewayCore
-import NamePatterns
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNamePatterns
 
 /// Topic patterns of a group's members, and the topics that they match. Each pattern is compared with each topic once.
 struct SubscribedPatterns {

@@ -1,6 +1,6 @@
-import Broker
-import GatewayCore
-import KafkaWire
+import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastKafkaWire
 
 /// Topics as the group coordinator needs them, from the state that this node has applied.
 struct TopicCatalog {

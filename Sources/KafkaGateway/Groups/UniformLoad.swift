@@ -1,4 +1,4 @@
-import Broker
+import HoldfastBroker
 
 /// Computes a new assignment from the current one. Moves a partition only to a member that has fewer partitions.
 struct UniformLoad {

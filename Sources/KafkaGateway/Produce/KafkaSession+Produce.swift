@@ -1,9 +1,9 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
-import Node
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRecords
 
 extension KafkaSession {
     /// With `acks=all` or `acks=1`, the response waits until the log entry is applied. If all topics allow it, `acks=1`

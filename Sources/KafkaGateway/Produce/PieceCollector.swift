@@ -1,5 +1,5 @@
-import Bytes
-import Node
+import HoldfastBytes
+import HoldfastNode
 
 /// Collects bytes to send to a client. Small responses are copied together, because many single pieces cost more.
 struct PieceCollector {

@@ -1,5 +1,5 @@
-import Bytes
-import KafkaWire
+import HoldfastBytes
+import HoldfastKafkaWire
 
 /// Answer to a produce request that waits for its log entries. It is encoded when it is sent, because batches may be
 /// refused until then. To save memory, an answer for one partition has no arrays.

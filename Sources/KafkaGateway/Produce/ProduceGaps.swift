@@ -1,5 +1,5 @@
-import Broker
-import KafkaWire
+import HoldfastBroker
+import HoldfastKafkaWire
 
 /// Refused batches of idempotent producers on one connection, after which no batch of the producer was stored yet.
 ///

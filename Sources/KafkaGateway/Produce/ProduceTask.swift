@@ -1,9 +1,9 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
-import Node
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRecords
 
 /// One produce request on its way to the log. `Replica.admit` gives each batch its offset and adds it to a log entry.
 struct ProduceTask {

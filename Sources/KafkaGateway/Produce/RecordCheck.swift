@@ -1,9 +1,10 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
-import Node
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRecords
 
 /// Result of `RecordInspector` for one produce request.
 struct RecordCheck: Sendable {

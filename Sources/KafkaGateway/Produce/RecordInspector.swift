@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import Compression
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastRecords
 
 /// Looks into the records of a produce request. Records for a compacted topic must have keys, records for a queue must
 /// be fit to become messages, and timestamps must be within the topic's limits.

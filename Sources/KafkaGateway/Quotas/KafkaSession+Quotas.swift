@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
 
 extension KafkaSession {
     func alterClientQuotas(_ header: KafkaRequestHeader, _ request: AlterClientQuotasRequest, frame: ByteSlice) {

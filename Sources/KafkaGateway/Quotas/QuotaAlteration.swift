@@ -1,5 +1,5 @@
-import Broker
-import KafkaWire
+import HoldfastBroker
+import HoldfastKafkaWire
 
 /// Changes to the quotas of one entity: a user, a client id, or a client id of a certain user. The rules are Kafka's.
 struct QuotaAlteration {

@@ -1,5 +1,5 @@
-import KafkaWire
-import Records
+import HoldfastKafkaWire
+import HoldfastRecords
 
 extension KafkaErrorCode {
     /// Damage that can happen on the network becomes `corruptMessage`, after which clients send the batch again.

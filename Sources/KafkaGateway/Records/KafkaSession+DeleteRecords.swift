@@ -1,7 +1,7 @@
-import Broker
-import GatewayCore
-import KafkaWire
-import Node
+import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
 
 extension KafkaSession {
     /// Confirms leadership first: a deposed leader may know an old end of the partition, and refuse a valid offset.

@@ -1,8 +1,8 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
-import Node
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
 
 extension KafkaSession {
     /// Confirms leadership first: a deposed leader may lack newer records, and report an end offset that is too low.

@@ -1,9 +1,9 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
-import Node
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRecords
 
 /// Answers one ListOffsets request. Lookups by timestamp read the log, one at a time, because there may be many.
 final class OffsetLookup {

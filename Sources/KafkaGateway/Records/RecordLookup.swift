@@ -1,5 +1,6 @@
-import Broker
-import Node
+import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastNode
 
 /// Finds the first record that is not older than a given time (KIP-79), or the one with the largest timestamp
 /// (KIP-734). The index gives a range of batches that may have the record, and another thread searches them. If the

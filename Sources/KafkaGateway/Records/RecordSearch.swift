@@ -1,6 +1,6 @@
-import Bytes
-import Compression
-import Records
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastRecords
 
 /// Offset and timestamp of a record; the timestamp is in milliseconds since 1970.
 struct RecordPlace: Equatable, Sendable {

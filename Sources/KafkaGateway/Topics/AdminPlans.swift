@@ -1,5 +1,5 @@
-import Broker
-import GatewayCore
+import HoldfastBroker
+import HoldfastGatewayCore
 
 /// Items of an administrative request. Each item is refused at once or becomes one command.
 struct AdminPlans<Plan> {

@@ -1,4 +1,5 @@
-import Bytes
+import HoldfastBytes
+import HoldfastKafkaWire
 
 /// Names under which Kafka keeps its own state. Tools take topics with these names for that state, and MirrorMaker
 /// leaves them out. So clients cannot create them, and cannot change their records.

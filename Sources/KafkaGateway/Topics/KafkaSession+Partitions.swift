@@ -1,8 +1,9 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
-import Node
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastPorts
 
 extension KafkaSession {
     /// DescribeTopicPartitions (KIP-966). Only the leader reports a topic as missing: other nodes may not have it yet.

@@ -1,8 +1,8 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
-import Node
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
 
 extension KafkaSession {
     func createTopics(_ header: KafkaRequestHeader, _ request: CreateTopicsRequest, frame: ByteSlice) {

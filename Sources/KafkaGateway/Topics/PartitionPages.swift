@@ -1,6 +1,6 @@
-import Broker
-import GatewayCore
-import KafkaWire
+import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastKafkaWire
 
 /// Describes partitions for one DescribeTopicPartitions request (KIP-966), sorted by topic name and partition number.
 /// The number of partitions in a response is limited. The response tells the client where to continue.

@@ -1,4 +1,4 @@
-import Broker
+import HoldfastBroker
 
 /// Source of a setting's value, with Kafka's numbers (KIP-226, KIP-848).
 enum ConfigSource: Int8 {

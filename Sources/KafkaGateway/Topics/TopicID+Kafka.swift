@@ -1,5 +1,5 @@
-import Broker
-import KafkaWire
+import HoldfastBroker
+import HoldfastKafkaWire
 
 extension TopicID {
     init(_ id: KafkaUUID) { self.init(high: id.high, low: id.low) }

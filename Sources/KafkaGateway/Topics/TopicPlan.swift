@@ -1,7 +1,7 @@
-import Broker
-import KafkaWire
-import Node
-import Ports
+import HoldfastBroker
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastPorts
 
 /// Topic to be created, from a checked request.
 struct TopicPlan {

@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import GatewayCore
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
 
 extension KafkaSession {
     /// An idempotent producer gets a new id, or the next epoch of its id (KIP-360). Without a leader, the error is

@@ -1,7 +1,9 @@
-import Broker
-import GatewayCore
-import KafkaWire
-import NamePatterns
+import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNamePatterns
+import HoldfastNode
+import HoldfastPorts
 
 /// Requests with which administrators inspect transactions (KIP-664).
 extension KafkaSession {

@@ -1,6 +1,6 @@
-import Broker
-import GatewayCore
-import KafkaWire
+import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastKafkaWire
 
 extension KafkaSession {
     /// TxnOffsetCommit (key 28): stores offsets that take effect when the transaction commits.

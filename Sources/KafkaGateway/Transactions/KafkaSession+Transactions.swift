@@ -1,6 +1,7 @@
-import Broker
-import GatewayCore
-import KafkaWire
+import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
 
 /// Requests of transactional producers. The leader is the coordinator of every transactional id.
 extension KafkaSession {

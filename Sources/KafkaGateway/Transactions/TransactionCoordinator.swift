@@ -1,7 +1,7 @@
-import Broker
-import GatewayCore
-import KafkaWire
-import Node
+import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
 
 /// Begins and ends transactions for producers, on the leader. `TransactionTimeouts` aborts those that take too long.
 final class TransactionCoordinator {

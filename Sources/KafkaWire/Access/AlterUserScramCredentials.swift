@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Sets and removes the SCRAM credentials of users (KIP-554).
 package struct AlterUserScramCredentialsRequest: KafkaRequestBody {

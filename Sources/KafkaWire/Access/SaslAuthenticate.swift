@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// One step of the login, by the mechanism that SaslHandshake chose (KIP-152).
 package struct SaslAuthenticateRequest: KafkaRequestBody {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Asks for the APIs and versions that the broker serves. It is the first request on a connection (KIP-511).
 package struct ApiVersionsRequest: KafkaRequestBody {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Reads strings, byte fields and arrays of Kafka's protocol. In flexible versions (KIP-482), a length or count is
 /// compact: an unsigned varint of the value + 1, where 0 stands for null.

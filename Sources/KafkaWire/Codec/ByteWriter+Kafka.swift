@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Writes strings, byte fields and arrays of Kafka's protocol. The extension of `ByteReader` describes their form.
 extension ByteWriter {

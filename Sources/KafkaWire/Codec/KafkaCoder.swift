@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Visits the fields of a message in the order of the protocol: `KafkaDecoder` reads them, `KafkaEncoder` writes them.
 /// One description of a structure serves both.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Reads the fields of a message. After an error it reads nothing more, and the remaining fields keep their values.
 /// `finish` throws the first error.

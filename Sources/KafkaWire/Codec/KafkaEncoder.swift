@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 package struct KafkaEncoder: KafkaCoder {
     package var version: Int16

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// A value that can be a field of a message. Its type decides how it is written.
 package protocol KafkaField {

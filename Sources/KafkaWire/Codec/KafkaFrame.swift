@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// The frame around a message: a four-byte length, the header, the body. Several frames may be written to one writer.
 package enum KafkaFrame {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Computes the minimum size of an array element, in bytes: strings and arrays are empty, and tagged fields are
 /// missing. With it, a decoder detects an array count that is too large for the rest of the message.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// One decoded request. Records, and strings that are slices, refer to the frame and keep it in memory.
 package struct KafkaRequest: Equatable, Sendable {

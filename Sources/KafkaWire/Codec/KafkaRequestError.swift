@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Reason why a request frame cannot be decoded.
 package enum KafkaRequestError: Error, Equatable, Sendable {

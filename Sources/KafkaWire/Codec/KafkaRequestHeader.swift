@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Header of every request. It has version 1, or version 2 (with tagged fields) if the request's version is flexible.
 package struct KafkaRequestHeader: Equatable, Sendable {

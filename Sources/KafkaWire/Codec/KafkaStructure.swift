@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// A structure of the protocol: a body, or a part of one.
 package protocol KafkaStructure: KafkaElement, KafkaNullable, Equatable, Sendable {

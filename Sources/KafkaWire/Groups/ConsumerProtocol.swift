@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Subscription that a consumer sends in JoinGroup under the classic protocol. The consumer that leads the group reads
 /// it to assign partitions. If the group also has members of the consumer protocol, the broker does this instead.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 package struct DescribeGroupsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.describeGroups

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Asks for the coordinators of groups or transactions.
 package struct FindCoordinatorRequest: KafkaRequestBody {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Joins a consumer group, or joins it again in a rebalance.
 package struct JoinGroupRequest: KafkaRequestBody {

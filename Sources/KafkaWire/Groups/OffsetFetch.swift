@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Asks for the offsets that groups have stored. Versions below 8 have exactly one group.
 package struct OffsetFetchRequest: KafkaRequestBody {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// A group member asks for its assignment. The group's leader also sends the assignments of all members.
 package struct SyncGroupRequest: KafkaRequestBody {

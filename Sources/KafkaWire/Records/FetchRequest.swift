@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Asks for record batches. Topics have names up to version 12, and ids from 13 on (KIP-516).
 package struct FetchRequest: KafkaRequestBody {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 extension FetchResponse {
     package struct Partition: KafkaStructure {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Record batches in the order of the request. `segments` encodes the response without copying records.
 package struct FetchResponse: KafkaResponseBody {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Appends record batches to partitions. Topic names and records are slices of the frame, not copies.
 package struct ProduceRequest: KafkaRequestBody {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Results in the order of the request.
 package struct ProduceResponse: KafkaResponseBody {

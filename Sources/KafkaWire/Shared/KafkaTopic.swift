@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// A topic by its name, with a structure for each partition.
 package struct KafkaTopic<Partition: KafkaStructure>: KafkaStructure {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Differences between the requests AlterConfigs and IncrementalAlterConfigs, which share all other code.
 package protocol ConfigAlterationKind: Sendable {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Asks for the partitions of topics, page by page (KIP-966).
 package struct DescribeTopicPartitionsRequest: KafkaRequestBody {

@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import LogStore
-import Ports
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
 
 /// Reads and verifies the directory of a backup. All calls block, and none changes a file.
 package struct BackupFiles {

@@ -1,6 +1,6 @@
-import Bytes
-import LogStore
-import Ports
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
 
 /// Reason why a backup, a restore or a recovery cannot go on, in words for the operator.
 package struct BackupError: Error, CustomStringConvertible {

@@ -1,5 +1,5 @@
-import Bytes
-import LogStore
+import HoldfastBytes
+import HoldfastLogStore
 
 /// Consecutive log entries in the format for peers: an answer to a backup, or a file of one.
 package enum BackupPart {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// The backups that read from this node. Each keeps the entries that it has not read yet from being deleted.
 struct BackupSessions {

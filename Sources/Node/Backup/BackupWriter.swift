@@ -1,6 +1,6 @@
-import Bytes
-import LogStore
-import Ports
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
 
 /// Writes the directory of a backup, or continues an unfinished one. Each file appears in one step. All calls block.
 package struct BackupWriter {

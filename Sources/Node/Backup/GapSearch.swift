@@ -1,5 +1,5 @@
-import Broker
-import Bytes
+import HoldfastBroker
+import HoldfastBytes
 
 /// Finds the offsets that lost entries had, from the gaps between the rows of the other entries.
 struct GapSearch {

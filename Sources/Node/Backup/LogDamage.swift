@@ -1,4 +1,4 @@
-import Broker
+import HoldfastBroker
 
 /// Damage in a log or a backup, and what a new cluster that is made from it lacks.
 package struct LogDamage {

@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import LogStore
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
 
 /// The entries of a log or a backup, with substitutes for damaged ones, and the state that they lead to. All calls
 /// block.

@@ -1,4 +1,4 @@
-import Broker
+import HoldfastBroker
 
 extension QueueDesk {
     private static let holdCheckMilliseconds = 2_000

@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import LogStore
-import Ports
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
 
 /// Serves backups. Any member can do so, because it sends only applied entries. After any error, a backup begins a new
 /// session, here or on another node, and keeps the entries that it has.

@@ -1,7 +1,7 @@
-import Broker
-import LogStore
-import Ports
-import Raft
+import HoldfastBroker
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 /// The data of a stopped node whose cluster has lost its majority, or that is damaged and has no peers.
 package struct Survivor {

@@ -1,4 +1,5 @@
-import Broker
+import HoldfastBroker
+import HoldfastPorts
 
 /// Compares the leader's clock with the clocks of the other voters. The leader gives each log entry its timestamp. If
 /// its clock is behind, records could expire too early (see `ClockCommand`).

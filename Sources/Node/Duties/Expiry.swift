@@ -1,4 +1,4 @@
-import Broker
+import HoldfastBroker
 
 /// Expires committed offsets, transactional ids and idempotent producers that were idle for too long.
 struct Expiry {

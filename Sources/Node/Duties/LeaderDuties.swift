@@ -1,4 +1,4 @@
-import Broker
+import HoldfastBroker
 
 package struct DutySettings: Sendable {
     /// Interval between two searches for records that retention deletes (Kafka's `log.retention.check.interval.ms`).

@@ -1,4 +1,4 @@
-import Broker
+import HoldfastBroker
 
 /// Finds records that their topics no longer keep (`retention.ms`, `retention.bytes`), and returns commands that delete
 /// them. One search covers all topics, in several ticks with a limited number of partitions each.

@@ -1,5 +1,5 @@
-import Broker
-import Bytes
+import HoldfastBroker
+import HoldfastBytes
 
 /// Aborts transactions that exceed their timeout. The epoch rises, so that late batches of the producer are refused.
 /// After a change of leader, the whole timeout begins again.

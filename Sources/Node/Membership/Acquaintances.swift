@@ -1,5 +1,6 @@
-import Broker
-import Raft
+import HoldfastBroker
+import HoldfastPorts
+import HoldfastRaft
 
 /// Facts that the connected peers have told about themselves, compared with the members in the log.
 struct Acquaintances {

@@ -1,4 +1,4 @@
-import Raft
+import HoldfastRaft
 
 /// Configurations (members and their details) in the log, oldest first. Snapshots store them, too: Raft must know the
 /// members at the start of the log, although earlier entries are deleted.

@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import Raft
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRaft
 
 /// The contents of a configuration entry: the members, a record of each, and the cluster level.
 /// Payload: membership (see `Membership.encode`), record count u16. Each record: member u32, incarnation u64, then 0,

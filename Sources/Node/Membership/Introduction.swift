@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import Raft
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRaft
 
 /// Facts that a node tells each of its peers about itself.
 struct Introduction: Equatable, Sendable {

@@ -1,4 +1,4 @@
-import Raft
+import HoldfastRaft
 
 /// Details of one member, as the log records them.
 package struct MemberRecord: Hashable, Sendable {

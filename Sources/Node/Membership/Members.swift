@@ -1,5 +1,5 @@
-import Ports
-import Raft
+import HoldfastPorts
+import HoldfastRaft
 
 /// The cluster's members, from the configurations in the log and from what connected peers say about themselves.
 /// Members are also recognised by their data directories, because another machine may have joined with the same id.

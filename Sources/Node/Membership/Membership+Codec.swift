@@ -1,5 +1,5 @@
-import Bytes
-import Raft
+import HoldfastBytes
+import HoldfastRaft
 
 /// Byte layout: voter count u16, voters u32 each, learner count u16, learners u32 each.
 extension Membership {

@@ -1,6 +1,6 @@
-import Bytes
-import LogStore
-import Ports
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
 
 /// The identity is written once, to two files. If one file is damaged, it is written again from the other.
 extension NodeIdentity {

@@ -1,6 +1,6 @@
-import Bytes
-import Ports
-import Raft
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastRaft
 
 /// Names the node of a data directory. If the identity is lost, the node does not start: its votes may be lost, too.
 /// Files `identity` and `identity.copy`, big-endian: magic "HFID", version u32, cluster id 2 × u64, node id u32,

@@ -1,6 +1,6 @@
-import Broker
-import Ports
-import Raft
+import HoldfastBroker
+import HoldfastPorts
+import HoldfastRaft
 
 /// Reason why the cluster level cannot be raised.
 package enum UpgradeObstacle: Error, Equatable, Sendable {

@@ -1,7 +1,7 @@
-import Broker
-import LogStore
-import Ports
-import Raft
+import HoldfastBroker
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 package enum ChangeOutcome: Equatable, Sendable {
     case committed(index: UInt64)

@@ -1,6 +1,6 @@
-import LogStore
-import Ports
-import Raft
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 /// Recognises that this node runs from an older copy of its data; see "Old copies" in `Node.docc/Node.md`.
 extension Replica {

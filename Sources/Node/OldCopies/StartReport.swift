@@ -1,6 +1,6 @@
-import Bytes
-import LogStore
-import Raft
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastRaft
 
 /// Facts by which the receiver finds out whether its data is an older copy, and learns the cluster's term. A node sends
 /// them on each new link before any Raft message, and again with each new start number.

@@ -1,5 +1,5 @@
-import LogStore
-import Raft
+import HoldfastLogStore
+import HoldfastRaft
 
 /// State of the exchange of start numbers with the connected peers.
 struct StartReports {

@@ -1,5 +1,5 @@
-import Broker
-import Bytes
+import HoldfastBroker
+import HoldfastBytes
 
 /// The desk's log entries on their way to the commit, and the clients that wait for them.
 ///

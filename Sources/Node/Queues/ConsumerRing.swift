@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Consumers of one queue. Those with the same priority take turns.
 struct ConsumerRing {

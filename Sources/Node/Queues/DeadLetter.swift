@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
 
 /// Reason why a message leaves its queue without an acknowledgement. The raw values are those of the header `x-death`.
 enum DeathReason: String {

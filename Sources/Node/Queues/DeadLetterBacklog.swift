@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Messages of one queue that are neither ready nor held, and wait to become dead letters, oldest first.
 final class DeadLetterBacklog {

@@ -1,5 +1,5 @@
-import Broker
-import Bytes
+import HoldfastBroker
+import HoldfastBytes
 
 /// The exclusive queues of all connections, and the memory that they and their messages take.
 struct ExclusiveQueues {

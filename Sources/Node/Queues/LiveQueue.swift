@@ -1,5 +1,6 @@
-import Broker
-import Bytes
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
 
 /// Everything that only the leader knows of one queue. It is made when the queue is first needed in a term.
 final class LiveQueue {

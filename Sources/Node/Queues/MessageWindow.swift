@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import Compression
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastRecords
 
 struct StoredMessage: Sendable {
     let offset: Int64

@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
 
 /// The `deliver` entry that the desk is filling. It has a part for each queue that has changed.
 struct OpenDelivery {

@@ -1,5 +1,5 @@
-import Broker
-import Bytes
+import HoldfastBroker
+import HoldfastBytes
 
 /// Adds up the figures of all queues in steps, so that 100,000 queues do not hold up the event loop.
 ///

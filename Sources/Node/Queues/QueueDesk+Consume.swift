@@ -1,4 +1,6 @@
-import Broker
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
 
 extension QueueDesk {
     /// Maximum number of consumers of one queue. Finding one with room may look at all of them.

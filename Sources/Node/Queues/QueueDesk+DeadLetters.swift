@@ -1,6 +1,7 @@
-import Broker
-import Bytes
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastRecords
 
 /// Moves messages from one queue to others. The copies and the settling of the original are in one log entry.
 extension QueueDesk {

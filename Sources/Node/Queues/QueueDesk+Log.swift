@@ -1,4 +1,6 @@
-import Broker
+import HoldfastBroker
+import HoldfastLogStore
+import HoldfastRaft
 
 /// Writes to the log. All that clients do in one turn of the event loop becomes one `deliver` entry, unless it is
 /// large.

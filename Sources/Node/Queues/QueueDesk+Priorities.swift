@@ -1,4 +1,6 @@
-import Broker
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
 
 /// Keeps the `PriorityIndex` of a queue up to date.
 extension QueueDesk {

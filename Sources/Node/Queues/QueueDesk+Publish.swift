@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
 
 extension QueueDesk {
     /// Largest body of a message, in bytes.

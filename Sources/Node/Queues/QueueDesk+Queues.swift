@@ -1,6 +1,7 @@
-import Broker
-import Bytes
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastRecords
 
 /// Declares, purges and deletes queues.
 extension QueueDesk {

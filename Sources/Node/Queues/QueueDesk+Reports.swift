@@ -1,5 +1,6 @@
-import Broker
-import Bytes
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastPorts
 
 /// State of one queue, for operators.
 package struct QueueReport: Sendable {

@@ -1,4 +1,6 @@
-import Broker
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
 
 /// Work on one queue: expiry, length limits and deliveries.
 extension QueueDesk {

@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import Ports
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastPorts
 
 /// Runs all queues while this node leads. Sessions of clients call it, and never look at the broker's state themselves.
 /// Each term has a new desk. `Node.docc/Queues.md` explains how it works.

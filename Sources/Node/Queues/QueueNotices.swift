@@ -1,5 +1,5 @@
-import Broker
-import Bytes
+import HoldfastBroker
+import HoldfastBytes
 
 /// Reason why a message is gone without an acknowledgement. The raw values are the names in metrics and documents.
 package enum DropReason: String, CaseIterable, Sendable {

@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
 
 /// Messages of one queue in memory: all of an exclusive queue, or those that were last read from the log.
 struct QueueReader {

@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
 
 /// Reason why the desk refuses a request. The texts follow RabbitMQ's, because some clients compare them.
 package struct QueueRefusal: Error, Equatable, Sendable {

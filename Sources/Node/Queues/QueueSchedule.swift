@@ -1,5 +1,5 @@
-import Broker
-import Bytes
+import HoldfastBroker
+import HoldfastBytes
 
 /// Order in which the desk looks at queues. Work that no client waits for joins `due` in small portions. So a client
 /// is served soon, even if all queues have work in the same second.

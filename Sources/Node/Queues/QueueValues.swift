@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
 
 /// Identifies one client connection (`QueueDesk.newClient`). 0 is the operator, who may use all exclusive queues.
 package typealias QueueClient = UInt64

@@ -1,5 +1,5 @@
-import Bytes
-import Records
+import HoldfastBytes
+import HoldfastRecords
 
 /// Costs of the work on queues. A step is about a tenth of a microsecond.
 enum Steps {

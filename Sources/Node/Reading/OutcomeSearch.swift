@@ -1,7 +1,8 @@
-import Broker
-import Bytes
-import Raft
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastRaft
+import HoldfastRecords
 
 /// Searches a partition for a record of an idempotent producer, from the newest batch to the oldest. Epochs and
 /// sequences of a producer ascend, so the search can end at a batch that was sent before the record.

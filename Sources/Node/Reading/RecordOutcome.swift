@@ -1,4 +1,4 @@
-import Raft
+import HoldfastRaft
 
 /// Tells whether a record was committed. The id, epoch and sequence of its producer identify the record.
 package enum RecordOutcome: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import Broker
+import HoldfastBroker
 
 extension Replica {
     /// Tells whether a record is committed. The answer is linearizable: the leader confirms its leadership first. If

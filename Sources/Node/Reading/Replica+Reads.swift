@@ -1,8 +1,8 @@
-import Broker
-import Bytes
-import LogStore
-import Ports
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRecords
 
 extension Replica {
     /// Approximate number of bytes that one job verifies, so that a large answer does not block the reader thread.

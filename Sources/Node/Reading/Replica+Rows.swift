@@ -1,6 +1,6 @@
-import Broker
-import LogStore
-import Ports
+import HoldfastBroker
+import HoldfastLogStore
+import HoldfastPorts
 
 package enum LocateOutcome {
     /// At least one range was appended. `isCut` means that more ranges follow, although `maximumBytes` is not reached.

@@ -1,4 +1,4 @@
-import Broker
+import HoldfastBroker
 
 package enum SearchOutcome {
     /// The first range of batches that may have a record with the wanted timestamp. The caller reads it to find out.

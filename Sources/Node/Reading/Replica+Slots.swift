@@ -1,5 +1,6 @@
-import LogStore
-import Ports
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 /// Slots tell where log entries are in their files. Memory holds the newest ones; the others come from index files.
 extension Replica {

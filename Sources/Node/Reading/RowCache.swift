@@ -1,5 +1,5 @@
-import Broker
-import LogStore
+import HoldfastBroker
+import HoldfastLogStore
 
 /// Cache of index rows, which tell where a partition's batches are. Applied entries do not change, nor do their rows.
 struct RowCache {

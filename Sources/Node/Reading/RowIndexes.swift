@@ -1,6 +1,6 @@
-import Broker
-import LogStore
-import Ports
+import HoldfastBroker
+import HoldfastLogStore
+import HoldfastPorts
 
 /// Index rows of sealed segments: which of them are still in memory, which have an index file, and who waits for rows
 /// that are being read. A row tells where in the log some batches of a partition are stored.

@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import LogStore
-import Ports
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
 
 /// Makes a segment's index rows from its entries, outside the event loop.
 struct RowBuild: Sendable {

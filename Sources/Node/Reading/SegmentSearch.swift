@@ -1,5 +1,5 @@
-import Broker
-import LogStore
+import HoldfastBroker
+import HoldfastLogStore
 
 /// Chooses the segments in whose index files to look for the row of an offset. A fence may cover many segments.
 ///

@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import LogStore
-import Ports
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
 
 /// Stored bytes that are sent to a consumer as they are, from memory or from a file.
 package enum StoredBytes {

@@ -1,5 +1,5 @@
-import LogStore
-import Ports
+import HoldfastLogStore
+import HoldfastPorts
 
 /// Whether the process will end and start again, because a repair replaces the log or the state on its disk. So Raft
 /// keeps the same log as long as it runs.

@@ -1,6 +1,6 @@
-import LogStore
-import Ports
-import Raft
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 /// Repair of the first damaged range of the log. In each round, this node asks all members for copies, and collects
 /// answers for a second. Rounds follow until no copy is missing. Copies may come in several answers, in order.

@@ -1,5 +1,5 @@
-import LogStore
-import Ports
+import HoldfastLogStore
+import HoldfastPorts
 
 /// Facts about a damaged range of the log, after the other members were asked for copies. Entries are called *dead* if
 /// no partition needs records from them any more.

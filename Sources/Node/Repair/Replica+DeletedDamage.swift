@@ -1,7 +1,7 @@
-import Broker
-import LogStore
-import Ports
-import Raft
+import HoldfastBroker
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 /// Leaves out damaged entries that the other members have deleted: no copies will come, and no partition needs them.
 /// The log then begins after the damaged segment, or right after the damage if the rest of the segment is needed.

@@ -1,6 +1,6 @@
-import LogStore
-import Ports
-import Raft
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 /// Recovery of a node whose only snapshot was damaged when it started, so that it lacks the state before the log's
 /// first entry. Until a peer has sent its state, the node votes and acknowledges, but applies nothing, does not lead

@@ -1,7 +1,7 @@
-import Bytes
-import LogStore
-import Ports
-import Raft
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 /// Repair of damaged entries with copies from any member that has them. The copies must fit the chain checksums that
 /// this log still has, so it does not matter who sends them.

@@ -1,7 +1,7 @@
-import Bytes
-import LogStore
-import Ports
-import Raft
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 /// Background check of all files for damage, at a limited rate. Also compares the log with the other voters' logs.
 extension Replica {

@@ -1,5 +1,5 @@
-import LogStore
-import Ports
+import HoldfastLogStore
+import HoldfastPorts
 
 /// State of the background check, which reads the log again and again, and of the comparison with other voters' logs.
 struct Scrub {

@@ -1,5 +1,5 @@
-import LogStore
-import Ports
+import HoldfastLogStore
+import HoldfastPorts
 
 /// Progress of a repair that needs a peer's snapshot, to leave out damaged entries or to replace a lost state.
 struct StateReplacement {

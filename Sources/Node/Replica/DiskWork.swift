@@ -1,5 +1,5 @@
-import Bytes
-import Ports
+import HoldfastBytes
+import HoldfastPorts
 
 /// Closures that handle the results of disk work. The replica is passed to them, so they need not capture it.
 struct DiskWork {

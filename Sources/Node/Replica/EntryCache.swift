@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import LogStore
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
 
 /// The newest log entries, in memory without gaps: all that are not flushed, and older ones if they fit.
 package struct EntryCache {

@@ -1,5 +1,5 @@
-import LogStore
-import Raft
+import HoldfastLogStore
+import HoldfastRaft
 
 /// Raft's request for entries to be sent to a follower.
 struct EntryRequest {

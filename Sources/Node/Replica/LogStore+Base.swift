@@ -1,4 +1,4 @@
-import LogStore
+import HoldfastLogStore
 
 extension LogStore {
     /// The entry just before the log's first one.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Entries that this leader has proposed and not applied yet.
 struct OwnProposals {

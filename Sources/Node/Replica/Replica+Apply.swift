@@ -1,8 +1,8 @@
-import Broker
-import Bytes
-import LogStore
-import Ports
-import Raft
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 /// Reason why committed entries are not applied at once.
 enum ColdApply {

@@ -1,4 +1,4 @@
-import Raft
+import HoldfastRaft
 
 /// If a topic's `min.insync.replicas` is higher than a majority, its records wait for more copies after the commit.
 extension Replica {

@@ -1,6 +1,6 @@
-import Bytes
-import LogStore
-import Ports
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
 
 /// Consecutive entries for one read: location of the first entry, number of entries, and their total size in bytes.
 typealias EntryRun = (start: EntryLocation, count: Int, byteCount: Int)

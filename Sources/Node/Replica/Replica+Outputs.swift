@@ -1,7 +1,8 @@
-import Bytes
-import LogStore
-import Ports
-import Raft
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 extension Replica {
     func perform(_ output: RaftOutput) {

@@ -1,7 +1,7 @@
-import Bytes
-import LogStore
-import Ports
-import Raft
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 extension Replica {
     /// Handles a decoded frame of this group. The transport has identified `peer`.

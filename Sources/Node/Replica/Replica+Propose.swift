@@ -1,8 +1,8 @@
-import Broker
-import Bytes
-import LogStore
-import Ports
-import Raft
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 /// Result of a proposal. `index` is the entry to wait for.
 package enum ProposeOutcome {

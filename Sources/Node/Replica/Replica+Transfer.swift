@@ -1,5 +1,5 @@
-import Ports
-import Raft
+import HoldfastPorts
+import HoldfastRaft
 
 extension Replica {
     /// Longest time for which clients' requests are held while leadership changes.

@@ -1,5 +1,5 @@
-import LogStore
-import Raft
+import HoldfastLogStore
+import HoldfastRaft
 
 package struct ReplicaView: Equatable, Sendable {
     package let term: UInt64

@@ -1,8 +1,8 @@
-import Broker
-import Bytes
-import LogStore
-import Ports
-import Raft
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 /// One Raft group on one node. It turns Raft's outputs into work for the disk and the peers, and the results of that
 /// work into Raft's inputs. It runs on the event loop, so no method blocks. Parts with a state of their own, such as

@@ -1,5 +1,5 @@
-import Broker
-import Ports
+import HoldfastBroker
+import HoldfastPorts
 
 /// Events of a replica that are worth a line in the operator's log.
 package enum ReplicaEvent {

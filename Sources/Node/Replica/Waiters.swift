@@ -1,5 +1,5 @@
-import Broker
-import Bytes
+import HoldfastBroker
+import HoldfastBytes
 
 package enum ProposalOutcome {
     /// Committed by a majority, and applied on this node, with this result.

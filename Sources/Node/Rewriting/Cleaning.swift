@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import Compaction
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastCompaction
+import HoldfastRecords
 
 /// Compacts one partition (`cleanup.policy=compact`) in two passes. Records are processed on another thread.
 /// 1. Note the last offset of each key among the records written since the last compaction.

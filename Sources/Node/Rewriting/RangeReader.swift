@@ -1,6 +1,6 @@
-import Broker
-import Bytes
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
 
 /// Reads a partition's stored batches in order, from memory or the disk. Each read returns a *stretch* of limited size.
 final class RangeReader {

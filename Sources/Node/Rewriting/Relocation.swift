@@ -1,5 +1,6 @@
-import Broker
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
 
 /// Moves batches to the end of the log, without changing them. Batches of a queue whose messages are all settled are
 /// left behind, and not even read.

@@ -1,5 +1,5 @@
-import Broker
-import Bytes
+import HoldfastBroker
+import HoldfastBytes
 
 /// Builds one `Replacement`: a log entry with batches that replace others, in a part for each partition.
 struct ReplacementStep {

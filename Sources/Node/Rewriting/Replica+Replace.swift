@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import LogStore
-import Raft
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastRaft
 
 extension Replica {
     /// Proposes batches that replace others, in a log entry of their own. False if this node takes no proposals.

@@ -1,5 +1,5 @@
-import Broker
-import LogStore
+import HoldfastBroker
+import HoldfastLogStore
 
 /// Looks at a few partitions in each tick. Counts the bytes that they need in old segments, and finds what to compact.
 struct RewriteSurvey {

@@ -1,4 +1,5 @@
-import Broker
+import HoldfastBroker
+import HoldfastPorts
 
 /// Rewrites parts of the log while this node leads: moves needed batches out of old segments, so that these can be
 /// deleted, and compacts topics. One task runs at a time, at a limited rate. See `Broker`'s page on compaction.

@@ -1,5 +1,5 @@
-import Broker
-import Bytes
+import HoldfastBroker
+import HoldfastBytes
 
 /// Consecutive batches that get a common row in the partition's index. `nextOffset` follows their last offset.
 struct RewrittenRow: Sendable {

@@ -1,8 +1,8 @@
-import Broker
-import Bytes
-import LogStore
-import Ports
-import Raft
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 /// Takes snapshots, and deletes the segments that are not needed any more because of them.
 extension Replica {

@@ -1,8 +1,8 @@
-import Broker
-import Bytes
-import LogStore
-import Ports
-import Raft
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 /// The parts of a snapshot file that the log store does not interpret: the configurations and the broker's state.
 enum SnapshotCodec {

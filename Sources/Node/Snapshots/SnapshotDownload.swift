@@ -1,7 +1,7 @@
-import Bytes
-import LogStore
-import Ports
-import Raft
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 /// A piece of a snapshot file, as a peer sent it (`PeerFrame.snapshotPart`).
 struct SnapshotPart {

@@ -1,6 +1,6 @@
-import Broker
-import LogStore
-import Ports
+import HoldfastBroker
+import HoldfastLogStore
+import HoldfastPorts
 
 /// Decides when this node takes its next snapshot. Keeps track of the peers that fetch the newest one.
 struct SnapshotSchedule {

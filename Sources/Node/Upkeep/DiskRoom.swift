@@ -1,5 +1,5 @@
-import Ports
-import Raft
+import HoldfastPorts
+import HoldfastRaft
 
 /// Free space on a node's disk, and whether that is too little.
 package struct SpaceReport: Equatable, Sendable {

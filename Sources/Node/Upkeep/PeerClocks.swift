@@ -1,5 +1,5 @@
-import Ports
-import Raft
+import HoldfastPorts
+import HoldfastRaft
 
 /// The other nodes' clocks, as they last reported them.
 struct PeerClocks {

@@ -1,6 +1,6 @@
-import LogStore
-import Ports
-import Raft
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 /// Entries that wait for this node's disk.
 struct WriteBacklog {

@@ -1,5 +1,5 @@
-import Ports
-import Raft
+import HoldfastPorts
+import HoldfastRaft
 
 /// Time that decides when records and committed offsets expire. Expired data is gone, so several clocks must agree.
 extension Replica {

@@ -1,7 +1,7 @@
-import Broker
-import LogStore
-import Ports
-import Raft
+import HoldfastBroker
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
 
 /// Refuses records before a disk is full, because a full disk would stop the node. Commands are still accepted: they
 /// are small, and may free space. Acknowledged records are never deleted to make room.

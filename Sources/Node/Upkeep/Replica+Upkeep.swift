@@ -1,4 +1,5 @@
-import LogStore
+import HoldfastBroker
+import HoldfastLogStore
 
 /// Detects when nothing was written to the log for a second.
 struct Idleness {

@@ -1,6 +1,6 @@
-import Broker
-import Ports
-import Raft
+import HoldfastBroker
+import HoldfastPorts
+import HoldfastRaft
 
 /// Every node tells clients the leader's view of the voters, so the leader sends it to the other members.
 extension Replica {

@@ -1,5 +1,5 @@
-import Bytes
-import Ports
+import HoldfastBytes
+import HoldfastPorts
 
 /// The leader's view of the voters. It only informs clients and operators: no commit depends on it.
 package struct VoterStatus: Equatable, Sendable {

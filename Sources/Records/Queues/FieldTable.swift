@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Named values of AMQP 0-9-1: the headers of a message, or the arguments of a declaration. Fields keep their order.
 package struct FieldTable: Equatable, Sendable, ExpressibleByDictionaryLiteral {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// A value in a `FieldTable`. The type letters are RabbitMQ's, which differ from those of the AMQP 0-9-1 specification.
 /// Floating-point numbers are kept as bit patterns, because replicated state must compare exactly.

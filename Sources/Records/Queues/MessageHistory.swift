@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Facts that the broker has recorded about a message since it was published. They are in the record header
 /// `hf.history`, which no client can write. The header `x-death` is only for applications: they may publish it again.

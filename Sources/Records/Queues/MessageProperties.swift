@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Properties of a message in AMQP 0-9-1 (class `basic`). Format: flags (u16), whose highest bit stands for the first
 /// property; then the properties whose bits are set.

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// A `FieldTable` in its encoded form, for tables that stay in memory. A decoded table takes up to 30 times as much.
 package struct PackedTable: Comparable, Sendable {

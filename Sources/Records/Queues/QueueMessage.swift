@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// A message in a queue. It is stored as one record, which Kafka clients can read:
 ///

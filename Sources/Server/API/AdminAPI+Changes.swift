@@ -1,9 +1,11 @@
-import Broker
-import Bytes
-import Digests
-import KafkaWire
-import Node
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastDigests
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRecords
+import HoldfastSystemIO
 
 /// Changes of topics and groups. Each becomes a request to this node's Kafka gateway, so the same rules hold as for
 /// Kafka's own tools.

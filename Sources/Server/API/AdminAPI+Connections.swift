@@ -1,7 +1,7 @@
-import Bytes
-import GatewayCore
-import Node
-import Ports
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
 
 /// Connections of clients. Those that differ only in their ports are one row.
 extension AdminAPI {

@@ -1,7 +1,9 @@
-import Broker
-import Bytes
-import Node
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastNode
+import HoldfastRecords
+import HoldfastSystemIO
 
 /// Sums over some committed offsets of a group.
 struct GroupLag {

@@ -1,7 +1,10 @@
-import Broker
-import Bytes
-import Node
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastRaft
+import HoldfastRecords
+import HoldfastSystemIO
 
 extension AdminAPI {
     /// Most partitions that one search covers. Each needs at least one read.

@@ -1,8 +1,10 @@
-import Broker
-import Bytes
-import Node
-import Ports
-import SystemIO
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSystemIO
 
 extension AdminAPI {
     /// The quantiles of the commit time cover one to two such periods, as long as somebody keeps asking.

@@ -1,8 +1,10 @@
-import Broker
-import Bytes
-import KafkaGateway
-import KafkaWire
-import Node
+import HoldfastAMQPGateway
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
 
 /// Reads of topics and queues.
 extension AdminAPI {

@@ -1,8 +1,9 @@
-import Broker
-import Bytes
-import Node
-import Ports
-import SystemIO
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSystemIO
 
 /// Serves `/api/v1/`, which `Sources/CPage/files/openapi.json` describes. Only the event loop uses it.
 final class AdminAPI {

@@ -1,5 +1,5 @@
-import Bytes
-import Ports
+import HoldfastBytes
+import HoldfastPorts
 
 /// Judges the reports of all nodes. Red means that clients are refused now. Yellow means that they are served, but an
 /// operator should act.

@@ -1,5 +1,7 @@
-import Bytes
-import Digests
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastDigests
+import HoldfastNode
 
 extension String {
     /// Most bytes of a text that is shown in full. Kafka clients can store 32 KiB in each name and id.

@@ -1,7 +1,7 @@
-import Broker
-import Bytes
-import Digests
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastDigests
+import HoldfastRecords
 
 /// One message as `/messages` shows it.
 struct MessageDocument {

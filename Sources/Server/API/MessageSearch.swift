@@ -1,9 +1,9 @@
-import Broker
-import Bytes
-import Compression
 import Glibc
-import Node
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastNode
+import HoldfastRecords
 
 /// Messages that a caller of `/messages` wants.
 struct MessageQuery: Sendable {

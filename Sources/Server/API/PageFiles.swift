@@ -1,6 +1,6 @@
-import Bytes
-import CPageAccess
-import SystemIO
+import HoldfastBytes
+import HoldfastCPageAccess
+import HoldfastSystemIO
 
 /// Files of the browser page. They tell nothing about the cluster, so they need no token.
 enum PageFiles {

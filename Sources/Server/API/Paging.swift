@@ -1,4 +1,5 @@
-import Bytes
+import HoldfastBytes
+import HoldfastNode
 
 /// Rows that a caller asks for.
 struct Paging {

@@ -1,6 +1,7 @@
-import Bytes
-import Node
-import Raft
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
 
 /// Checks after each event that the states of all nodes are consistent with each other and with earlier states.
 /// `Simulator.md` explains the rules I1 to I20. Methods that return a `String?` return the violation, or nil.

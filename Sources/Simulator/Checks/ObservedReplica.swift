@@ -1,5 +1,8 @@
-import Node
-import Ports
+import HoldfastBroker
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
 
 /// State of a replica that `ClusterObserver` checks.
 protocol ObservedReplica {

@@ -1,8 +1,9 @@
-import AMQPGateway
-import Bytes
-import GatewayCore
-import KafkaGateway
-import Node
+import HoldfastAMQPGateway
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastNode
+import HoldfastSimulatedIO
 
 /// Connection between a client and the process on a machine, with the state of both ends.
 final class ClientSocket: ClientConnection {

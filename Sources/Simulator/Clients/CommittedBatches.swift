@@ -1,7 +1,7 @@
-import Bytes
-import Compression
-import KafkaWire
-import Records
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastKafkaWire
+import HoldfastRecords
 
 extension FetchResponse.Partition {
     /// Calls `body` for each batch. `isVisible`: false for aborted batches, and for the markers that end transactions.

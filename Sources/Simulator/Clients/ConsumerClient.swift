@@ -1,5 +1,6 @@
-import KafkaWire
-import Records
+import HoldfastKafkaWire
+import HoldfastRecords
+import HoldfastSimulatedIO
 
 /// Consumer that reads one topic from its beginning, and sometimes moves on to the newest one.
 final class ConsumerClient: KafkaClient {

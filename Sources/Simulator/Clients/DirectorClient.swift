@@ -1,5 +1,6 @@
-import KafkaWire
-import Records
+import HoldfastKafkaWire
+import HoldfastRecords
+import HoldfastSimulatedIO
 
 /// Client that creates the topics of the workload. When a topic gets no more values, it checks and deletes the topic.
 final class DirectorClient: KafkaClient {

@@ -1,6 +1,6 @@
-import Bytes
-import KafkaWire
-import SimulatedIO
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastSimulatedIO
 
 /// Base class of all simulated clients: keeps connections, finds the leader, and gives up requests that take too long.
 class KafkaClient {

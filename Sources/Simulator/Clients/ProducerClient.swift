@@ -1,7 +1,7 @@
-import Bytes
-import KafkaWire
-import Records
-import SimulatedIO
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastRecords
+import HoldfastSimulatedIO
 
 /// Producer of the workload. An *idempotent* one numbers its batches, and repeats them until they are acknowledged. A
 /// *plain* one repeats them, too, and may store a batch twice. A *careless* one asks for no acknowledgement (`acks=0`).

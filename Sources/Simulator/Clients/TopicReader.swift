@@ -1,6 +1,6 @@
-import Bytes
-import KafkaWire
-import Records
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastRecords
 
 enum FetchedValues {
     /// Returns the values from `position` on. Throws a `ClientFault` for anything that a consumer must never see.

@@ -1,4 +1,5 @@
-import KafkaWire
+import HoldfastKafkaWire
+import HoldfastSimulatedIO
 
 /// Client that keeps asking leaders which of the newest topics exist. All answers must be consistent with each other.
 final class TopicWatcher: KafkaClient {

@@ -1,7 +1,7 @@
-import Bytes
-import KafkaWire
-import Records
-import SimulatedIO
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastRecords
+import HoldfastSimulatedIO
 
 /// Process of a transactional producer. Each transaction has records in some partitions, and an offset of the
 /// producer's own group. If another process takes over the transactional id, this one goes on until it is refused.

@@ -1,6 +1,7 @@
-import Bytes
-import KafkaWire
-import Records
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastRecords
+import HoldfastSimulatedIO
 
 /// Consumer of committed records. At the end of the run it reads everything again.
 final class TransactionReader: KafkaClient {

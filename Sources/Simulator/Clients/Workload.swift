@@ -1,4 +1,4 @@
-import SimulatedIO
+import HoldfastSimulatedIO
 
 /// Topic of the workload. Producers write to the newest one. The others are checked and deleted, so the log can shrink.
 struct Stream {

@@ -1,7 +1,7 @@
-import Node
-import Ports
-import Raft
-import SimulatedIO
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSimulatedIO
 
 /// Simulated operator who adds, promotes and removes members, and replaces lost disks: one job at a time, for one
 /// machine. Uses the same calls as the admin port, and repeats a change until it is confirmed.

@@ -1,3 +1,7 @@
+import HoldfastNode
+import HoldfastRaft
+import HoldfastSimulatedIO
+
 // Faults for topics with `holdfast.flush=async`. A minority of the machines (`victims`) loses power when it has written
 // new entries, but not flushed them. No acknowledged record may be lost.
 

@@ -1,5 +1,6 @@
-import LogStore
-import Node
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastSimulatedIO
 
 extension Nemesis {
     /// Damages a different entry in the log of each machine. In half of the cases, all machines also restart.

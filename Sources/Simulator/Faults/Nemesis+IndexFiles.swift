@@ -1,4 +1,5 @@
-import Ports
+import HoldfastPorts
+import HoldfastSimulatedIO
 
 extension Nemesis {
     /// Removes or damages some index files of a running node.

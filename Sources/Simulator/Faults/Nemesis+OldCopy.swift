@@ -1,5 +1,6 @@
-import LogStore
-import Node
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastSimulatedIO
 
 extension Nemesis {
     /// Copies the disk of a victim, and restores it later. Half of the time, the worst schedule surrounds that. For

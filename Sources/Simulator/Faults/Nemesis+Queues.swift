@@ -1,3 +1,5 @@
+import HoldfastSimulatedIO
+
 /// Moments at which a client of a queue relies on a log entry that may be only a few milliseconds old.
 enum QueueMoment: CaseIterable {
     case confirmed, acksCommitted

@@ -1,6 +1,7 @@
-import Node
-import Ports
-import SimulatedIO
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSimulatedIO
 
 /// Injects the faults of a run, and ends them.
 final class Nemesis {

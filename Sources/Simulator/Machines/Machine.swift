@@ -1,11 +1,11 @@
-import AMQPGateway
-import GatewayCore
-import KafkaGateway
-import LogStore
-import Node
-import Ports
-import Raft
-import SimulatedIO
+import HoldfastAMQPGateway
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSimulatedIO
 
 /// Simulated machine that runs the real code of a node. When the process ends, the disk and the clock remain.
 package final class Machine {

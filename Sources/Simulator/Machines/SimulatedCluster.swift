@@ -1,7 +1,8 @@
-import Node
-import Ports
-import Raft
-import SimulatedIO
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSimulatedIO
 
 /// Cluster of production nodes on simulated disks, links and time, for tests that control each step. The same calls
 /// always give the same run.

@@ -1,4 +1,4 @@
-import Ports
+import HoldfastPorts
 
 /// Simulated time. It passes only when the simulation or a test advances it.
 package final class VirtualClock: Clock {

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// State of the link between two machines. The machines may notice a change later (`SimulatedTransport`).
 final class LinkPair {

@@ -1,5 +1,5 @@
-import Bytes
-import Ports
+import HoldfastBytes
+import HoldfastPorts
 
 /// Links between the nodes of a `SimulatedCluster`. Frames arrive in order, one with each call of `deliverNext`. Nodes
 /// notice at once that a link goes up or down. A link that goes down loses its frames.

@@ -1,5 +1,5 @@
-import Bytes
-import Ports
+import HoldfastBytes
+import HoldfastPorts
 
 /// Network that takes frames from `SimulatedTransport`.
 protocol FrameCarrier: AnyObject {

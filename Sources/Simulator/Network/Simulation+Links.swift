@@ -1,5 +1,6 @@
-import Bytes
-import Ports
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastSimulatedIO
 
 /// Network between the machines. Links may be slow, lose frames or break.
 extension Simulation: FrameCarrier {

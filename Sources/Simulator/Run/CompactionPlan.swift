@@ -1,6 +1,6 @@
-import Node
-import Records
-import SimulatedIO
+import HoldfastNode
+import HoldfastRecords
+import HoldfastSimulatedIO
 
 /// Random parameters of a run's compacted topic.
 package struct CompactionPlan: Sendable {

@@ -1,5 +1,5 @@
-import KafkaGateway
-import SimulatedIO
+import HoldfastKafkaGateway
+import HoldfastSimulatedIO
 
 /// Random parameters of a run's consumer groups. Times without a unit in their name are in microseconds.
 package struct GroupPlan: Sendable {

@@ -1,4 +1,5 @@
-import Bytes
+import HoldfastBytes
+import HoldfastNode
 
 /// A client from another module that makes blocking calls. While it waits, it runs the simulation itself
 /// (`Simulation.wait`). So it needs no thread, and the run still depends only on the seed.

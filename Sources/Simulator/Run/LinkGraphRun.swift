@@ -1,3 +1,5 @@
+import HoldfastNode
+
 /// Run of three nodes with some links blocked, in one or both directions. There are 64 combinations, each with each
 /// node as the first leader. Such partial partitions often break consensus (Alquraan et al., OSDI 2018).
 package struct LinkGraphRun: Sendable {

@@ -1,6 +1,6 @@
-import Bytes
-import Records
-import SimulatedIO
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastSimulatedIO
 
 /// Arguments of a simulated queue.
 struct QueueRules: Sendable {

@@ -1,5 +1,6 @@
-import Bytes
-import KafkaGateway
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastSimulatedIO
 
 /// Connections between clients and machines. Bytes may be late, or stop for good, but none is lost in between.
 extension Simulation {

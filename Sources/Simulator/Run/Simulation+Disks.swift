@@ -1,5 +1,6 @@
-import LogStore
-import Node
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastSimulatedIO
 
 extension Simulation {
     /// Checks that no damage is left on any disk (I18), and that no node keeps a deleted file open (I19).

@@ -1,6 +1,8 @@
-import LogStore
-import Node
-import Raft
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSimulatedIO
 
 extension Simulation {
     var members: [Machine] { machines.filter { clusterOperator.membership.contains($0.id.rawValue) } }

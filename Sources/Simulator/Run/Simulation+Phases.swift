@@ -1,3 +1,9 @@
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSimulatedIO
+
 package struct SimulationResult: Sendable {
     package let seed: UInt64
     package let hasQueues: Bool

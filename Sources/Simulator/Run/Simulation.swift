@@ -1,12 +1,12 @@
-import Bytes
-import GatewayCore
-import KafkaGateway
-import KafkaWire
-import LogStore
-import Node
-import Ports
-import Raft
-import SimulatedIO
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSimulatedIO
 
 /// One run: production nodes on simulated machines, with clients, faults and checks. It depends only on the seed.
 package final class Simulation {

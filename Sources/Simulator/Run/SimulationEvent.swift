@@ -1,6 +1,6 @@
-import Bytes
-import Ports
-import SimulatedIO
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastSimulatedIO
 
 /// Future event of a simulation. An event for an ended process or a closed connection is dropped.
 enum SimulationEvent {

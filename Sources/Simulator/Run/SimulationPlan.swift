@@ -1,7 +1,9 @@
-import Broker
-import KafkaGateway
-import Node
-import SimulatedIO
+import HoldfastBroker
+import HoldfastKafkaGateway
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastRaft
+import HoldfastSimulatedIO
 
 /// Random parameters of a run. Times are in microseconds. Each run has many faults of a few kinds: this finds more
 /// defects than a few faults of every kind (swarm testing, Groce et al. 2012).

@@ -1,4 +1,4 @@
-import Bytes
+import HoldfastBytes
 
 /// Record of a run: a hash over all events, and a readable line for each notable event if `sink` is set.
 struct SimulationTrace {

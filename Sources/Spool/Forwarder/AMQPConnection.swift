@@ -1,7 +1,7 @@
-import AMQPWire
-import Bytes
+import HoldfastAMQPWire
+import HoldfastBytes
 import HoldfastClient
-import Records
+import HoldfastRecords
 
 /// Blocking AMQP 0-9-1 client with one channel. Releasing it closes the connection.
 final class AMQPConnection {

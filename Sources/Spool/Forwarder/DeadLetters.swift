@@ -1,5 +1,6 @@
-import Bytes
-import Records
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
 
 /// Refused records, as batches for the spool's topic of dead letters. Each keeps its key, value, headers and time, and
 /// gets headers that say where it was to go and why it was refused.

@@ -1,7 +1,7 @@
-import AMQPGateway
-import Broker
-import Bytes
-import Records
+import HoldfastAMQPGateway
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
 
 /// Moves the records of one route to the cluster, in rounds, on a thread of its own.
 ///

@@ -1,7 +1,7 @@
-import Broker
-import Bytes
+import HoldfastBroker
+import HoldfastBytes
 import HoldfastClient
-import KafkaWire
+import HoldfastKafkaWire
 import Synchronization
 
 /// A forwarder's way to the spool's own node. It reads records as a Kafka consumer does, and makes changes by calls on

@@ -1,8 +1,9 @@
-import AMQPGateway
-import AMQPWire
-import Bytes
+import HoldfastAMQPGateway
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
 import HoldfastClient
-import Records
+import HoldfastRecords
 
 /// Delivers the outbox of one virtual host as an AMQP client, so that the cluster routes the messages. A `tx.commit` is
 /// one entry of the cluster's log. It has the messages, and their progress as a message in a queue of the spool's own.

@@ -1,7 +1,7 @@
-import Bytes
-import Compression
-import KafkaWire
-import Records
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastKafkaWire
+import HoldfastRecords
 
 /// A record batch to deliver: a stored one, or one that was made of a single record of a stored one.
 package struct Piece {

@@ -1,6 +1,6 @@
-import Bytes
+import HoldfastBytes
 import HoldfastClient
-import SystemIO
+import HoldfastSystemIO
 
 /// Gives the thread of one forwarder the sockets and clocks of the operating system.
 final class SystemHost: ForwarderHost {

@@ -1,6 +1,6 @@
-import Broker
+import HoldfastBroker
 import HoldfastClient
-import KafkaWire
+import HoldfastKafkaWire
 
 /// Keeps the topics of the spool and of the cluster alike.
 extension TopicSender {

@@ -1,8 +1,8 @@
-import Broker
-import Bytes
+import HoldfastBroker
+import HoldfastBytes
 import HoldfastClient
-import KafkaWire
-import Records
+import HoldfastKafkaWire
+import HoldfastRecords
 
 /// Delivers Kafka topics as a transactional producer (KIP-98). Batches go as they are stored, with a new producer id
 /// and sequence. The progress is a record in a compacted topic that has the name of the transactional id.

@@ -1,8 +1,9 @@
-import Broker
-import Bytes
-import GatewayCore
-import Node
-import SystemIO
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastSystemIO
 
 /// Result of a round for one partition of the spool.
 struct Settlement: Sendable {

@@ -1,9 +1,9 @@
-import Broker
-import Bytes
-import GatewayCore
-import Node
-import Server
-import SystemIO
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastServer
+import HoldfastSystemIO
 
 /// Figures of a spool that its log does not have.
 struct SpoolMeter {

@@ -1,10 +1,12 @@
-import AMQPGateway
-import Broker
-import Bytes
-import GatewayCore
-import KafkaGateway
-import Node
-import SystemIO
+import HoldfastAMQPGateway
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRecords
+import HoldfastSystemIO
 
 /// Partition of the spool with records to deliver.
 struct Lane: Sendable {

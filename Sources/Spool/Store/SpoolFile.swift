@@ -1,10 +1,10 @@
-import Bytes
-import LogStore
-import Node
-import Ports
-import Raft
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSystemIO
 import Synchronization
-import SystemIO
 
 /// The file `spool.json`. It marks a data directory as that of a spool, and has the id of the cluster and the name of
 /// each route there. Every change is on disk when the call returns. Callable from any thread.

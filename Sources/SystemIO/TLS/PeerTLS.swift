@@ -1,5 +1,5 @@
-import CSystem
-import Ports
+import HoldfastCSystem
+import HoldfastPorts
 
 /// Mutual TLS for the links between nodes. Its own thread does handshakes and encryption, and the node gets a local
 /// socket for each link. For the event-loop thread only.

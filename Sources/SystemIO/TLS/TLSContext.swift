@@ -1,6 +1,6 @@
-import COpenSSL
-import CSystem
 import Glibc
+import HoldfastCOpenSSL
+import HoldfastCSystem
 
 /// PEM files of a TLS server.
 package struct TLSFiles: Hashable, Sendable {

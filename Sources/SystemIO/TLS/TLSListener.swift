@@ -1,5 +1,5 @@
-import Bytes
-import CSystem
+import HoldfastBytes
+import HoldfastCSystem
 
 /// TLS port with its own thread, so that slow handshakes do not delay the node. For each client, this thread passes the
 /// decrypted bytes to the node through a local socket.

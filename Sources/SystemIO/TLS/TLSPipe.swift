@@ -1,6 +1,6 @@
-import Bytes
-import CSystem
 import Glibc
+import HoldfastBytes
+import HoldfastCSystem
 
 /// Passes the bytes of one client between its TLS socket and a local socket, where the node serves it. TLS thread only.
 /// An event reports a socket only once, when it becomes ready (edge-triggered). So `work` transfers bytes until neither

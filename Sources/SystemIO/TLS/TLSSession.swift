@@ -1,4 +1,4 @@
-import COpenSSL
+import HoldfastCOpenSSL
 
 /// TLS on one non-blocking socket.
 final class TLSSession {

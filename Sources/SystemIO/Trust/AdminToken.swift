@@ -1,5 +1,5 @@
-import Bytes
-import Digests
+import HoldfastBytes
+import HoldfastDigests
 
 /// Password for the admin port, derived from the cluster key. It does not reveal the key, so its owner cannot act as a
 /// node. Format: the scope, a hyphen and 64 hexadecimal digits.

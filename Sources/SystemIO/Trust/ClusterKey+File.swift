@@ -1,7 +1,7 @@
-import Bytes
-import CSystem
 import Glibc
-import Ports
+import HoldfastBytes
+import HoldfastCSystem
+import HoldfastPorts
 
 /// Reason why a key file cannot be read or written. The text names the file.
 package struct KeyFileError: Error, CustomStringConvertible {

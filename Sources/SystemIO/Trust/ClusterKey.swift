@@ -1,5 +1,5 @@
-import Bytes
-import Digests
+import HoldfastBytes
+import HoldfastDigests
 
 /// The secret that all nodes of a cluster share. It is never sent: nodes and commands send only HMACs made with it.
 package struct ClusterKey: Sendable {

@@ -1,6 +1,6 @@
-import Bytes
-import Digests
-import Ports
+import HoldfastBytes
+import HoldfastDigests
+import HoldfastPorts
 
 /// One side of the handshake between two nodes, without I/O. Node 1 connects to node 2:
 ///

@@ -1,8 +1,9 @@
-import AMQPWire
-import Bytes
-import GatewayCore
-import Records
-import TestSupport
+import HoldfastAMQPGateway
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastRecords
+import HoldfastTestSupport
 
 /// A method from the server, with its content.
 struct AMQPReply {

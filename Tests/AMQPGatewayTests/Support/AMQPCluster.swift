@@ -1,9 +1,10 @@
-import AMQPGateway
-import Broker
-import GatewayCore
-import Node
-import Simulator
-import TestSupport
+import HoldfastAMQPGateway
+import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastSimulator
+import HoldfastTestSupport
 
 /// Nodes with AMQP gateways, over simulated disks, links and clocks. They run only while a test calls a method.
 final class AMQPCluster {

@@ -1,7 +1,7 @@
-import AMQPWire
-import Bytes
-import GatewayCore
-import Node
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
 
 /// Client connection in memory, as the gateway sees it.
 final class AMQPSocket: ClientConnection {

@@ -1,7 +1,7 @@
-import AMQPWire
-import Bytes
-import Records
-import TestSupport
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastTestSupport
 
 /// Bytes that clients send.
 extension ByteSlice {

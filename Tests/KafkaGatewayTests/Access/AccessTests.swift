@@ -1,11 +1,14 @@
-import Broker
-import Bytes
-import KafkaWire
-import Records
-import TestSupport
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRaft
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
-@testable import KafkaGateway
+@testable import HoldfastKafkaGateway
 
 /// Authorization: what a client may do with and without ACLs.
 struct AccessTests {

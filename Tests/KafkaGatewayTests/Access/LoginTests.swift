@@ -1,11 +1,11 @@
-import Broker
-import Bytes
-import Digests
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastDigests
+import HoldfastKafkaWire
 import Testing
 
-@testable import GatewayCore
-@testable import KafkaGateway
+@testable import HoldfastGatewayCore
+@testable import HoldfastKafkaGateway
 
 struct LoginTests {
     private static let door = KafkaListener.sasl

@@ -1,10 +1,13 @@
-import Bytes
-import KafkaWire
-import TestSupport
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRaft
+import HoldfastTestSupport
 import Testing
 
-@testable import GatewayCore
-@testable import KafkaGateway
+@testable import HoldfastGatewayCore
+@testable import HoldfastKafkaGateway
 
 /// Client quotas. To enforce them, a node stops reading from a connection for some time.
 struct QuotaTests {

@@ -1,7 +1,10 @@
-import Broker
-import Bytes
-import KafkaWire
-import TestSupport
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRaft
+import HoldfastTestSupport
 import Testing
 
 /// Administrative requests and Metadata: checks, limits and results.

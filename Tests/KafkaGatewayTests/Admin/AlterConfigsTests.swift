@@ -1,6 +1,10 @@
-import Broker
-import KafkaWire
-import TestSupport
+import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRaft
+import HoldfastTestSupport
 import Testing
 
 /// AlterConfigs and IncrementalAlterConfigs requests.

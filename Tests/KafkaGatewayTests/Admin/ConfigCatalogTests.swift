@@ -1,7 +1,7 @@
-import Broker
+import HoldfastBroker
 import Testing
 
-@testable import KafkaGateway
+@testable import HoldfastKafkaGateway
 
 struct ConfigCatalogTests {
     @Test func eachCatalogIsSortedAndAcceptsItsDefaults() {

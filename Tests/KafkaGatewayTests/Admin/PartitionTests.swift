@@ -1,7 +1,8 @@
-import Bytes
-import KafkaGateway
-import KafkaWire
-import TestSupport
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastTestSupport
 import Testing
 
 /// DescribeTopicPartitions and DescribeLogDirs requests.

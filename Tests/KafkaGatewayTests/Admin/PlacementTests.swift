@@ -1,5 +1,6 @@
-import KafkaGateway
-import KafkaWire
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
 import Testing
 
 /// Requests about the placement of partitions, about the quorum, and about resources with settings.

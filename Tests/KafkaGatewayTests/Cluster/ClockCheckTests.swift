@@ -1,10 +1,12 @@
-import Bytes
-import KafkaWire
-import TestSupport
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
-@testable import KafkaGateway
-@testable import Node
+@testable import HoldfastKafkaGateway
+@testable import HoldfastNode
 
 struct ClockCheckTests {
     /// Entries with timestamps of a slow clock look too old to the next leader, which would delete them too early. So

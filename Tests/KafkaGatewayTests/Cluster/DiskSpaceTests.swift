@@ -1,7 +1,10 @@
-import Bytes
-import KafkaWire
-import Simulator
-import TestSupport
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
 /// Nodes that are low on disk space refuse new records and serve all other requests.

@@ -1,5 +1,8 @@
-import KafkaGateway
-import KafkaWire
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRaft
+import HoldfastSimulator
 import Testing
 
 /// ElectLeaders requests. The preferred leader of every partition is the voter with the lowest id.

@@ -1,10 +1,12 @@
-import Bytes
-import TestSupport
-@testable import GatewayCore
-@testable import KafkaGateway
-import KafkaWire
-import Node
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
+@testable import HoldfastGatewayCore
+@testable import HoldfastKafkaGateway
 
 /// Requests that only the leader can carry out, sent to a follower.
 struct ForwardingTests {

@@ -1,7 +1,11 @@
-import Bytes
-import KafkaWire
-import Ports
-import TestSupport
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
 /// Requests to the old leader during a transfer of leadership.

@@ -1,6 +1,6 @@
-import Bytes
-import KafkaWire
-import TestSupport
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastTestSupport
 import Testing
 
 /// Administration while a node is down, and at a follower.

@@ -1,6 +1,10 @@
-import Bytes
-import KafkaWire
-import TestSupport
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRaft
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
 /// Responses in a cluster of three nodes: from followers, without a majority, and after a loss of leadership.

@@ -1,13 +1,17 @@
-import Broker
-import Bytes
-import Compression
-import KafkaWire
-import Node
-import Records
-import TestSupport
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastRecords
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
-@testable import KafkaGateway
+@testable import HoldfastKafkaGateway
 
 /// Compacted topics as clients see them, while the node cleans partitions and rewrites segments.
 struct CompactionTests {

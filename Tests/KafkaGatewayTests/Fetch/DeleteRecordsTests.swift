@@ -1,6 +1,10 @@
-import KafkaGateway
-import KafkaWire
-import TestSupport
+import HoldfastBroker
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRaft
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
 /// DeleteRecords requests, which move the start of a partition's log.

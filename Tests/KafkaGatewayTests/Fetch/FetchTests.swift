@@ -1,6 +1,10 @@
-import Bytes
-import KafkaWire
-import TestSupport
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
 /// Fetch on one node: long polls, errors, topic ids and size limits.

@@ -1,11 +1,14 @@
-import Bytes
-import Compression
-import KafkaWire
-import Records
-import TestSupport
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRecords
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
-@testable import KafkaGateway
+@testable import HoldfastKafkaGateway
 
 /// ListOffsets on one node, above all for offsets by time.
 struct OffsetTests {

@@ -1,6 +1,8 @@
-import KafkaGateway
-import KafkaWire
-import TestSupport
+import HoldfastBroker
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastTestSupport
 import Testing
 
 /// Deletion of old records by `retention.ms` and `retention.bytes`, as clients see it.

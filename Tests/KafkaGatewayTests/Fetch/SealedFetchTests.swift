@@ -1,9 +1,14 @@
-import Broker
-import Bytes
-import KafkaWire
-import Node
-import Ports
-import TestSupport
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRecords
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
 /// Fetch and ListOffsets for records in sealed segments, whose indexes are on disk.

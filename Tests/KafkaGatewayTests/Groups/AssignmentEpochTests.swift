@@ -1,5 +1,6 @@
-import KafkaWire
-import TestSupport
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastTestSupport
 import Testing
 
 /// Commits with an old member epoch (KIP-1251), topic ids in offsets, and patterns under access rules.

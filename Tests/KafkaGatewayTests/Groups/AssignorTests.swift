@@ -1,8 +1,8 @@
-import Broker
-import TestSupport
+import HoldfastBroker
+import HoldfastTestSupport
 import Testing
 
-@testable import KafkaGateway
+@testable import HoldfastKafkaGateway
 
 struct AssignorTests {
     private func member(_ id: String, _ topics: [String], instance: String? = nil) -> ConsumerMember {

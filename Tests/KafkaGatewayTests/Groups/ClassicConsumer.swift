@@ -1,5 +1,5 @@
-import KafkaWire
-import TestSupport
+import HoldfastKafkaWire
+import HoldfastTestSupport
 
 /// Consumer of group "g" with the classic protocol, as Kafka's clients implement it. An eager consumer gives up all
 /// partitions before it joins again. A cooperative one keeps them until its new assignment arrives.

@@ -1,5 +1,5 @@
-import Bytes
-import KafkaWire
+import HoldfastBytes
+import HoldfastKafkaWire
 
 /// Consumer of group "g" with the consumer protocol (KIP-848). It has its own connection.
 final class ConsumerClient {

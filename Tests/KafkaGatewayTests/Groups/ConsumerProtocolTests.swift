@@ -1,6 +1,6 @@
-import Bytes
-import KafkaGateway
-import KafkaWire
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
 import Testing
 
 /// Groups of the consumer protocol (KIP-848).

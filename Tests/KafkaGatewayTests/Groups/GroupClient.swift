@@ -1,6 +1,6 @@
-import Bytes
-import KafkaWire
-import TestSupport
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastTestSupport
 
 /// Member of a group with the classic protocol. It has its own connection, and tests control each of its requests.
 final class GroupClient {

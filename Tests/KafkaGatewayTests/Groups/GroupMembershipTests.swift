@@ -1,6 +1,8 @@
-import Bytes
-import KafkaGateway
-import KafkaWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
 import Testing
 
 /// Members of a consumer group in the classic protocol.

@@ -1,7 +1,7 @@
-import Bytes
-import KafkaGateway
-import KafkaWire
-import TestSupport
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastTestSupport
 import Testing
 
 /// Groups of the classic and of the consumer protocol side by side, and groups that change their protocol.

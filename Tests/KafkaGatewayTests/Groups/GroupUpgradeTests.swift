@@ -1,7 +1,7 @@
-import Bytes
-import KafkaGateway
-import KafkaWire
-import TestSupport
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastTestSupport
 import Testing
 
 /// Groups that change their protocol while their members continue to read (KIP-848, online migration).

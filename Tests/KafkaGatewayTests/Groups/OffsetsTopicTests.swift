@@ -1,10 +1,11 @@
-import Bytes
-import KafkaWire
-import Records
-import TestSupport
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
-@testable import KafkaGateway
+@testable import HoldfastKafkaGateway
 
 /// Copy of the committed offsets in the topic `__consumer_offsets` (setting `offsets-topic`).
 struct OffsetsTopicTests {

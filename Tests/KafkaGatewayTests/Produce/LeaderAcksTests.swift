@@ -1,7 +1,11 @@
-import Bytes
-import KafkaWire
-import Simulator
-import TestSupport
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
 /// Topics with `holdfast.acks.leader=allow`: `acks=1` waits only until the leader's own disk has the records.

@@ -1,7 +1,13 @@
-import Bytes
-import KafkaWire
-import Simulator
-import TestSupport
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRaft
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
 /// `min.insync.replicas` above a majority. Records are acknowledged when that many nodes have them on disk, and refused

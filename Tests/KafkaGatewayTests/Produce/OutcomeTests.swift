@@ -1,9 +1,10 @@
-import Broker
-import Bytes
-import KafkaWire
-import Node
-import Raft
-import TestSupport
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRaft
+import HoldfastTestSupport
 import Testing
 
 /// `Replica.outcome`: whether a producer's record was committed, answered from the state and the log.

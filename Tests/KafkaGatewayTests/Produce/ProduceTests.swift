@@ -1,12 +1,14 @@
-import Broker
-import Bytes
-import KafkaWire
-import Node
-import Records
-import TestSupport
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRaft
+import HoldfastRecords
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
-@testable import KafkaGateway
+@testable import HoldfastKafkaGateway
 
 /// Responses to producers: idempotence, invalid batches, `acks` and timeouts.
 struct ProduceTests {

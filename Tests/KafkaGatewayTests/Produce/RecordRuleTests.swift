@@ -1,7 +1,11 @@
-import Bytes
-import KafkaWire
-import Records
-import TestSupport
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
 /// Rules for each record of a batch, and the topics that take records.

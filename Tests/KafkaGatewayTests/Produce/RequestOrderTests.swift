@@ -1,6 +1,8 @@
-import KafkaGateway
-import KafkaWire
-import TestSupport
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRaft
+import HoldfastTestSupport
 import Testing
 
 /// Requests of one connection take effect one after the other, even if the client sends them without waiting.

@@ -1,8 +1,11 @@
-import Bytes
-import KafkaWire
-import SimulatedIO
-import Simulator
-import TestSupport
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRecords
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
 /// Producers on three nodes whose links fail at random. Acknowledged records must be at their offsets, and records of

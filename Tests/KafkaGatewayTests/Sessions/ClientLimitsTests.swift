@@ -1,5 +1,5 @@
-import GatewayCore
-import KafkaWire
+import HoldfastGatewayCore
+import HoldfastKafkaWire
 import Testing
 
 struct ClientLimitsTests {

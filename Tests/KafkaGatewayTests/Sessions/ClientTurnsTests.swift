@@ -1,7 +1,7 @@
 import Testing
 
-@testable import GatewayCore
-@testable import KafkaGateway
+@testable import HoldfastGatewayCore
+@testable import HoldfastKafkaGateway
 
 /// Long work for clients: one piece at a time, each client in turn.
 struct ClientTurnsTests {

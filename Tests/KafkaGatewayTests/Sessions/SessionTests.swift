@@ -1,8 +1,12 @@
-import Bytes
-import KafkaWire
-import SimulatedIO
-import Simulator
-import TestSupport
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
 /// One connection: order of the responses, invalid input and limits.

@@ -1,6 +1,10 @@
-import Bytes
-import KafkaWire
-import TestSupport
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
 /// Requests in every version that the node supports.

@@ -1,7 +1,7 @@
-import Bytes
-import Compression
-import KafkaWire
-import Records
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastKafkaWire
+import HoldfastRecords
 
 extension KafkaRequestBody where Self == ProduceRequest {
     static func one(

@@ -1,10 +1,10 @@
-import Bytes
-import GatewayCore
-import KafkaGateway
-import KafkaWire
-import SimulatedIO
-import Simulator
-import TestSupport
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import HoldfastTestSupport
 
 /// Client with one connection. Encodes requests, decodes responses and checks their order.
 final class TestClient {

@@ -1,8 +1,10 @@
-import GatewayCore
-import KafkaGateway
-import Node
-import Simulator
-import TestSupport
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastRaft
+import HoldfastSimulator
+import HoldfastTestSupport
 
 /// Nodes with Kafka gateways, over simulated disks, links and clocks. They run only while a test calls a method.
 final class TestCluster {

@@ -1,8 +1,8 @@
-import Bytes
-import GatewayCore
-import Node
-import SimulatedIO
-import Simulator
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastSimulatedIO
+import HoldfastSimulator
 
 /// Client connection in memory, as the gateway sees it.
 final class TestConnection: ClientConnection {

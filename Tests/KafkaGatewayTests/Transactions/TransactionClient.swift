@@ -1,7 +1,7 @@
-import Bytes
-import KafkaWire
-import Records
-import TestSupport
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastRecords
+import HoldfastTestSupport
 
 /// Transactional producer. Each method sends its requests and waits for the responses.
 final class TransactionClient {

@@ -1,7 +1,9 @@
-import Bytes
-import KafkaGateway
-import KafkaWire
-import TestSupport
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastRecords
+import HoldfastTestSupport
 import Testing
 
 /// Transactions as clients see them: versions of the requests, timeouts and changes of leader.

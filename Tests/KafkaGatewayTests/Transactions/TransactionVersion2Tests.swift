@@ -1,9 +1,9 @@
-import Broker
-import Bytes
-import KafkaGateway
-import KafkaWire
-import Node
-import TestSupport
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastTestSupport
 import Testing
 
 /// Transaction version 2 (KIP-890): batches add their partitions, and each transaction has its own epoch.

@@ -18,9 +18,9 @@ INSTRUMENTED = Build(REPOSITORY / ".build" / "fuzz", "release", (
     "-fsanitize=address", "-Xswiftc", "-assert-config", "-Xswiftc", "Debug", "-Xswiftc", "-gline-tables-only",
 ), "fuzzer")
 TARGETS = ("Server", "Simulator", "TestSupport")
-SOURCES = ("Fuzz/*.swift", "KafkaWireTests/Samples+*.swift", "KafkaWireTests/Messages.swift",
-           "KafkaWireTests/TestValues.swift", "KafkaGatewayTests/Support/*.swift", "NodeTests/PeerFrame+Samples.swift",
-           "AMQPGatewayTests/Support/*.swift", "AMQPWireTests/AMQPMethod+Samples.swift")
+SOURCES = ("Fuzz/*.swift", "KafkaWireTests/Samples/*.swift", "KafkaWireTests/Messages.swift",
+           "KafkaWireTests/TestValues.swift", "KafkaGatewayTests/Support/*.swift", "AMQPGatewayTests/Support/*.swift",
+           "NodeTests/Support/PeerFrame+Samples.swift", "AMQPWireTests/AMQPMethod+Samples.swift")
 # This file replaces CRC-32C.
 CHECKSUM = REPOSITORY / "Tests" / "Fuzz" / "checksum.c"
 
@@ -41,7 +41,8 @@ def link(build, optimisation, title):
     modules = sorted({*TARGETS, "CPage"}.union(*(known[name] for name in TARGETS)))
     objects = [path for path in build.objects(modules) if path.name != "crc32c.c.o"]
     sources = [path for pattern in SOURCES for path in sorted((REPOSITORY / "Tests").glob(pattern))]
-    maps = [*build.products.glob("C*.build/module.modulemap"), *REPOSITORY.glob("Sources/*/module.modulemap")]
+    maps = [*build.products.glob("HoldfastC*.build/module.modulemap"),
+            *REPOSITORY.glob("Sources/*/module.modulemap")]
     program, checksum, stamp = (build.folder / name for name in ("holdfast-fuzz", "checksum.o", "holdfast-fuzz.inputs"))
     command = ["swiftc", CHECKS, "-assert-config", "Debug", optimisation, "-wmo", "-parse-as-library", "-swift-version",
                "6", "-module-name", "Fuzz", "-package-name", re.sub(r"\W", "_", REPOSITORY.name.lower()),

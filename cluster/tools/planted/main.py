@@ -1,8 +1,8 @@
 """Brings known defects back, one at a time, and counts the seeds until the simulator finds each.
 
-Each patch in cluster/tools/planted/defects is a defect: wrong code, guarded by `Planted.has("NAME")`. All of them are
-applied to a copy of the sources, so that one build has every defect. The environment variable HOLDFAST_PLANTED switches
-one on.
+Each patch below cluster/tools/planted/defects is a defect: wrong code, guarded by `Planted.has("NAME")`. All of them
+are applied to a copy of the sources, so that one build has every defect. The environment variable HOLDFAST_PLANTED
+switches one on.
 """
 
 import argparse
@@ -23,24 +23,20 @@ BUILD = Build(COPY / ".build", "debug", DEBUG_OPTIONS, "planted", COPY)
 FOUND = re.compile(r"seed (\d+)(?:: FAILED|\s+of the simulation)")
 # These defects keep a cluster without a leader while some links are down for good, as in the link graphs.
 IN_LINK_GRAPHS = {"no-pre-vote", "no-check-quorum"}
-# These defects show only in runs with queues.
-IN_QUEUES = {
-    "acks-and-dead-letters", "closes-before-acks", "confirms-by-channel-number", "confirms-too-many",
-    "drops-failed-as-cycle", "drops-unsettled", "expires-by-own-clock", "forgets-expiry", "forgets-handed-out",
-    "gives-when-deposed", "hands-out-uncommitted", "ignores-budget", "keeps-settled", "moves-in-two-entries",
-    "relays-out-of-order", "routes-before-binding", "routes-to-deleted-queue", "settles-on-delivery",
-    "settles-unrouted", "shows-open-transaction", "snapshot-forgets-settled", "splits-publish", "stamps-by-own-clock",
-    "trusts-kafka-headers", "trusts-old-deaths",
-}
+# Options of the simulator for the defects in these folders. Other runs do not show them.
+OPTIONS = {"queues": ["--queues"], "spool": ["--spool"]}
 # These defects need the newest cluster level, which the seeds from NEWEST_LEVEL_SEED on have.
 AT_NEWEST_LEVEL, NEWEST_LEVEL_SEED = {"end-forgets-joined", "end-keeps-epoch"}, 1_000_000
-# These defects show only in runs with a spool.
-IN_SPOOL = {"spool-forgets-returns", "spool-ignores-progress"}
+
+
+def patches():
+    """Patch of each planted defect, by the defect's name."""
+    return {patch.stem: patch for patch in DEFECTS.glob("*/*.patch")}
 
 
 def bugs():
     """Names of all planted defects."""
-    return sorted(patch.stem for patch in DEFECTS.glob("*.patch"))
+    return sorted(patches())
 
 
 class Misfit(ClusterError):
@@ -101,8 +97,8 @@ def planted_files():
             originals[path] = (REPOSITORY / path).read_text(encoding="utf-8").split("\n")
         return originals[path]
 
-    for name in bugs():
-        changes += edits(DEFECTS / f"{name}.patch", lines_of)
+    for _, patch in sorted(patches().items()):
+        changes += edits(patch, lines_of)
     # From the end, so that earlier positions stay right.
     for path, start, end, new in sorted(changes, key=lambda change: change[:3], reverse=True):
         originals[path][start:end] = new
@@ -135,10 +131,7 @@ def find(program, bug, first, limit, jobs):
         arguments = ["--link-graphs"]
     else:
         arguments = ["--seeds", f"{first}..{first + limit - 1}", "--stop-after", "1", "--jobs", str(jobs)]
-        if bug in IN_QUEUES:
-            arguments.append("--queues")
-        if bug in IN_SPOOL:
-            arguments.append("--spool")
+        arguments += OPTIONS.get(patches()[bug].parent.name, [])
     environment = dict(os.environ, SWIFT_BACKTRACE="enable=no", HOLDFAST_PLANTED=bug)
     try:
         result = subprocess.run([program, "simulate", *arguments], capture_output=True, text=True,

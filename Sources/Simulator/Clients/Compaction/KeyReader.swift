@@ -1,7 +1,7 @@
-import Bytes
-import KafkaWire
-import Records
-import SimulatedIO
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastRecords
+import HoldfastSimulatedIO
 
 /// Client that creates the compacted topic and reads its partitions again and again. Each time, it reads from a single
 /// process that has confirmed its leadership, so it never gets older data than before.

@@ -1,8 +1,8 @@
-import Bytes
-import Compression
-import KafkaWire
-import Records
-import SimulatedIO
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastKafkaWire
+import HoldfastRecords
+import HoldfastSimulatedIO
 
 /// Client that writes records and delete markers to the compacted topic, with or without transactions.
 final class KeyWriter: KafkaClient {

@@ -1,5 +1,5 @@
-import KafkaWire
-import SimulatedIO
+import HoldfastKafkaWire
+import HoldfastSimulatedIO
 
 /// The compacted topic of a run, with its writers and its reader.
 final class SimulatedCompaction {

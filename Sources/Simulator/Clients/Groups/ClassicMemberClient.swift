@@ -1,4 +1,5 @@
-import KafkaWire
+import HoldfastKafkaWire
+import HoldfastSimulatedIO
 
 /// Member that uses the classic protocol. For each generation it gives up all partitions and joins again.
 final class ClassicMemberClient: GroupMemberClient {

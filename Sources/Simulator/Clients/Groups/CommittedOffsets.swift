@@ -1,4 +1,4 @@
-import KafkaWire
+import HoldfastKafkaWire
 
 /// Committed offsets of a group, which any client may request.
 struct CommittedOffsets {

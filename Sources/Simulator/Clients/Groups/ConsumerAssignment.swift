@@ -1,5 +1,5 @@
-import Bytes
-import KafkaWire
+import HoldfastBytes
+import HoldfastKafkaWire
 
 /// Subscriptions and assignments that members of the classic protocol exchange, in version 0.
 enum ConsumerAssignment {

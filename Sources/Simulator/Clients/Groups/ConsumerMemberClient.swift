@@ -1,5 +1,5 @@
-import KafkaWire
-import SimulatedIO
+import HoldfastKafkaWire
+import HoldfastSimulatedIO
 
 /// Member that uses the KIP-848 protocol. Answers to its heartbeats tell it which partitions to give up and to read.
 final class ConsumerMemberClient: GroupMemberClient {

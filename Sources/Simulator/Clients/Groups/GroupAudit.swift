@@ -1,5 +1,5 @@
-import KafkaWire
-import SimulatedIO
+import HoldfastKafkaWire
+import HoldfastSimulatedIO
 
 /// Final checks of a group when all nodes are healthy: the group becomes stable, its committed offsets are what its
 /// members have processed, and a change of leader causes no rebalance.

@@ -1,6 +1,6 @@
-import Bytes
-import KafkaWire
-import SimulatedIO
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastSimulatedIO
 
 /// Process that is a member of a consumer group. The subclasses implement the two group protocols.
 class GroupMemberClient: KafkaClient {

@@ -1,7 +1,7 @@
-import Bytes
-import KafkaWire
-import Records
-import SimulatedIO
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastRecords
+import HoldfastSimulatedIO
 
 /// Client that creates a group's topic, and writes the records that the group reads.
 final class GroupWriter: KafkaClient {

@@ -1,5 +1,5 @@
-import KafkaWire
-import SimulatedIO
+import HoldfastKafkaWire
+import HoldfastSimulatedIO
 
 /// Client that commits offsets of a group without members. When another machine becomes the coordinator, the client
 /// asks all others for the offset: a former coordinator must not return an old one.

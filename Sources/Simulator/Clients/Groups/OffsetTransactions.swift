@@ -1,5 +1,5 @@
-import KafkaWire
-import SimulatedIO
+import HoldfastKafkaWire
+import HoldfastSimulatedIO
 
 /// Commits a member's offsets in transactions (KIP-447). After an abort, the member goes back to the last commit.
 final class OffsetTransactions: KafkaClient {

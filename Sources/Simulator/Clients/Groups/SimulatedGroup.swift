@@ -1,5 +1,5 @@
-import KafkaWire
-import SimulatedIO
+import HoldfastKafkaWire
+import HoldfastSimulatedIO
 
 /// Consumer group of a run: its topic, the processes that join and leave it, and the conditions for a stable group.
 final class SimulatedGroup {

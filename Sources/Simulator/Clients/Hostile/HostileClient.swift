@@ -1,7 +1,7 @@
-import AMQPWire
-import Bytes
-import Records
-import SimulatedIO
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastSimulatedIO
 
 /// AMQP client of the `HostileWorkload`.
 final class HostileClient: AMQPClient {

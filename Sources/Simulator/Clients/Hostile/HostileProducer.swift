@@ -1,7 +1,7 @@
-import Bytes
-import KafkaWire
-import Records
-import SimulatedIO
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastRecords
+import HoldfastSimulatedIO
 
 /// Kafka client of the `HostileWorkload`. It takes the name of a queue for dead letters, and writes records with the
 /// broker's own headers, or with too many.

@@ -1,7 +1,7 @@
-import AMQPWire
-import Bytes
-import Records
-import SimulatedIO
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastSimulatedIO
 
 /// Clients that try to stall the leader, or to make it lose a message. They have queues of their own.
 final class HostileWorkload {

@@ -1,7 +1,7 @@
-import AMQPWire
-import Bytes
-import Records
-import SimulatedIO
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastSimulatedIO
 
 /// Base class of the simulated AMQP clients. A client connects to a random node, and has one channel at a time. It
 /// closes the channel after a while and opens it again, or it dies and comes back with a new connection.

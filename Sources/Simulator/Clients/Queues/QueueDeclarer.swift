@@ -1,5 +1,5 @@
-import AMQPWire
-import Bytes
+import HoldfastAMQPWire
+import HoldfastBytes
 
 /// Client that declares the queues, exchanges and bindings of a run. After a failure it begins again.
 final class QueueDeclarer: AMQPClient {

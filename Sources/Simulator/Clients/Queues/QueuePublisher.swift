@@ -1,7 +1,7 @@
-import AMQPWire
-import Bytes
-import Records
-import SimulatedIO
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastSimulatedIO
 
 /// Client that publishes bursts of messages. It never sends a message twice.
 final class QueuePublisher: AMQPClient {

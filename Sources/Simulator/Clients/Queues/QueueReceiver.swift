@@ -1,7 +1,7 @@
-import AMQPWire
-import Bytes
-import Records
-import SimulatedIO
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastSimulatedIO
 
 /// Client that takes messages from one queue.
 final class QueueReceiver: AMQPClient {

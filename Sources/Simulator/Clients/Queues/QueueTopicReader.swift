@@ -1,7 +1,7 @@
-import Bytes
-import KafkaWire
-import Records
-import SimulatedIO
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastRecords
+import HoldfastSimulatedIO
 
 /// Kafka consumer of committed records that follows the topic of the queue `work`.
 final class QueueTopicReader: KafkaClient {

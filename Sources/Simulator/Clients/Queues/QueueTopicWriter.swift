@@ -1,7 +1,7 @@
-import Bytes
-import KafkaWire
-import Records
-import SimulatedIO
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastRecords
+import HoldfastSimulatedIO
 
 /// Transactional Kafka producer that writes to the topic of the queue `work`.
 final class QueueTopicWriter: KafkaClient {

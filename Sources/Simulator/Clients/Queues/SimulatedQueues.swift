@@ -1,7 +1,8 @@
-import Broker
-import Bytes
-import Node
-import SimulatedIO
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastSimulatedIO
 
 /// The queues of a run, with their clients.
 final class SimulatedQueues {

@@ -1,0 +1,34 @@
+import HoldfastBytes
+
+/// Term, length and checksum of an entry. The next entry's header repeats them, in case this entry's header is damaged.
+package struct EntryIdentity: Equatable, Sendable {
+    package let term: UInt64
+    package let payloadLength: Int
+    package let payloadChecksum: UInt32
+    /// False if only `term` is known. That is so for the last entry after a truncation or a reset.
+    package let isKnown: Bool
+
+    package init(term: UInt64, payloadLength: Int, payloadChecksum: UInt32, isKnown: Bool) {
+        self.term = term
+        self.payloadLength = payloadLength
+        self.payloadChecksum = payloadChecksum
+        self.isKnown = isKnown
+    }
+
+    /// Stands for the entry before entry 1, which does not exist.
+    static let none = EntryIdentity(term: 0, payloadLength: 0, payloadChecksum: 0, isKnown: false)
+
+    static let size = 16
+
+    func encode(into writer: inout ByteWriter) {
+        writer.uint64(term)
+        writer.uint32(isKnown ? UInt32(payloadLength) : 0)
+        writer.uint32(isKnown ? payloadChecksum : 0)
+    }
+
+    static func decode(_ slice: ByteSlice, isKnown: Bool) -> EntryIdentity {
+        EntryIdentity(
+            term: slice.uint64(at: 0), payloadLength: Int(slice.uint32(at: 8)),
+            payloadChecksum: slice.uint32(at: 12), isKnown: isKnown)
+    }
+}

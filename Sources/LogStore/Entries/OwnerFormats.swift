@@ -1,0 +1,13 @@
+import HoldfastBytes
+import HoldfastPorts
+
+/// Version checks for the data that the log's owner defines. Each returns a version that this build cannot read; nil if
+/// the version is known or the data is damaged.
+package struct OwnerFormats: Sendable {
+    /// Checks the first bytes of the state in an intact snapshot.
+    package var unknownStateVersion: @Sendable (ByteSlice) -> UInt32? = { _ in nil }
+    /// Checks an open `.rows` file.
+    package var unknownRowsVersion: @Sendable (any Disk, DiskFile) throws(DiskFailure) -> UInt32? = { _, _ in nil }
+
+    package init() {}
+}

@@ -1,0 +1,138 @@
+import HoldfastBytes
+import HoldfastPorts
+
+struct ExaminedSegment {
+    var header: SegmentHeader
+    let size: UInt64
+    /// True if a copy of the segment header is damaged. Both copies must then be written again.
+    var needsHeader: Bool
+    var hasSidecar: Bool
+    var hasRows: Bool
+    /// True if the index file differs from the segment. Only an examination that uses no index files compares them.
+    var isSidecarWrong = false
+    var scan = SegmentScan()
+}
+
+struct ExaminedSnapshot {
+    let metadata: SnapshotMetadata
+    let isReceived: Bool
+}
+
+/// Checks a log directory without changing it. `LogStore.open` repairs the problems; `LogVerifier` reports them.
+struct LogExamination {
+    let disk: any Disk
+    let directory: String
+    /// Group to which the files must belong; nil accepts any.
+    let group: UInt32?
+    let usesSidecars: Bool
+    var settings = LogStoreSettings()
+    var formats = OwnerFormats()
+
+    var state = LogState()
+    var snapshots: [ExaminedSnapshot] = []
+    var damagedSnapshots: [String] = []
+    var segments: [ExaminedSegment] = []
+    var last: LogPoint = .zero
+    var lastIdentity: EntryIdentity = .none
+    /// Names of files that the log no longer needs. `LogStore.open` removes them.
+    var obsolete: [String] = []
+    var spares: [DirectoryEntry] = []
+    var findings: [RecoveryFinding] = []
+
+    init(_ disk: any Disk, directory: String, group: UInt32?, usesSidecars: Bool) {
+        self.disk = disk
+        self.directory = directory
+        self.group = group
+        self.usesSidecars = usesSidecars
+    }
+
+    /// Damaged ranges, without those that end at or before entry `state.begin`: the log begins after that entry.
+    var damage: [DamagedRange] { segments.flatMap { $0.scan.damage }.filter { $0.last > state.begin.index } }
+    func path(_ name: String) -> String { directory + "/" + name }
+
+    mutating func note(_ file: String, _ what: String) {
+        findings.append(RecoveryFinding(file: file, what: what))
+    }
+
+    mutating func run() throws(LogStoreError) {
+        let directory = directory
+        let disk = disk
+        let files = try onDisk { () throws(DiskFailure) in try disk.list(directory) }.filter { !$0.isDirectory }
+        guard files.contains(where: { $0.name == FileNames.state }) else {
+            throw .notFormatted(path: path(FileNames.state))
+        }
+        try readState()
+        try readSnapshots(files)
+        try checkIndexVersions(files)
+        try findSegments(files)
+        try scanSegments(files)
+        checkBeginning()
+        try checkEnd()
+        for file in files {
+            if FileNames.number(of: file.name, suffix: FileNames.spareSuffix) != nil { spares.append(file) }
+            if file.name.hasSuffix(FileNames.temporarySuffix) { obsolete.append(file.name) }
+        }
+    }
+
+    private mutating func readState() throws(LogStoreError) {
+        let path = path(FileNames.state)
+        let disk = disk
+        let found = try onDisk { () throws(DiskFailure) in
+            let file = try disk.open(path, .readOnly)
+            defer { disk.close(file) }
+            var found: [Salvage] = []
+            for offset in LogState.slotOffsets {
+                found.append(try disk.salvage(file, offset: offset, count: LogState.slotSize))
+            }
+            return found
+        }
+        for slot in found {
+            let version = slot.bytes.formatVersion(magic: LogState.magic, size: LogState.slotSize)
+            try requireVersion(LogState.version, found: version, path)
+        }
+        let failures = found.compactMap(\.failure)
+        let slots = found.map { LogState.decode($0.bytes) }
+        guard let newest = slots.compactMap({ $0 }).max(by: { $0.sequence < $1.sequence }) else {
+            let reason = failures.first.map { "; \($0)" } ?? ""
+            throw .stateDamaged(path: path, what: "neither slot has a valid checksum" + reason)
+        }
+        for failure in failures { note(path, failure.description) }
+        if let group, newest.group != group {
+            throw .inconsistent(path: path, what: "belongs to group \(newest.group), not \(group)")
+        }
+        for (number, slot) in slots.enumerated() where slot != newest {
+            note(path, "slot \(number) \(slot == nil ? "is damaged" : "is older"); the other one counts")
+        }
+        state = newest
+    }
+
+    private mutating func readSnapshots(_ files: [DirectoryEntry]) throws(LogStoreError) {
+        for file in files {
+            let received = FileNames.number(of: file.name, suffix: FileNames.receivedSuffix)
+            guard let index = received ?? FileNames.number(of: file.name, suffix: FileNames.snapshotSuffix) else {
+                continue
+            }
+            let disk = disk
+            let path = path(file.name)
+            let group = state.group
+            let content = try onDisk { () throws(DiskFailure) in
+                try SnapshotFile.read(disk, path: path, group: group, keepsState: false)
+            }
+            if case .intact(_, let start) = content, let version = formats.unknownStateVersion(start) {
+                throw .unknownVersion(path: path, field: "broker state version", version)
+            }
+            switch content {
+            case .unknownVersion(let version): try requireVersion(SnapshotFile.version, found: version, path)
+            case .intact(let metadata, _) where metadata.index == index:
+                snapshots.append(ExaminedSnapshot(metadata: metadata, isReceived: received != nil))
+            case .intact(let metadata, _):
+                damagedSnapshots.append(path)
+                note(path, "the file name does not fit this snapshot of entry \(metadata.index); not used")
+            case .damaged(let what):
+                damagedSnapshots.append(path)
+                note(path, "snapshot is damaged (\(what)); not used")
+            }
+        }
+        snapshots.sort { $0.metadata.index < $1.metadata.index }
+    }
+}

@@ -1,0 +1,102 @@
+import HoldfastBytes
+import HoldfastPorts
+
+/// Reads entries in order with blocking calls, for start-up. Every payload is verified.
+package struct LogReplay {
+    private let disk: any Disk
+    private let directory: String
+    private let segments: [Segment]
+    private let last: UInt64
+    private var position = 0
+    private var window: FileWindow?
+    /// Slots of the segment at `position`, if it is released.
+    private var loaded: [EntrySlot]?
+    package private(set) var nextIndex: UInt64
+
+    init(_ disk: any Disk, directory: String, segments: [Segment], from first: UInt64, through last: UInt64) {
+        self.disk = disk
+        self.directory = directory
+        self.segments = segments
+        self.last = last
+        nextIndex = first
+    }
+
+    /// Reads the next entry; nil at the end. Throws `.damaged` at a damaged entry, and again on every further call.
+    package mutating func next() throws(LogStoreError) -> LogEntry? {
+        guard nextIndex <= last else { return nil }
+        while segments[position].last < nextIndex {
+            position += 1
+            window = nil
+            loaded = nil
+        }
+        let segment = segments[position]
+        let path = directory + "/" + segment.name
+        if loaded == nil, let released = segment.released {
+            loaded = try onDisk { [disk] () throws(DiskFailure) in try released.readSlots(disk).all }
+        }
+        let slot = (loaded ?? segment.slots)[Int(nextIndex - segment.first)]
+        guard slot.isPlaced else { throw .damaged(path: path, index: nextIndex) }
+        let index = nextIndex
+        let entry = try onDisk { () throws(DiskFailure) in
+            try readEntry(slot, of: segment, index: index)
+        }
+        guard let entry else { throw .damaged(path: path, index: nextIndex) }
+        nextIndex += 1
+        return entry
+    }
+
+    /// Like `next`, but returns what is left of a damaged entry. `term` guesses the term of an entry without a header.
+    package mutating func find(term: (UInt64) -> UInt64) throws(LogStoreError) -> FoundEntry? {
+        do {
+            return try next().map { FoundEntry($0, isIntact: true) }
+        } catch {
+            guard case .damaged = error else { throw error }
+        }
+        let (index, segment, disk) = (nextIndex, segments[position], disk)
+        let slots = (loaded ?? segment.slots).dropFirst(Int(index - segment.first)).prefix(2)
+        nextIndex += 1
+        let guess = term(index)
+        return try onDisk { () throws(DiskFailure) in
+            var window = try FileWindow(disk, segment.file, windowSize: EntryHeader.size)
+            return try Self.remains(of: index, term: guess, at: Array(slots), in: &window)
+        }
+    }
+
+    /// `slots` are those of the entry and of the next one, whose header repeats length and checksum of the payload.
+    private static func remains(
+        of index: UInt64, term: UInt64, at slots: [EntrySlot], in window: inout FileWindow
+    ) throws(DiskFailure) -> FoundEntry {
+        for slot in slots where slot.isPlaced {
+            guard let bytes = try window.bytes(at: slot.headerOffset, count: EntryHeader.size),
+                let header = EntryHeader.decode(bytes), header.chain == slot.chain
+            else { continue }
+            let start = slot.headerOffset + UInt64(EntryHeader.size)
+            if header.index == index {
+                let payload = try window.bytes(at: start, count: header.payloadLength) ?? .empty
+                return FoundEntry(LogEntry(header, payload: payload), isIntact: false)
+            }
+            let (known, span) = (header.previous, EntryHeader.span(payloadLength: header.previous.payloadLength))
+            guard known.isKnown, span <= start,
+                let payload = try window.bytes(at: start - span, count: known.payloadLength)
+            else { continue }
+            return FoundEntry(headless: index, term: term, payload: payload, checksum: known.payloadChecksum)
+        }
+        return FoundEntry(headless: index, term: term)
+    }
+
+    private mutating func readEntry(
+        _ slot: EntrySlot, of segment: Segment, index: UInt64
+    ) throws(DiskFailure) -> LogEntry? {
+        var window: FileWindow
+        if let open = self.window { window = open } else { window = try FileWindow(disk, segment.file) }
+        self.window = nil
+        defer { self.window = window }
+        let count = EntryHeader.size + Int(slot.payloadLength)
+        guard let bytes = try window.bytes(at: slot.headerOffset, count: count),
+            let header = EntryHeader.decode(bytes), header.index == index, header.chain == slot.chain,
+            header.payloadLength == Int(slot.payloadLength)
+        else { return nil }
+        let payload = bytes.slice(EntryHeader.size, header.payloadLength)
+        return CRC32C.checksum(payload) == header.payloadChecksum ? LogEntry(header, payload: payload) : nil
+    }
+}

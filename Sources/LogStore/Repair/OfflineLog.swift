@@ -1,0 +1,71 @@
+import HoldfastBytes
+import HoldfastPorts
+
+/// Writes a whole new log with blocking calls, while no node runs. The log is usable only after `finish`.
+package struct OfflineLog {
+    /// Entries are collected up to this many bytes, so that one sync serves many of them.
+    private static let batchBytes = 8 << 20
+
+    private let store: LogStore
+    private var batch: [LogEntry] = []
+    private var bytes = 0
+    private var last: LogPoint
+
+    /// Creates a log that begins after `base`. No entry may have a higher term than `term`.
+    package init(
+        _ disk: any Disk, directory: String, after base: LogPoint, term: UInt64, settings: LogStoreSettings,
+        entropy: @escaping () -> UInt64
+    ) throws(LogStoreError) {
+        try LogStore.format(disk, directory: directory, after: base, settings: settings, entropy: entropy)
+        store = try LogStore.open(disk, directory: directory, settings: settings, entropy: entropy).store
+        last = base
+        try store.execute(store.saveHardState(term: term, vote: nil))
+    }
+
+    package mutating func append(
+        _ kind: EntryKind, term: UInt64, timestamp: Int64, payload: [ByteSlice]
+    ) throws(LogStoreError) {
+        let entry = LogEntry.make(
+            after: last.chain, index: last.index + 1, term: term, kind: kind, timestamp: timestamp, payload: payload)
+        last = LogPoint(index: entry.index, term: term, chain: entry.chain)
+        batch.append(entry)
+        bytes += EntryHeader.size + entry.payloadLength
+        if bytes >= min(Self.batchBytes, Int(store.settings.segmentBytes / 2)) { try flush() }
+    }
+
+    /// Ends the log with a no-op of its term, and writes a snapshot of `state` at that entry. The no-op begins a new
+    /// segment, so that all earlier entries get index files: the state may refer to those.
+    package mutating func finish(timestamp: Int64, membership: ByteSlice, state: [ByteSlice]) throws(LogStoreError) {
+        try flush()
+        store.segments.last?.isToBeLeft = true
+        try append(.noop, term: store.term, timestamp: timestamp, payload: [])
+        try flush()
+        try maintain()
+        try store.execute(store.saveFlushedMark())
+        let job = store.snapshotWriteJob(index: last.index, membership: membership) { state }
+        try onDisk { () throws(DiskFailure) in try job.work(store.disk) }
+    }
+
+    private mutating func flush() throws(LogStoreError) {
+        if batch.isEmpty { return }
+        try maintain()
+        try store.execute(store.append(batch))
+        store.onFlushed(through: last.index)
+        store.releaseSlots(before: last.index)
+        (batch, bytes) = ([], 0)
+    }
+
+    private func maintain() throws(LogStoreError) {
+        while let job = store.takeMaintenanceJob() {
+            try onDisk { () throws(DiskFailure) in try job.work(store.disk) }
+            try store.execute(store.onMaintenanceDone(job, failure: nil))
+        }
+    }
+}
+
+extension LogStore {
+    /// Reads the entries from `first` on with blocking calls. `first` is at least `firstIndex`.
+    package func replay(from first: UInt64) -> LogReplay {
+        LogReplay(disk, directory: directory, segments: segments, from: first, through: last.index)
+    }
+}

@@ -1,0 +1,62 @@
+import HoldfastPorts
+
+/// Looks for damage in log entries before parts of them are sent to consumers. Run `work` with `DiskQueue.lookUp`,
+/// which is for short jobs.
+package struct VerifyJob: Sendable {
+    /// Bytes per read. Few enough to stay in the processor's cache until their checksum is computed.
+    private static let windowSize = 128 << 10
+
+    private let entries: ArraySlice<EntryLocation>
+    private let result = JobResult<[UInt64]>()
+    package let work: @Sendable (any Disk) throws(DiskFailure) -> Void
+
+    /// Indexes of entries that look damaged; all if the job failed. Check them again: they may be truncated by now.
+    package var suspects: [UInt64] { result.value ?? entries.map(\.index) }
+
+    package init(_ entries: ArraySlice<EntryLocation>) {
+        self.entries = entries
+        let result = result
+        work = { (disk: any Disk) throws(DiskFailure) in
+            var suspects: [UInt64] = []
+            var first = entries.startIndex
+            while first < entries.endIndex {
+                let end = VerifyJob.endOfRun(from: first, in: entries)
+                VerifyJob.verify(entries[first..<end], disk, &suspects)
+                first = end
+            }
+            result.value = suspects
+        }
+    }
+
+    /// End of the entries that one read can fetch from position `first` on: they are adjacent in one file.
+    private static func endOfRun(from first: Int, in entries: ArraySlice<EntryLocation>) -> Int {
+        var end = first + 1
+        while end < entries.endIndex, entries[end].file == entries[first].file,
+            entries[end].headerOffset == entries[end - 1].nextOffset
+        {
+            end += 1
+        }
+        return end
+    }
+
+    private static func verify(_ run: ArraySlice<EntryLocation>, _ disk: any Disk, _ suspects: inout [UInt64]) {
+        guard let first = run.first, let last = run.last else { return }
+        var window = FileWindow(
+            disk, first.file, end: last.headerOffset + UInt64(last.byteCount), windowSize: windowSize)
+        for entry in run {
+            do throws(DiskFailure) {
+                if try !window.holds(entry.slot, index: entry.index) { suspects.append(entry.index) }
+            } catch {
+                // Entries that look damaged are read again, one by one. That read reports the disk error.
+                suspects.append(entry.index)
+            }
+        }
+    }
+}
+
+extension EntryLocation {
+    fileprivate var nextOffset: UInt64 { headerOffset + EntryHeader.span(payloadLength: payloadLength) }
+    fileprivate var slot: EntrySlot {
+        EntrySlot(place: EntrySlot.place(of: headerOffset), payloadLength: UInt32(payloadLength), chain: chain)
+    }
+}

@@ -1,0 +1,198 @@
+import HoldfastBytes
+import HoldfastPorts
+
+/// Index file of a sealed segment: place, term and checksums of each entry. Each part has a checksum of its own, so
+/// that it can be read alone.
+///
+///      0 magic u32 | 4 CRC-32C of bytes 8 ..< 64 | 8 version u32 | 12 highest entry kind u32 | 16 first index u64
+///     24 salt u64 | 32 last chain u64 | 40 end of the last entry u64 | 48 entry count u32 | 52 run count u32
+///     56 CRC-32C of the runs u32 | 60 four zero bytes
+///     64 pages: up to 32 records (`EntryRecord`), then a CRC-32C
+///     then runs: term u64, first index u64
+struct Sidecar: Sendable {
+    static let magic: UInt32 = 0x4846_7831
+    static let version: UInt32 = 1
+    static let headerSize = 64
+    static let pageEntries = 32
+    private static let pageSize = pageEntries * EntryRecord.size + 4
+    private static let runSize = 16
+
+    let directory: String
+    let header: SegmentHeader
+    /// Number of entries in the segment; at least 1.
+    let count: Int
+    /// Chain checksum of the segment's last entry.
+    let lastChain: UInt64
+
+    var path: String { directory + "/" + FileNames.sidecar(header.first) }
+    var pages: Range<Int> { 0..<(count + Self.pageEntries - 1) / Self.pageEntries }
+
+    /// Offset of a page in the file; for the page after the last one, offset of the runs.
+    private func offset(ofPage page: Int) -> Int {
+        Self.headerSize + min(page * Self.pageEntries, count) * EntryRecord.size + page * 4
+    }
+
+    /// Checksum of a page's records. It does not fit a page in a wrong place, or from the file of other entries.
+    private func checksum(_ records: ByteSlice, page: Int) -> UInt32 {
+        CRC32C.checksum(records, continuing: UInt32(truncatingIfNeeded: (header.salt ^ lastChain) &+ UInt64(page)))
+    }
+
+    // MARK: Writing
+
+    func encode(_ records: [EntryRecord]) -> [ByteSlice] {
+        let summary = SegmentSummary(records, first: header.first)
+        var body = ByteWriter(capacity: pages.count * Self.pageSize)
+        for page in pages {
+            var writer = ByteWriter(capacity: Self.pageSize)
+            let start = page * Self.pageEntries
+            for record in records[start...].prefix(Self.pageEntries) { record.encode(into: &writer) }
+            let bytes = writer.finish()
+            body.bytes(bytes)
+            body.uint32(checksum(bytes, page: page))
+        }
+        var runs = ByteWriter()
+        for run in summary.runs {
+            runs.uint64(run.term)
+            runs.uint64(run.first)
+        }
+        let trailer = runs.finish()
+        var head = ByteWriter(capacity: Self.headerSize)
+        let highestKind = records.reduce(0) { max($0, UInt32($1.kind.rawValue)) }
+        for field in [Self.magic, 0, Self.version, highestKind] { head.uint32(field) }
+        for field in [header.first, header.salt, lastChain, summary.end] { head.uint64(field) }
+        for field in [UInt32(count), UInt32(summary.runs.count), CRC32C.checksum(trailer), 0] { head.uint32(field) }
+        head.patch(head.withWrittenBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[8...])) }, at: 4)
+        return [head.finish(), body.finish(), trailer]
+    }
+
+    /// Reads the entry headers of a sealed segment. Payloads are not checked: every later read of them does that.
+    static func scan(
+        _ disk: any Disk, _ file: DiskFile, header: SegmentHeader, last: UInt64, state: LogState
+    ) throws(DiskFailure) -> SegmentScan {
+        let chainBefore = header.previousChain == 0 && header.first > 1 ? nil : header.previousChain
+        var scanner = try SegmentScanner(
+            disk, file, header: header, chainBefore: chainBefore, state: state, limit: last, mark: last,
+            verifiesPayloads: false)
+        return try scanner.run()
+    }
+
+    /// Writes the sidecar of a sealed segment, or returns the segment's first damage.
+    static func build(
+        _ disk: any Disk, directory: String, header: SegmentHeader, last: UInt64, state: LogState
+    ) throws(DiskFailure) -> DamagedRange? {
+        let file = try disk.open(directory + "/" + FileNames.segment(header.first), .readOnly)
+        defer { disk.close(file) }
+        let scan = try scan(disk, file, header: header, last: last, state: state)
+        if let damage = scan.damage.first { return damage }
+        let sidecar = Sidecar(directory: directory, header: header, count: scan.count, lastChain: scan.lastChain ?? 0)
+        try disk.replace(sidecar.path, with: sidecar.encode(scan.records), directory: directory)
+        return nil
+    }
+
+    // MARK: Reading
+
+    // Each function returns nil if the file is gone, belongs to other entries, or is damaged in the part that it reads.
+
+    func readSummary(_ disk: any Disk) throws(DiskFailure) -> SegmentSummary? {
+        guard let head = try read([0..<Self.headerSize], disk)?.first,
+            head.formatVersion(magic: Self.magic, size: Self.headerSize) == Self.version,
+            head.uint64(at: 16) == header.first, head.uint64(at: 24) == header.salt, head.uint64(at: 32) == lastChain,
+            head.uint32(at: 48) == count
+        else { return nil }
+        let start = offset(ofPage: pages.count)
+        guard let bytes = try read([start..<start + Int(head.uint32(at: 52)) * Self.runSize], disk)?.first,
+            CRC32C.checksum(bytes) == head.uint32(at: 56)
+        else { return nil }
+        let runs = stride(from: 0, to: bytes.count, by: Self.runSize).map {
+            LogTermRun(term: bytes.uint64(at: $0), first: bytes.uint64(at: $0 + 8))
+        }
+        guard runs.first?.first == header.first else { return nil }
+        return SegmentSummary(count: count, lastChain: lastChain, end: head.uint64(at: 40), runs: runs)
+    }
+
+    /// Records of each page in `wanted`, in the same order.
+    func readPages(_ wanted: [Range<Int>], _ disk: any Disk) throws(DiskFailure) -> [[EntryRecord]]? {
+        let places = wanted.map { offset(ofPage: $0.lowerBound)..<offset(ofPage: $0.upperBound) }
+        guard let parts = try read(places, disk) else { return nil }
+        var found: [[EntryRecord]] = []
+        for (pages, bytes) in zip(wanted, parts) {
+            for page in pages {
+                let start = (page - pages.lowerBound) * Self.pageSize
+                let size = min(Self.pageSize, bytes.count - start)
+                guard let records = decode(bytes.slice(start, size), page: page) else { return nil }
+                found.append(records)
+            }
+        }
+        return found
+    }
+
+    /// Reads and checks the whole file.
+    func readAll(_ disk: any Disk) throws(DiskFailure) -> [EntryRecord]? {
+        guard let summary = try readSummary(disk), let found = try readPages([pages], disk) else { return nil }
+        var records: [EntryRecord] = []
+        records.reserveCapacity(count)
+        for page in found { records += page }
+        return SegmentSummary(records, first: header.first) == summary ? records : nil
+    }
+
+    private func decode(_ bytes: ByteSlice, page: Int) -> [EntryRecord]? {
+        let body = bytes.slice(0, bytes.count - 4)
+        guard checksum(body, page: page) == bytes.uint32(at: body.count) else { return nil }
+        var reader = ByteReader(body)
+        var records: [EntryRecord] = []
+        records.reserveCapacity(Self.pageEntries)
+        do {
+            while !reader.isAtEnd { records.append(try EntryRecord(from: &reader)) }
+        } catch {
+            return nil
+        }
+        return records
+    }
+
+    private func read(_ places: [Range<Int>], _ disk: any Disk) throws(DiskFailure) -> [ByteSlice]? {
+        try disk.reading(path) { (file: DiskFile) throws(DiskFailure) in
+            let size = try disk.size(file)
+            var parts: [ByteSlice] = []
+            for place in places {
+                guard place.upperBound <= size else { return nil }
+                let bytes = try disk.salvage(file, offset: UInt64(place.lowerBound), count: place.count).bytes
+                guard bytes.count == place.count else { return nil }
+                parts.append(bytes)
+            }
+            return parts
+        }
+    }
+}
+
+extension Disk {
+    /// Calls `body` with the open file; nil if the file is gone.
+    func reading<Value>(
+        _ path: String, _ body: (DiskFile) throws(DiskFailure) -> Value?
+    ) throws(DiskFailure) -> Value? {
+        let file: DiskFile
+        do {
+            file = try open(path, .readOnly)
+        } catch {
+            guard error.isMissing else { throw error }
+            return nil
+        }
+        defer { close(file) }
+        return try body(file)
+    }
+
+    /// Replaces a file durably: writes and syncs a temporary file, then renames it.
+    package func replace(_ path: String, with pieces: [ByteSlice], directory: String) throws(DiskFailure) {
+        let temporary = path + FileNames.temporarySuffix
+        let file = try createAnew(temporary)
+        do {
+            try write(file, offset: 0, pieces)
+            try sync(file)
+        } catch {
+            close(file)
+            throw error
+        }
+        close(file)
+        try rename(temporary, to: path)
+        try syncDirectory(directory)
+    }
+}

@@ -1,0 +1,20 @@
+import HoldfastBytes
+
+package struct SnapshotMetadata: Equatable, Sendable {
+    /// Last entry whose effects the state contains.
+    package var index: UInt64
+    package var term: UInt64
+    package var chain: UInt64
+    /// Value of `LogState.baseEpoch` on the node that wrote the file, at that time. Each reset of the log raises it.
+    package var baseEpoch: UInt32
+    /// Encoded members of the group after entry `index`. This module does not interpret them.
+    package var membership: ByteSlice
+    package var stateLength: UInt64
+    /// CRC-32C of the state.
+    package var stateChecksum: UInt32
+    package var fileSize: UInt64
+    /// Path relative to the root of the disk.
+    package var path: String
+
+    package var point: LogPoint { LogPoint(index: index, term: term, chain: chain) }
+}

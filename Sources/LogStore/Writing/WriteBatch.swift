@@ -1,0 +1,75 @@
+import HoldfastBytes
+import HoldfastPorts
+
+/// Gathers entries into one write. Headers and small payloads are copied into one buffer; large ones are not copied.
+struct WriteBatch {
+    let file: DiskFile
+    let start: UInt64
+    /// Operations that give a new segment its name, after its contents are durable.
+    let naming: [DiskOperation]
+    private(set) var length = 0
+    private var pieces: [ByteSlice] = []
+    private var writer: ByteWriter
+    private let copyThreshold: Int
+
+    /// Page size, in bytes. Writes at the log's end fill whole pages, or the kernel would read the last page first.
+    private static let page: UInt64 = 4096
+    private static let zeroPage = ByteSlice([UInt8](repeating: 0, count: Int(page)))
+
+    init(file: DiskFile, start: UInt64, capacity: Int, copyThreshold: Int, naming: [DiskOperation] = []) {
+        self.naming = naming
+        self.file = file
+        self.start = start
+        self.copyThreshold = copyThreshold
+        writer = ByteWriter(capacity: capacity)
+    }
+
+    var end: UInt64 { start + UInt64(length) }
+    var isEmpty: Bool { length == 0 }
+
+    mutating func append(_ piece: ByteSlice) {
+        flushCopied()
+        pieces.append(piece)
+        length += piece.count
+    }
+
+    mutating func append(_ header: EntryHeader, payload: [ByteSlice]) {
+        header.encode(into: &writer)
+        // The event loop would stand still while it copies the thousands of small pieces of a very large entry.
+        let threshold = header.payloadLength > 2 << 20 ? min(copyThreshold, 256) : copyThreshold
+        for piece in payload {
+            if piece.count <= threshold {
+                writer.bytes(piece)
+            } else {
+                flushCopied()
+                pieces.append(piece)
+            }
+        }
+        let span = Int(header.span)
+        writer.zeros(span - EntryHeader.size - header.payloadLength)
+        length += span
+    }
+
+    /// Returns the write and, if `isSynced`, its sync and the operations in `naming`. `isAtEnd` means that only unused
+    /// space follows in the file. The rest of the last page is then filled with zeros.
+    mutating func finish(isAtEnd: Bool = true, isSynced: Bool = true) -> [DiskOperation] {
+        if isEmpty { return [] }
+        flushCopied()
+        let rest = (Self.page - end % Self.page) % Self.page
+        if rest > 0, isAtEnd { pieces.append(Self.zeroPage.slice(0, Int(rest))) }
+        let write = DiskOperation.write(file, offset: start, pieces)
+        return isSynced ? [write, .sync(file)] + naming : [write]
+    }
+
+    /// Collected bytes, for a write to another file.
+    mutating func contents() -> [ByteSlice] {
+        flushCopied()
+        return pieces
+    }
+
+    private mutating func flushCopied() {
+        if writer.count > 0 {
+            pieces.append(writer.finish())
+        }
+    }
+}

@@ -1,0 +1,58 @@
+import HoldfastSystemIO
+
+/// Settings that protect the peer port and the admin port.
+struct TrustConfiguration: Sendable {
+    /// Files for TLS between nodes; nil if the links are not encrypted.
+    let peerFiles: TLSFiles?
+    /// Further host names of the admin port.
+    let adminHosts: [String]
+    /// Whether GET requests need no token.
+    let hasOpenReads: Bool
+
+    init(_ values: SettingValues) throws(ConfigurationError) {
+        var usesTLS = false
+        for name in ["peer-tls-certificate", "peer-tls-key", "peer-tls-ca"] where try values.optionalText(name) != nil {
+            usesTLS = true
+        }
+        peerFiles = try usesTLS ? Self.peerFiles(values) : nil
+        let hosts = try values.optionalText("admin-hosts") ?? ""
+        adminHosts = hosts.split { $0 == "," || $0.isWhitespace }.map(String.init)
+        for name in adminHosts where !name.allSatisfy({ $0.isLetter || $0.isNumber || "-._".contains($0) }) {
+            throw ConfigurationError("admin-hosts: '\(name)' is not a host name; give whole names without a port")
+        }
+        hasOpenReads = try values.boolean("admin-open-reads")
+    }
+
+    private static func peerFiles(_ values: SettingValues) throws(ConfigurationError) -> TLSFiles {
+        TLSFiles(
+            certificate: try values.text("peer-tls-certificate"), key: try values.text("peer-tls-key"),
+            clientAuthorities: try values.text("peer-tls-ca"))
+    }
+}
+
+extension Configuration {
+    /// Reads the cluster key from the data directory. Only a node that listens on loopback alone may have none.
+    func readKey() throws(ServerFault) -> ClusterKey? {
+        do throws(KeyFileError) {
+            if let key = try ClusterKey.read(inDirectory: data) { return key }
+        } catch {
+            throw .configuration(ConfigurationError(error.description))
+        }
+        let listeners = [("peer-listen", peerListen), ("admin-listen", adminListen), ("kafka-listen", kafkaListen)]
+            + access.doors.map { ("secure-host", $0.listen) } + access.amqp.doors.map { ($0.setting, $0.listen) }
+        guard let (setting, address) = listeners.first(where: { !isLoopbackAddress($0.1.host) }) else { return nil }
+        throw .configuration(ConfigurationError(
+            "\(setting) is \(address), but \(data)/\(ClusterKey.fileName) does not exist. Without this key anybody "
+                + "can act as a node, so the node listens only on loopback. Copy the file from another node"))
+    }
+
+    /// Starts TLS for the links between nodes; nil if it is not configured.
+    func startPeerTLS(_ loop: EventLoop) throws(ServerFault) -> PeerTLS? {
+        guard let files = trust.peerFiles else { return nil }
+        do throws(TLSFault) {
+            return try PeerTLS(loop: loop, files: files, node: node)
+        } catch {
+            throw .configuration(ConfigurationError(error.description))
+        }
+    }
+}

@@ -1,0 +1,60 @@
+import HoldfastPorts
+
+struct DiskBatch: Sendable {
+    let token: UInt64
+    let operations: [DiskOperation]
+}
+
+/// All batches that the log writer finds queued at once. Syncs of the same file are merged (group commit).
+///
+/// A sync is left out if a later sync of the same file can replace it. This has two conditions:
+/// - Only syncs follow in the batch of the earlier sync. If a batch syncs A and then writes B, A must be durable first.
+/// - Only writes and syncs are between the two syncs. A rename must not become durable before data written earlier.
+struct DiskBurst {
+    /// Operations in order; nil for a sync that a later one replaces.
+    private(set) var steps: [DiskOperation?] = []
+    /// A batch is complete after step `completeAfter`: its last operation, or a later sync that replaces its last sync.
+    private(set) var batches: [(token: UInt64, completeAfter: Int)] = []
+
+    init(_ taken: [DiskBatch]) {
+        steps.reserveCapacity(taken.reduce(0) { $0 + $1.operations.count })
+        for batch in taken {
+            steps.append(contentsOf: batch.operations)
+            batches.append((batch.token, steps.count - 1))
+        }
+        mergeSyncs(taken)
+    }
+
+    private mutating func mergeSyncs(_ taken: [DiskBatch]) {
+        // For each file, position of the sync that can replace earlier ones.
+        var laterSync: [DiskFile: Int] = [:]
+        var position = steps.count
+        for index in taken.indices.reversed() {
+            var onlySyncsFollow = true
+            for operation in taken[index].operations.reversed() {
+                position -= 1
+                switch operation {
+                case .sync(let file):
+                    if onlySyncsFollow, let later = laterSync[file] {
+                        steps[position] = nil
+                        batches[index].completeAfter = max(batches[index].completeAfter, later)
+                    } else {
+                        // If the batch goes on to write, this sync replaces no earlier one. `term-and-vote` has two
+                        // copies of its data: one must be durable before a later batch overwrites the other.
+                        laterSync[file] = onlySyncsFollow ? position : nil
+                    }
+                case .write, .reclaim:
+                    onlySyncsFollow = false
+                case .rename, .remove, .syncDirectory, .close:
+                    onlySyncsFollow = false
+                    laterSync.removeAll(keepingCapacity: true)
+                }
+            }
+        }
+    }
+
+    /// Tokens of the batches that were complete when step `failed` failed.
+    func finished(before failed: Int) -> [UInt64] {
+        batches.prefix { $0.completeAfter < failed }.map(\.token)
+    }
+}

@@ -1,0 +1,36 @@
+import Glibc
+import HoldfastCSystem
+import HoldfastPorts
+import Synchronization
+
+/// Open file. The descriptor stays open as long as a connection still has to send parts of the file.
+final class OpenFile: Sendable {
+    let descriptor: Int32
+    /// Path relative to the disk's root, for messages.
+    let path: String
+    /// Whether a connection was asked to send parts of the file. Such a file must not be overwritten: the kernel sends
+    /// its pages without a copy, and does not say when the receiver has them.
+    let hasQueuedRanges = Atomic<Bool>(false)
+
+    init(descriptor: Int32, path: String) {
+        self.descriptor = descriptor
+        self.path = path
+    }
+
+    deinit { holdfast_close(descriptor) }
+
+    var hasName: Bool { holdfast_has_name(descriptor) == 1 }
+
+    func failure(_ operation: String, _ code: Int) -> DiskFailure {
+        diskFailure(operation, path, Int32(truncatingIfNeeded: -code))
+    }
+
+    func checkOffset(_ operation: String, _ offset: UInt64, _ count: Int) throws(DiskFailure) {
+        let (end, overflow) = offset.addingReportingOverflow(UInt64(max(count, 0)))
+        if overflow || end > UInt64(Int64.max) { throw failure(operation, -Int(EINVAL)) }
+    }
+}
+
+func diskFailure(_ operation: String, _ path: String, _ errno: Int32) -> DiskFailure {
+    DiskFailure(operation: operation, path: path, errno: errno, reason: systemErrorText(errno))
+}

@@ -1,0 +1,129 @@
+import Glibc
+import HoldfastBytes
+import HoldfastCSystem
+import HoldfastPorts
+import Synchronization
+
+/// Real disk: files below one root directory. Callable from any thread. Ids of closed files are not used again, so that
+/// a late use fails instead of reaching another file.
+package final class SystemDisk: Disk {
+    package let root: String
+    package let cacheIdentity: UInt64
+    private let rootDescriptor: Int32
+    private let table = Mutex(Table())
+
+    private struct Table {
+        var files: [Int64: OpenFile] = [:]
+        var nextID: Int64 = 1
+    }
+
+    /// Opens the root directory; with `creating`, creates it if it is missing. `exclusive` locks it until this object
+    /// is released, and fails if another process or `SystemDisk` has locked it.
+    package init(root: String, creating: Bool = true, exclusive: Bool = true) throws(DiskFailure) {
+        self.root = root
+        cacheIdentity = BootIdentity.current
+        let made = creating ? holdfast_mkdir(root) : 0
+        if made < 0 && made != -EEXIST { throw diskFailure("creating", root, -made) }
+        if creating && made == 0 { try Self.syncParent(of: root) }
+        rootDescriptor = holdfast_open_directory(root)
+        if rootDescriptor < 0 { throw diskFailure("opening", root, -rootDescriptor) }
+        guard exclusive else { return }
+        let locked = holdfast_lock_exclusive(rootDescriptor)
+        if locked == -EWOULDBLOCK {
+            throw DiskFailure(
+                operation: "locking", path: root, errno: EWOULDBLOCK,
+                reason: "another process is using it")
+        }
+        if locked < 0 { throw diskFailure("locking", root, -locked) }
+    }
+
+    /// Syncs the parent directory. Otherwise a loss of power could remove the new directory, with all files in it.
+    private static func syncParent(of root: String) throws(DiskFailure) {
+        let parent = holdfast_open_directory(root + "/..")
+        if parent < 0 { throw diskFailure("opening the parent directory", root, -parent) }
+        let result = holdfast_fsync(parent)
+        holdfast_close(parent)
+        if result < 0 { throw diskFailure("fsync of the parent directory", root, -result) }
+    }
+
+    deinit {
+        if rootDescriptor >= 0 { holdfast_close(rootDescriptor) }
+    }
+
+    func openFile(_ file: DiskFile, _ operation: String) throws(DiskFailure) -> OpenFile {
+        guard let found = table.withLock({ $0.files[file.id] }) else {
+            throw diskFailure(operation, "closed file \(file.id)", EBADF)
+        }
+        return found
+    }
+
+    func absolute(_ path: String) -> String { path.isEmpty || path == "." ? root : root + "/" + path }
+
+    // MARK: Files
+
+    package func open(_ path: String, _ mode: OpenMode) throws(DiskFailure) -> DiskFile {
+        let flag =
+            switch mode {
+            case .readOnly: HOLDFAST_OPEN_READ
+            case .readWrite: HOLDFAST_OPEN_READ_WRITE
+            case .createNew: HOLDFAST_OPEN_CREATE_NEW
+            }
+        let descriptor = holdfast_open(absolute(path), flag)
+        if descriptor < 0 { throw diskFailure("open", path, -descriptor) }
+        let file = OpenFile(descriptor: descriptor, path: path)
+        return table.withLock { table in
+            let id = table.nextID
+            table.nextID += 1
+            table.files[id] = file
+            return DiskFile(id: id)
+        }
+    }
+
+    package func close(_ file: DiskFile) {
+        // Releasing the `OpenFile` may close its descriptor. Do that outside the lock, so that no other thread waits.
+        _ = table.withLock { $0.files.removeValue(forKey: file.id) }
+    }
+
+    package func renumber(_ file: DiskFile) -> DiskFile? {
+        table.withLock { table in
+            guard let open = table.files[file.id], !open.hasQueuedRanges.load(ordering: .acquiring), open.hasName
+            else { return nil }
+            table.files[file.id] = nil
+            let id = table.nextID
+            table.nextID += 1
+            table.files[id] = open
+            return DiskFile(id: id)
+        }
+    }
+
+    package func size(_ file: DiskFile) throws(DiskFailure) -> UInt64 {
+        try openFile(file, "size").fileSize()
+    }
+
+    package func creationTime(_ file: DiskFile) -> UInt64 {
+        table.withLock { $0.files[file.id] }.map { holdfast_creation_time($0.descriptor) } ?? 0
+    }
+
+    package func read(_ file: DiskFile, offset: UInt64, count: Int) throws(DiskFailure) -> ByteSlice {
+        try openFile(file, "read").read(offset: offset, count: count)
+    }
+
+    package func write(_ file: DiskFile, offset: UInt64, _ pieces: [ByteSlice]) throws(DiskFailure) {
+        try openFile(file, "write").write(offset: offset, pieces)
+    }
+
+    package func preallocate(_ file: DiskFile, size: UInt64) throws(DiskFailure) {
+        try openFile(file, "preallocate").preallocate(size: size)
+    }
+
+    package func truncate(_ file: DiskFile, size: UInt64) throws(DiskFailure) {
+        let open = try openFile(file, "truncate")
+        try open.checkOffset("truncate", size, 0)
+        let result = holdfast_ftruncate(open.descriptor, size)
+        if result < 0 { throw open.failure("truncate", Int(result)) }
+    }
+
+    package func sync(_ file: DiskFile) throws(DiskFailure) {
+        try openFile(file, "fdatasync").flush()
+    }
+}

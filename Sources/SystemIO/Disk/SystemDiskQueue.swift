@@ -1,0 +1,211 @@
+import HoldfastBytes
+import HoldfastCSystem
+import HoldfastPorts
+
+/// Asynchronous disk of a node, with five threads:
+/// - The log writer runs batches of operations (group commit).
+/// - The deleter deletes the files that the log writer has discarded.
+/// - The reader serves reads, short lookups, and file ranges for sockets.
+/// - Two background threads of low priority run long file jobs and computations.
+///
+/// For the event-loop thread only. After a batch has failed, no further batch is executed or completed. Reads and jobs
+/// continue.
+package final class SystemDiskQueue: DiskQueue {
+    package var deliver: ((DiskCompletion) -> Void)?
+    /// Called if a discarded file cannot be deleted. The file stays until the next start.
+    package var onDeletionFailed: ((DiskFailure) -> Void)?
+    package let metrics = DiskMetrics()
+    package private(set) var pendingBatches = 0
+
+    let disk: SystemDisk
+    private unowned let loop: EventLoop
+    /// Whether the log writer must be woken after the event loop has handled all events.
+    private var isWakeDue = false
+    private let batches = WorkQueue<DiskBatch>()
+    private let reads = WorkQueue<ReadWork>()
+    private let jobs = WorkQueue<Job>()
+    private let computations = WorkQueue<Job>()
+    private var completions: Mailbox<DiskCompletion>
+    private var sendResults: Mailbox<FileSend.Result>
+    private var deletionFailures: Mailbox<DiskFailure>
+    private var senders: [UInt64: (FileSend.Result) -> Void] = [:]
+    private var nextSend: UInt64 = 1
+    private var threads: [WorkerThread] = []
+
+    private enum ReadWork: Sendable {
+        case read(DiskFile, offset: UInt64, count: Int, token: UInt64)
+        case send(FileSend)
+        case job(Job)
+    }
+
+    private struct Job: Sendable {
+        let token: UInt64
+        let run: @Sendable (any Disk) throws(DiskFailure) -> Void
+    }
+
+    package init(loop: EventLoop, disk: SystemDisk) throws(SystemError) {
+        self.disk = disk
+        self.loop = loop
+        // The handlers need `self`, which is not available yet. They get it later, through the relay.
+        let relay = Relay()
+        completions = loop.makeMailbox { relay.owner?.received($0) }
+        sendResults = loop.makeMailbox { relay.owner?.received($0) }
+        deletionFailures = loop.makeMailbox { for failure in $0 { relay.owner?.onDeletionFailed?(failure) } }
+        relay.owner = self
+        do throws(SystemError) {
+            try startThreads()
+        } catch {
+            shutDown()
+            throw error
+        }
+    }
+
+    private final class Relay {
+        weak var owner: SystemDiskQueue?
+    }
+
+    deinit { shutDown() }
+
+    /// Finishes all queued work and ends the threads. The event loop still delivers the last results.
+    package func shutDown() {
+        batches.close()
+        reads.close()
+        jobs.close()
+        computations.close()
+        for thread in threads { thread.join() }
+        threads = []
+    }
+
+    package func submit(_ operations: [DiskOperation], token: UInt64) {
+        pendingBatches += 1
+        batches.add(DiskBatch(token: token, operations: operations))
+        guard !isWakeDue else { return }
+        isWakeDue = true
+        loop.flushAtTurnEnd(self)
+    }
+
+    package func read(_ file: DiskFile, offset: UInt64, count: Int, token: UInt64) {
+        reads.push(.read(file, offset: offset, count: count, token: token))
+    }
+
+    package func lookUp(_ job: @escaping @Sendable (any Disk) throws(DiskFailure) -> Void, token: UInt64) {
+        reads.push(.job(Job(token: token, run: job)))
+    }
+
+    package func run(_ job: @escaping @Sendable (any Disk) throws(DiskFailure) -> Void, token: UInt64) {
+        jobs.push(Job(token: token, run: job))
+    }
+
+    package func compute(_ job: @escaping @Sendable () -> Void, token: UInt64) {
+        computations.push(Job(token: token, run: { _ in job() }))
+    }
+
+    /// Sends `chunks` on the reader thread, then calls `done` on the loop. Until then, do not use or close `socket`.
+    func send(
+        _ chunks: [FileChunk], skipping: Int, to socket: Int32, _ done: @escaping (FileSend.Result) -> Void
+    ) {
+        let id = nextSend
+        nextSend += 1
+        senders[id] = done
+        reads.push(.send(FileSend(id: id, socket: socket, chunks: chunks, skipped: skipping)))
+    }
+
+    private func received(_ messages: [DiskCompletion]) {
+        for message in messages {
+            switch message {
+            case .finished, .failed: pendingBatches -= 1
+            case .read, .readFailed, .job: break
+            }
+            deliver?(message)
+        }
+    }
+
+    private func received(_ results: [FileSend.Result]) {
+        for result in results { senders.removeValue(forKey: result.id)?(result) }
+    }
+}
+
+// MARK: - Threads
+
+extension SystemDiskQueue {
+    private func startThreads() throws(SystemError) {
+        let (batches, reads, jobs, computations) = (batches, reads, jobs, computations)
+        let (completions, sendResults) = (completions, sendResults)
+        let (disk, metrics) = (disk, metrics)
+        let (deleter, failures) = (FileDeleter(disk: disk), deletionFailures)
+        threads.append(
+            try WorkerThread("log-writer") { Self.writeLog(batches, disk, metrics, deleter, completions) })
+        threads.append(
+            try WorkerThread("file-deleter") { deleter.run { failures.post($0) } })
+        threads.append(
+            try WorkerThread("disk-reader") { Self.readFiles(reads, disk, metrics, completions, sendResults) })
+        threads.append(
+            try WorkerThread("disk-jobs") { Self.runJobs(jobs, disk, completions) })
+        threads.append(
+            try WorkerThread("computations") { Self.runJobs(computations, disk, completions) })
+    }
+
+    private static func writeLog(
+        _ batches: WorkQueue<DiskBatch>, _ disk: SystemDisk, _ metrics: DiskMetrics, _ deleter: FileDeleter,
+        _ completions: Mailbox<DiskCompletion>
+    ) {
+        defer { deleter.close() }
+        let writer = LogWriter(disk: disk, metrics: metrics, deleter: deleter)
+        while let taken = batches.takeAll() {
+            if !writer.hasFailed { completions.post(contentsOf: writer.execute(taken)) }
+        }
+    }
+
+    private static func readFiles(
+        _ reads: WorkQueue<ReadWork>, _ disk: SystemDisk, _ metrics: DiskMetrics,
+        _ completions: Mailbox<DiskCompletion>, _ sendResults: Mailbox<FileSend.Result>
+    ) {
+        while let taken = reads.takeAll() {
+            for work in taken {
+                switch work {
+                case .read(let file, let offset, let count, let token):
+                    do throws(DiskFailure) {
+                        let bytes = try disk.read(file, offset: offset, count: count)
+                        metrics.readBytes.record(UInt64(bytes.count))
+                        completions.post(.read(token: token, bytes))
+                    } catch {
+                        completions.post(.readFailed(token: token, error))
+                    }
+                case .send(let send):
+                    let result = send.perform()
+                    metrics.sendBytes.record(UInt64(result.sent))
+                    sendResults.post(result)
+                case .job(let job): run(job, disk, completions)
+                }
+            }
+        }
+    }
+
+    private static func runJobs(
+        _ jobs: WorkQueue<Job>, _ disk: SystemDisk, _ completions: Mailbox<DiskCompletion>
+    ) {
+        // If the priority cannot be lowered, the jobs still run, but compete with the event loop.
+        _ = holdfast_thread_set_background()
+        while let taken = jobs.takeAll() {
+            for job in taken { run(job, disk, completions) }
+        }
+    }
+
+    private static func run(_ job: Job, _ disk: SystemDisk, _ completions: Mailbox<DiskCompletion>) {
+        do throws(DiskFailure) {
+            try job.run(disk)
+            completions.post(.job(token: job.token, nil))
+        } catch {
+            completions.post(.job(token: job.token, error))
+        }
+    }
+}
+
+extension SystemDiskQueue: TurnFlushable {
+    var flushOrder: FlushOrder { .disk }
+
+    func flushAtTurnEnd() {
+        isWakeDue = false
+        batches.wake()
+    }
+}

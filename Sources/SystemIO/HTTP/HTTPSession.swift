@@ -1,0 +1,121 @@
+import HoldfastBytes
+
+/// Connection of `HTTPServer`. Serves one request at a time; the next ones wait in the buffer. Event-loop thread only.
+final class HTTPSession: ConnectionHandler {
+    let connection: Connection
+    private let settings: HTTPServerSettings
+    private let loop: EventLoop
+    private let connections: HTTPConnections
+    private let unread: UnreadAnswers
+    private let route: (HTTPRequest, HTTPReply) -> Void
+    /// Received bytes that are not parsed yet.
+    private var buffer: [UInt8] = []
+    private var request: HTTPRequest?
+    private var deadline: TimerID?
+
+    init(
+        _ connection: Connection, _ loop: EventLoop, _ settings: HTTPServerSettings, _ connections: HTTPConnections,
+        _ unread: UnreadAnswers, _ route: @escaping (HTTPRequest, HTTPReply) -> Void
+    ) {
+        self.connection = connection
+        self.loop = loop
+        self.settings = settings
+        self.connections = connections
+        self.unread = unread
+        self.route = route
+        connections.noteActivity(of: connection)
+        awaitRequest(within: settings.requestNanoseconds)
+    }
+
+    /// Whether the next request may be served. A client that does not read its answers is not served further.
+    private var isIdle: Bool { connection.isOpen && request == nil && connection.queuedBytes == 0 }
+
+    private func awaitRequest(within nanoseconds: UInt64) {
+        cancelDeadline()
+        deadline = loop.schedule(afterNanoseconds: nanoseconds) { [weak self] in
+            self?.deadline = nil
+            self?.connection.close(.closedLocally("no request in time"))
+        }
+    }
+
+    private func cancelDeadline() {
+        if let deadline { loop.cancel(deadline) }
+        deadline = nil
+    }
+
+    func connection(_ connection: Connection, received bytes: ByteSlice) {
+        if buffer.isEmpty && request == nil { awaitRequest(within: settings.requestNanoseconds) }
+        bytes.withUnsafeBytes { buffer.append(contentsOf: $0) }
+        serveNext()
+    }
+
+    func connectionClosed(_ connection: Connection, reason: CloseReason) {
+        connections.remove(connection)
+        cancelDeadline()
+        request = nil
+        buffer = []
+    }
+
+    func connectionDrained(_ connection: Connection) {
+        awaitRequest(within: buffer.isEmpty ? settings.idleNanoseconds : settings.requestNanoseconds)
+        connection.resumeReading()
+        serveNext()
+    }
+
+    private func serveNext() {
+        guard isIdle else { return }
+        do throws(HTTPProblem) {
+            guard let end = headEnd() else {
+                if buffer.count <= settings.requestLimit { return }
+                throw HTTPProblem(status: 431, reason: "request longer than \(settings.requestLimit) bytes")
+            }
+            var parsed = try HTTPRequest(head: buffer[..<end])
+            let bodyStart = end + 4
+            let limit = settings.pathLimits[parsed.path] ?? settings.requestLimit
+            guard parsed.bodyLength <= limit - bodyStart else {
+                throw HTTPProblem(status: 413, reason: "request longer than \(limit) bytes")
+            }
+            let next = bodyStart + parsed.bodyLength
+            if buffer.count < next { return }
+            parsed.body = ByteSlice(Array(buffer[bodyStart..<next]))
+            buffer.removeFirst(next)
+            cancelDeadline()
+            request = parsed
+            connections.noteActivity(of: connection)
+            connection.pauseReading()
+            route(parsed, HTTPReply(self))
+        } catch {
+            refuse(error)
+        }
+    }
+
+    /// Offset of the empty line that ends the request head; nil if the first `requestLimit` bytes have none.
+    private func headEnd() -> Int? {
+        let limit = min(buffer.count, settings.requestLimit)
+        guard limit >= 4 else { return nil }
+        for start in 0...(limit - 4) where buffer[start] == 0x0d {
+            if buffer[start + 1] == 0x0a && buffer[start + 2] == 0x0d && buffer[start + 3] == 0x0a { return start }
+        }
+        return nil
+    }
+
+    func answer(_ response: HTTPResponse) {
+        guard let answered = request, connection.isOpen else { return }
+        request = nil
+        unread.add(bytes: response.body.count, for: connection)
+        connection.send(response.head(keepsAlive: answered.keepsAlive))
+        if answered.method != "HEAD", response.status != 304 { connection.send(response.body) }
+        guard answered.keepsAlive else {
+            return connection.closeAfterFlush(within: settings.idleNanoseconds)
+        }
+        awaitRequest(within: settings.idleNanoseconds)
+    }
+
+    private func refuse(_ problem: HTTPProblem) {
+        cancelDeadline()
+        let response = HTTPResponse.text(problem.reason + "\n", status: problem.status)
+        connection.send(response.head(keepsAlive: false))
+        connection.send(response.body)
+        connection.closeAfterFlush(within: settings.requestNanoseconds)
+    }
+}

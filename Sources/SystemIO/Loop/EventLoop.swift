@@ -1,0 +1,248 @@
+import Glibc
+import HoldfastBytes
+import HoldfastCSystem
+import HoldfastPorts
+
+/// Event loop of one thread, based on epoll. Other threads may call only `Mailbox.post`. One turn (iteration):
+/// 1. Wait for events, then read the clocks once.
+/// 2. Call the handlers of ready descriptors, then serve the clients for which earlier turns had no time.
+/// 3. Deliver mailboxes, fire due timers, run `soon` work.
+/// 4. Call the `onTurnEnd` hooks.
+/// 5. Write the queued output of all connections.
+package final class EventLoop: Clock {
+    package private(set) var monotonicNanoseconds: UInt64
+    package private(set) var wallMilliseconds: Int64
+    package private(set) var turns: UInt64 = 0
+    /// Durations of the turns, without the wait for events.
+    package let turnNanoseconds = LogLinearHistogram()
+
+    let waker: Waker
+    private let epoll: Int32
+    private var slots: [Slot] = []
+    private var timers = TimerHeap()
+    private var mailboxes: [() -> Void] = []
+    private var soonWork: [() -> Void] = []
+    private var turnEndHooks: [() -> Void] = []
+    private var flushables: [any TurnFlushable] = []
+    /// Connections whose input waits because a turn had no time left, in the order in which they are served.
+    private var postponed = Deque<Connection>()
+    private var stopRequested = false
+    private var connectionsMade: UInt64 = 0
+    private let readyEvents: UnsafeMutablePointer<holdfast_ready>
+    /// Buffer for the list of byte ranges that one system call sends. All connections of the loop share it.
+    let pieces: UnsafeMutablePointer<holdfast_piece>
+
+    /// Time after which a turn takes no more requests of clients.
+    private static let dispatchNanoseconds: UInt64 = 10_000_000
+    private static let readyCapacity = 256
+    static let pieceCapacity = 256
+    private static let wakerTag = UInt64.max
+
+    /// Registered descriptor. The number of a closed descriptor can be used again. `generation` then shows whether an
+    /// event is meant for the old or the new one.
+    private struct Slot {
+        var handler: (any EventHandler)?
+        var generation: UInt32 = 0
+    }
+
+    package init() throws(SystemError) {
+        waker = try Waker()
+        epoll = holdfast_epoll_create()
+        readyEvents = .allocate(capacity: Self.readyCapacity)
+        pieces = .allocate(capacity: Self.pieceCapacity)
+        monotonicNanoseconds = holdfast_monotonic_nanoseconds()
+        wallMilliseconds = holdfast_wall_milliseconds()
+        if epoll < 0 { throw SystemError("creating an epoll descriptor", errno: -epoll) }
+        let added = holdfast_epoll_add(epoll, waker.descriptor, HOLDFAST_READABLE | HOLDFAST_EDGES, Self.wakerTag)
+        if added < 0 { throw SystemError("watching an eventfd", errno: -added) }
+        let ignored = holdfast_ignore_sigpipe()
+        if ignored < 0 { throw SystemError("ignoring SIGPIPE", errno: -ignored) }
+    }
+
+    deinit {
+        if epoll >= 0 { holdfast_close(epoll) }
+        readyEvents.deallocate()
+        pieces.deallocate()
+    }
+}
+
+// MARK: - Running
+
+extension EventLoop {
+    package func run() {
+        while !stopRequested { turn() }
+        stopRequested = false
+    }
+
+    /// Ends `run` after the current iteration. For the loop thread only; other threads can post to a mailbox.
+    package func stop() { stopRequested = true }
+
+    /// Runs one iteration: waits for events, for at most `maximumWait` nanoseconds (nil: no limit), and handles them.
+    package func turn(maximumWait: UInt64? = nil) {
+        let count = wait(maximumWait)
+        turns &+= 1
+        for position in 0..<count { dispatch(readyEvents[position]) }
+        servePostponed()
+        if waker.awake() {
+            for drain in mailboxes { drain() }
+        }
+        fireTimers()
+        runSoonWork()
+        for hook in turnEndHooks { hook() }
+        flushConnections()
+        turnNanoseconds.record(holdfast_monotonic_nanoseconds() - monotonicNanoseconds)
+    }
+
+    private func wait(_ maximumWait: UInt64?) -> Int {
+        var limit = Int64(clamping: maximumWait ?? UInt64.max)
+        if maximumWait == nil { limit = -1 }
+        if let deadline = timers.nextDeadline() {
+            // Read the clock again: `monotonicNanoseconds` may be old, and the wait would then be too long.
+            let now = holdfast_monotonic_nanoseconds()
+            let untilTimer = Int64(clamping: deadline > now ? deadline - now : 0)
+            limit = limit < 0 ? untilTimer : min(limit, untilTimer)
+        }
+        if !soonWork.isEmpty || !flushables.isEmpty || !postponed.isEmpty || stopRequested { limit = 0 }
+        if limit != 0 && !waker.prepareToSleep() { limit = 0 }
+        let count = holdfast_epoll_wait(epoll, readyEvents, Int32(Self.readyCapacity), limit)
+        guard count >= 0 else { fatalError("epoll_wait: errno \(-count)") }
+        monotonicNanoseconds = holdfast_monotonic_nanoseconds()
+        wallMilliseconds = holdfast_wall_milliseconds()
+        return Int(count)
+    }
+
+    private func dispatch(_ event: holdfast_ready) {
+        if event.tag == Self.wakerTag { return }
+        let descriptor = Int(truncatingIfNeeded: event.tag & 0xffff_ffff)
+        let generation = UInt32(truncatingIfNeeded: event.tag >> 32)
+        guard descriptor < slots.count, slots[descriptor].generation == generation else { return }
+        slots[descriptor].handler?.ready(Readiness(rawValue: event.events))
+    }
+
+    private func fireTimers() {
+        for timer in timers.due(at: monotonicNanoseconds) {
+            if let action = timers.takeAction(timer) { action() }
+        }
+    }
+
+    private func runSoonWork() {
+        guard !soonWork.isEmpty else { return }
+        let work = soonWork
+        soonWork = []
+        for item in work { item() }
+    }
+
+    private func flushConnections() {
+        guard !flushables.isEmpty else { return }
+        let dirty = flushables
+        flushables = []
+        if dirty.count == 1 { return dirty[0].flushAtTurnEnd() }
+        for order in FlushOrder.allCases {
+            for flushable in dirty where flushable.flushOrder == order { flushable.flushAtTurnEnd() }
+        }
+    }
+}
+
+// MARK: - Time for clients
+
+extension EventLoop {
+    /// Whether this turn has used up its time for clients. The check follows every request, so it reads the kernel's
+    /// cheapest clock, which is a few milliseconds behind.
+    var isTurnSpent: Bool {
+        var time = timespec()
+        clock_gettime(CLOCK_MONOTONIC_COARSE, &time)
+        let now = UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
+        return now > monotonicNanoseconds + Self.dispatchNanoseconds
+    }
+
+    /// Whether a client with new input must queue behind others, or wait for the next turn.
+    var isBusy: Bool { !postponed.isEmpty || isTurnSpent }
+
+    func postpone(_ connection: Connection) { postponed.append(connection) }
+
+    /// Serves at least one connection, so that clients make progress even if peers fill every turn.
+    private func servePostponed() {
+        while let connection = postponed.popFirst() {
+            connection.takeTurn()
+            if isTurnSpent { return }
+        }
+    }
+}
+
+// MARK: - Work for later
+
+extension EventLoop {
+    /// Calls `action` once, on the loop, when `afterNanoseconds` have passed since `monotonicNanoseconds`.
+    @discardableResult
+    package func schedule(afterNanoseconds: UInt64, _ action: @escaping () -> Void) -> TimerID {
+        let (deadline, overflow) = monotonicNanoseconds.addingReportingOverflow(afterNanoseconds)
+        return timers.schedule(at: overflow ? .max : deadline, action)
+    }
+
+    /// Cancels a timer. Has no effect if it has fired or is cancelled already.
+    package func cancel(_ timer: TimerID) { timers.cancel(timer) }
+
+    package var pendingTimers: Int { timers.count }
+
+    /// Runs `work` soon, but not inside this call.
+    package func soon(_ work: @escaping () -> Void) { soonWork.append(work) }
+
+    /// Calls `hook` in every iteration of the loop, after all events are handled and before queued output is written.
+    package func onTurnEnd(_ hook: @escaping () -> Void) { turnEndHooks.append(hook) }
+
+    /// Queue for messages from other threads. `handler` runs on the loop and gets all messages since its last call.
+    package func makeMailbox<Message: Sendable>(
+        of type: Message.Type = Message.self, _ handler: @escaping ([Message]) -> Void
+    ) -> Mailbox<Message> {
+        let mailbox = Mailbox<Message>(waker: waker)
+        mailboxes.append {
+            let messages = mailbox.take()
+            if !messages.isEmpty { handler(messages) }
+        }
+        return mailbox
+    }
+
+    func newConnectionID() -> UInt64 {
+        connectionsMade += 1
+        return connectionsMade
+    }
+
+    func flushAtTurnEnd(_ flushable: any TurnFlushable) { flushables.append(flushable) }
+}
+
+// MARK: - Descriptors
+
+extension EventLoop {
+    /// Watches `descriptor` and keeps `handler` alive until `unregister`. Do not close the descriptor before that.
+    package func register(
+        _ descriptor: Int32, _ interest: Readiness, _ handler: any EventHandler
+    ) throws(SystemError) {
+        guard descriptor >= 0 else { fatalError("register: descriptor \(descriptor)") }
+        while slots.count <= Int(descriptor) { slots.append(Slot()) }
+        guard slots[Int(descriptor)].handler == nil else {
+            fatalError("register: descriptor \(descriptor) is watched already")
+        }
+        slots[Int(descriptor)].generation &+= 1
+        // Skip the highest generation. It is reserved for `wakerTag`, the tag of wake-ups by other threads.
+        if slots[Int(descriptor)].generation == .max { slots[Int(descriptor)].generation = 1 }
+        let result = holdfast_epoll_add(epoll, descriptor, interest.rawValue, tag(descriptor))
+        if result < 0 { throw SystemError("watching descriptor \(descriptor)", errno: -result) }
+        slots[Int(descriptor)].handler = handler
+    }
+
+    package func setInterest(_ descriptor: Int32, _ interest: Readiness) {
+        let result = holdfast_epoll_change(epoll, descriptor, interest.rawValue, tag(descriptor))
+        guard result == 0 else { fatalError("setInterest of descriptor \(descriptor): errno \(-result)") }
+    }
+
+    package func unregister(_ descriptor: Int32) {
+        slots[Int(descriptor)].handler = nil
+        slots[Int(descriptor)].generation &+= 1
+        let result = holdfast_epoll_remove(epoll, descriptor)
+        guard result == 0 else { fatalError("unregister of descriptor \(descriptor): errno \(-result)") }
+    }
+
+    private func tag(_ descriptor: Int32) -> UInt64 {
+        UInt64(slots[Int(descriptor)].generation) << 32 | UInt64(UInt32(bitPattern: descriptor))
+    }
+}

@@ -1,0 +1,401 @@
+import HoldfastBytes
+import HoldfastCSystem
+import HoldfastPorts
+
+/// TCP connections (links) to the other nodes of a cluster, on a separate port. For the event-loop thread only.
+///
+/// In each pair of nodes, the one with the lower id connects to the other. The other one connects only after a long
+/// time without a link. A new link replaces an older one, which may be dead after a crash. A connection becomes a
+/// link only after both sides have proved the cluster key. Until then it delivers nothing and replaces nothing.
+///
+/// A node that was removed from the cluster, or is not a member yet, is an outsider. It may connect to this node, and
+/// then learns that it is no member. This node never connects to it.
+package final class PeerLinks: Transport {
+    package var deliver: ((TransportEvent) -> Void)?
+    /// Called for each problem with a link. The problem is also logged.
+    package var report: ((PeerReport) -> Void)?
+
+    let loop: EventLoop
+    let settings: PeerLinksSettings
+    private let logger: LineLogger?
+    private let resolver: NameResolver
+    private let entropy = SystemEntropy()
+    private let tls: PeerTLS?
+    private let acceptor: Acceptor
+    /// Closures that close the accepted connections whose other side has not proved the cluster key yet.
+    private var unproven: HostShares<(_ reason: String) -> Void>
+    private var links: [NodeID: PeerLink] = [:]
+    private var refusals = RefusalFilter()
+    private var isShutDown = false
+
+    /// Normal number of connections in a row that are refused as duplicates: after a restart, both nodes may connect at
+    /// once. If there are more, another process may be running with this node's id.
+    private static let expectedDuplicates = 2
+
+    /// Starts listening. Call `setPeers` to connect to other nodes.
+    package init(
+        loop: EventLoop, settings: PeerLinksSettings, tls: PeerTLS? = nil, logger: LineLogger? = nil
+    ) throws(SystemError) {
+        self.loop = loop
+        self.settings = settings
+        self.logger = logger
+        resolver = NameResolver(loop: loop)
+        self.tls = tls
+        unproven = HostShares(limit: settings.maximumUnproven)
+        acceptor = try Acceptor(loop: loop, host: settings.listenHost, port: settings.listenPort)
+        acceptor.onAccept = { [weak self] descriptor, address in
+            guard let self else { return _ = holdfast_close(descriptor) }
+            accept(descriptor, from: address.description)
+        }
+        acceptor.onFailure = { [weak self] error in
+            self?.logger?.warning("cannot accept peers", ["reason": error])
+        }
+    }
+
+    package var port: UInt16 { acceptor.port }
+
+    /// Number of incoming connections that were refused.
+    package var refusedConnections: UInt64 { refusals.count }
+
+    /// Peers whose link is up, in ascending order.
+    package var connectedPeers: [NodeID] { links.values.filter { $0.session != nil }.map(\.id).sorted() }
+
+    /// Sets the nodes to connect to; this node itself is ignored. Open links stay open, even to nodes that are no
+    /// longer in `addresses`. A changed address is used for the next attempt to connect.
+    package func setPeers(_ addresses: [PeerAddress]) {
+        let wanted = addresses.filter { $0.id != settings.localID }
+        for link in links.values where !wanted.contains(where: { $0.id == link.id }) { exclude(link) }
+        for address in wanted {
+            let link = links[address.id] ?? PeerLink(address.id, nil)
+            let isNew = link.address == nil
+            links[address.id] = link
+            link.address = address
+            guard isNew, link.session == nil else { continue }
+            if dials(link) { dial(link) } else { retryLater(link) }
+        }
+    }
+
+    package func shutDown() {
+        isShutDown = true
+        for link in links.values { drop(link) }
+        acceptor.close()
+        for close in unproven.items() { close("shutting down") }
+    }
+
+    // MARK: Transport
+
+    @discardableResult
+    package func send(_ pieces: [ByteSlice], to peer: NodeID) -> Bool {
+        guard let link = links[peer], let session = link.session, session.connection.isOpen else { return false }
+        var total = 0
+        for piece in pieces { total += piece.count }
+        guard total > 0 && total <= settings.maximumFrame else { fatalError("peer frame of \(total) bytes") }
+        if session.connection.queuedBytes > settings.queueLimit - total {
+            session.connection.close(.closedLocally("peer too slow: more than \(settings.queueLimit) bytes queued"))
+            return false
+        }
+        session.connection.send(Self.prefix(total))
+        session.connection.send(pieces)
+        return true
+    }
+
+    package func hasRoom(for bytes: Int, to peer: NodeID) -> Bool {
+        guard let connection = links[peer]?.session?.connection else { return false }
+        // A frame has other fields besides the forwarded request or reply. Leave 1024 bytes for them.
+        return bytes < settings.maximumFrame - 1024 && connection.queuedBytes + bytes <= settings.queueLimit / 2
+    }
+
+    /// Length prefix of a frame.
+    static func prefix(_ count: Int) -> ByteSlice {
+        var writer = ByteWriter(capacity: 4)
+        writer.int32(Int32(count))
+        return writer.finish()
+    }
+}
+
+// MARK: - New connections
+
+extension PeerLinks {
+    private var connectionSettings: ConnectionSettings {
+        var connection = ConnectionSettings(receive: .frames(maximum: PeerHandshake.maximumFrame))
+        connection.isPeer = true
+        connection.receiveBuffer = 256 * 1024
+        connection.readBudget = 4 << 20
+        return connection
+    }
+
+    private func accept(_ descriptor: Int32, from address: String) {
+        let id = loop.newConnectionID()
+        if let tls { addUnproven(id, from: address) { tls.cancel(id, $0) } }
+        openSession(id, descriptor, address, to: nil) { [self] result in
+            unproven.remove(id)
+            switch result {
+            case .failure(let reason): tellIncoming(address, "\(reason)")
+            case .success(let session):
+                addUnproven(id, from: address) { session.connection.close(.closedLocally($0)) }
+            }
+        }
+    }
+
+    private func addUnproven(_ id: UInt64, from address: String, close: @escaping (_ reason: String) -> Void) {
+        let closeLoser = unproven.add(close, id: id, host: withoutPort(address))
+        closeLoser?("more than \(settings.maximumUnproven) connections have not completed the handshake")
+    }
+
+    /// Takes over a connected socket and calls `done` once: immediately, or after the TLS handshake.
+    private func openSession(
+        _ id: UInt64, _ descriptor: Int32, _ address: String, to peer: NodeID?,
+        _ done: @escaping (Result<PeerSession, CloseReason>) -> Void
+    ) {
+        func open(_ descriptor: Int32, certifiedName: String?) {
+            do throws(SystemError) {
+                let connection = try Connection(
+                    loop: loop, descriptor: descriptor, id: id, peer: address, settings: connectionSettings, files: nil)
+                done(.success(PeerSession(connection, to: peer, certifiedName: certifiedName, self)))
+            } catch {
+                done(.failure(.failed(error)))
+            }
+        }
+        watchForDeath(descriptor)
+        guard let tls else { return open(descriptor, certifiedName: nil) }
+        let deadline = loop.schedule(afterNanoseconds: settings.handshakeNanoseconds) {
+            tls.cancel(id, "no handshake in time")
+        }
+        tls.begin(id, descriptor, isDialled: peer != nil) { [loop] outcome in
+            loop.cancel(deadline)
+            switch outcome {
+            case .open(let local, let name): open(local, certifiedName: name)
+            case .failed(let reason): done(.failure(.closedLocally(reason)))
+            }
+        }
+    }
+}
+
+// MARK: - Dialling
+
+extension PeerLinks {
+    private func dials(_ link: PeerLink) -> Bool { settings.localID < link.id }
+
+    private func dial(_ link: PeerLink) {
+        guard let address = link.address, link.session == nil else { return }
+        link.attempt += 1
+        let attempt = link.attempt
+        resolver.resolve(host: address.host, port: address.port) { [weak self] result in
+            guard let self, link.attempt == attempt, !isShutDown else { return }
+            do throws(SystemError) {
+                try connect(link, to: try result.get())
+            } catch {
+                dialFailed(link, error.description)
+            }
+        }
+    }
+
+    private func connect(_ link: PeerLink, to address: SocketAddress) throws(SystemError) {
+        guard settings.key != nil || address.isLoopback else {
+            return dialFailed(link, "this node has no cluster key, so it does not connect to \(address)")
+        }
+        link.dialer = try Dialer(loop: loop, to: address, within: settings.handshakeNanoseconds) { [weak self] result in
+            guard let self else {
+                if case .success(let descriptor) = result { holdfast_close(descriptor) }
+                return
+            }
+            link.dialer = nil
+            do throws(SystemError) {
+                greet(link, try result.get(), address)
+            } catch {
+                dialFailed(link, error.description)
+            }
+        }
+    }
+
+    private func greet(_ link: PeerLink, _ descriptor: Int32, _ address: SocketAddress) {
+        let attempt = link.attempt
+        openSession(loop.newConnectionID(), descriptor, address.description, to: link.id) { [self] result in
+            switch result {
+            case .failure(let reason): if link.attempt == attempt { dialFailed(link, "\(reason)") }
+            case .success(let session):
+                guard link.attempt == attempt else { return session.connection.close() }
+                link.handshake = session
+                session.call(link.id)
+            }
+        }
+    }
+
+    /// Makes the kernel notice soon that a peer has vanished. By default this takes a quarter of an hour.
+    private func watchForDeath(_ descriptor: Int32) {
+        let result = holdfast_set_dead_peer_detection(
+            descriptor, settings.keepaliveSeconds, settings.unacknowledgedMilliseconds)
+        if result < 0 {
+            logger?.debug("no dead-peer detection", ["reason": systemErrorText(-result)])
+        }
+    }
+
+    private func dialFailed(_ link: PeerLink, _ reason: String) {
+        tell(.dialFailed(link.id, reason: reason), about: link)
+        link.failures += 1
+        retryLater(link)
+    }
+
+    private func retryLater(_ link: PeerLink) {
+        guard !isShutDown, links[link.id] === link, link.address != nil, link.retryTimer == nil else { return }
+        var delay = settings.minimumBackoffNanoseconds
+        for _ in 0..<min(link.failures, 32) where delay < settings.maximumBackoffNanoseconds { delay *= 2 }
+        delay = max(min(delay, settings.maximumBackoffNanoseconds), 2)
+        if !dials(link) { delay = settings.reverseDialNanoseconds }
+        // Half of the pause is random, so that nodes that lost their links together do not reconnect together.
+        let jittered = delay / 2 + entropy.next() % (delay / 2)
+        link.retryTimer = loop.schedule(afterNanoseconds: jittered) { [weak self] in
+            link.retryTimer = nil
+            self?.dial(link)
+        }
+    }
+
+    /// Stops connecting to a node that is no longer a peer. An open link stays open, so that this node can tell the
+    /// other one that it was removed.
+    private func exclude(_ link: PeerLink) {
+        link.address = nil
+        link.attempt += 1
+        if let timer = link.retryTimer { loop.cancel(timer) }
+        link.retryTimer = nil
+        link.dialer?.cancel()
+        link.dialer = nil
+        if link.session == nil { drop(link) }
+    }
+
+    private func drop(_ link: PeerLink) {
+        links[link.id] = nil
+        link.attempt += 1
+        if let timer = link.retryTimer { loop.cancel(timer) }
+        link.retryTimer = nil
+        link.dialer?.cancel()
+        link.dialer = nil
+        link.handshake?.connection.close(.closedLocally("not a peer any more"))
+        link.handshake = nil
+        guard let session = link.session else { return }
+        link.session = nil
+        session.connection.close(.closedLocally("not a peer any more"))
+        deliver?(.disconnected(link.id))
+    }
+}
+
+// MARK: - Sessions
+
+extension PeerLinks {
+    /// Reason to refuse a node that has called and proved the key; nil if it may connect.
+    func reasonToRefuse(_ peer: NodeID) -> String? {
+        guard let link = links[peer], link.address != nil else {
+            let outsiders = links.values.count { $0.address == nil }
+            return outsiders < settings.maximumOutsiders ? nil : "too many nodes that are not peers of this one"
+        }
+        // Accept a peer that this node cannot reach: the peer may have a new address, and announce it over this link.
+        guard dials(link), link.failures == 0 else { return nil }
+        return PeerHandshake.duplicate(openedBy: settings.localID)
+    }
+
+    func received(_ frame: ByteSlice, from peer: NodeID) { deliver?(.frame(from: peer, frame)) }
+
+    func sessionUp(_ session: PeerSession, _ peer: NodeID) {
+        guard !isShutDown else { return session.connection.close(.closedLocally("shutting down")) }
+        unproven.remove(session.connection.id)
+        let link = links[peer] ?? PeerLink(peer, nil)
+        links[peer] = link
+        let replaced = link.session
+        link.session = session
+        link.handshake = nil
+        link.failures = 0
+        link.refusals = 0
+        link.lastReport = nil
+        if let replaced {
+            replaced.connection.close(.closedLocally("replaced by a newer link"))
+            deliver?(.disconnected(peer))
+        }
+        logger?.info("peer connected", ["peer": peer, "address": session.connection.peer])
+        deliver?(.connected(peer))
+    }
+
+    func sessionClosed(_ session: PeerSession, _ reason: CloseReason) {
+        unproven.remove(session.connection.id)
+        switch session.phase {
+        case .over: break
+        case .accepted:
+            // Leave out the other side's port, which the error names: it would make each refusal a new one.
+            if case .failed(let error) = reason { return tellIncoming(session.connection.peer, error.reason) }
+            let stranger = reason.foreignProtocol.map { "\($0.name(of: "client")) connected to the peer port" }
+            tellIncoming(session.connection.peer, stranger ?? "\(reason)")
+        case .dialled(let peer):
+            if let link = links[peer], link.handshake === session {
+                link.handshake = nil
+                let stranger = reason.foreignProtocol.map { "\($0.name(of: "server")) answers at the peer address" }
+                dialFailed(link, stranger ?? "\(reason)")
+            }
+        case .up(let peer):
+            guard let link = links[peer], link.session === session else { return }
+            link.session = nil
+            if link.address == nil { links[peer] = nil }
+            if link.address != nil { tell(.linkLost(peer, reason: "\(reason)"), about: link) }
+            deliver?(.disconnected(peer))
+            retryLater(link)
+        }
+    }
+
+    /// Reports a handshake that has failed on this side. Call this before closing the connection.
+    func handshakeFailed(_ session: PeerSession, _ reason: String) {
+        switch session.phase {
+        case .up, .over: break
+        case .accepted: tellIncoming(session.connection.peer, reason)
+        case .dialled(let peer):
+            guard let link = links[peer], link.handshake === session else { return }
+            link.handshake = nil
+            dialFailed(link, reason)
+        }
+    }
+
+    /// Handles a refusal by the peer. Tries again after a long pause: the cause may disappear, such as a wrong address.
+    func refused(_ session: PeerSession, _ reason: String) {
+        guard case .dialled(let peer) = session.phase, let link = links[peer], link.handshake === session
+        else { return }
+        link.handshake = nil
+        link.failures = 32
+        link.refusals += 1
+        if reason != PeerHandshake.duplicate(openedBy: peer) {
+            tell(.refused(by: peer, reason: reason), about: link)
+        } else if link.refusals <= Self.expectedDuplicates {
+            logger?.debug(reason, ["peer": peer])
+        } else {
+            let cause = "another process may be running with the id of this node"
+            tell(.refused(by: peer, reason: "\(reason); \(cause)"), about: link)
+        }
+        retryLater(link)
+    }
+
+    // MARK: Reports
+
+    private func tell(_ report: PeerReport, about link: PeerLink) {
+        guard link.lastReport != report else { return }
+        link.lastReport = report
+        publish(report)
+    }
+
+    /// Reports a refused connection. The same host and reason are reported only once: a node retries often.
+    private func tellIncoming(_ address: String, _ reason: String) {
+        if reason == PeerHandshake.duplicate(openedBy: settings.localID) {
+            logger?.debug(reason, ["address": address])
+            return
+        }
+        guard !isShutDown, refusals.shouldLog("\(withoutPort(address)) \(reason)", now: loop.monotonicNanoseconds)
+        else { return }
+        publish(.refusedIncoming(address: address, reason: reason))
+    }
+
+    private func publish(_ report: PeerReport) {
+        switch report {
+        case .refused(let peer, let reason): logger?.error("refused by peer", ["peer": peer, "reason": reason])
+        case .refusedIncoming(let address, let reason):
+            logger?.warning("refused a peer connection", ["address": address, "reason": reason])
+        case .dialFailed(let peer, let reason):
+            logger?.warning("cannot reach peer", ["peer": peer, "reason": reason])
+        case .linkLost(let peer, let reason): logger?.warning("peer link lost", ["peer": peer, "reason": reason])
+        }
+        self.report?(report)
+    }
+}

@@ -1,0 +1,65 @@
+import HoldfastBytes
+import HoldfastPorts
+
+/// Address at which another node accepts links from its peers.
+package struct PeerAddress: Sendable, Equatable {
+    package let id: NodeID
+    package let host: String
+    package let port: UInt16
+
+    package init(id: NodeID, host: String, port: UInt16) {
+        self.id = id
+        self.host = host
+        self.port = port
+    }
+}
+
+package struct PeerLinksSettings: Sendable {
+    package let localID: NodeID
+    /// Identity of the cluster: 16 bytes, equal on all its nodes.
+    package let clusterID: ByteSlice
+    /// Key that peers must prove. With nil, this node dials only loopback addresses, and peers must have no key.
+    package let key: ClusterKey?
+    package let listenHost: String
+    package let listenPort: UInt16
+    /// Largest frame after the handshake, in bytes.
+    package var maximumFrame = 64 << 20
+    /// Largest number of bytes queued for one peer. If a frame would exceed it, the link is closed.
+    package var queueLimit = 128 << 20
+    package var handshakeNanoseconds: UInt64 = 2_000_000_000
+    package var minimumBackoffNanoseconds: UInt64 = 50_000_000
+    package var maximumBackoffNanoseconds: UInt64 = 1_000_000_000
+    /// Time without a link after which the node with the higher id connects, too. Normally the one with the lower id
+    /// connects. If that node has removed the other from its peers, the other can learn this only by connecting itself.
+    package var reverseDialNanoseconds: UInt64 = 5_000_000_000
+    /// Largest number of links to outsiders: nodes that were removed from the cluster or are not members yet.
+    package var maximumOutsiders = 32
+    /// If sent data is not acknowledged for this time, the link is closed (TCP_USER_TIMEOUT).
+    package var unacknowledgedMilliseconds: Int32 = 5_000
+    /// Idle time before the kernel probes the other side of a link. After three lost probes, the link is closed.
+    package var keepaliveSeconds: Int32 = 2
+    /// Largest number of accepted connections that have not proved the key yet.
+    package var maximumUnproven = 128
+
+    package init(localID: NodeID, clusterID: ByteSlice, key: ClusterKey?, listenHost: String, listenPort: UInt16) {
+        guard clusterID.count == PeerHandshake.clusterIDSize else {
+            fatalError("cluster id of \(clusterID.count) bytes")
+        }
+        self.localID = localID
+        self.clusterID = clusterID
+        self.key = key
+        self.listenHost = listenHost
+        self.listenPort = listenPort
+    }
+}
+
+/// Problem with a link. The same problem with the same peer is reported only once in a row.
+package enum PeerReport: Sendable, Equatable {
+    /// The peer refused the handshake for this reason.
+    case refused(by: NodeID, reason: String)
+    case refusedIncoming(address: String, reason: String)
+    /// This node could not connect to the peer, or got no valid answer in time.
+    case dialFailed(NodeID, reason: String)
+    /// An established link broke.
+    case linkLost(NodeID, reason: String)
+}

@@ -1,0 +1,112 @@
+import HoldfastBytes
+import HoldfastPorts
+
+/// Connection between two nodes, from the start of its handshake to its end. For the event-loop thread only.
+final class PeerSession: ConnectionHandler {
+    let connection: Connection
+    private(set) var phase: Phase
+    private var authentication: PeerAuthentication
+    private weak var links: PeerLinks?
+    private var deadline: TimerID?
+
+    enum Phase: Equatable {
+        /// This node has accepted the connection. The other side has not proved the cluster key yet.
+        case accepted
+        /// This node has opened the connection. The other side has not proved the cluster key yet.
+        case dialled(NodeID)
+        case up(NodeID)
+        /// The handshake was refused or has failed. Further input is ignored.
+        case over
+    }
+
+    /// `peer` is the node that was dialled; nil for an accepted connection. `certifiedName` is nil without TLS.
+    init(_ connection: Connection, to peer: NodeID?, certifiedName: String?, _ links: PeerLinks) {
+        self.connection = connection
+        self.links = links
+        phase = peer.map { .dialled($0) } ?? .accepted
+        authentication = PeerAuthentication(
+            links.settings, nonce: SystemEntropy().bytes(PeerHandshake.nonceSize), certifiedName: certifiedName)
+        connection.handler = self
+        startDeadline(links)
+    }
+
+    private func startDeadline(_ links: PeerLinks) {
+        deadline = links.loop.schedule(afterNanoseconds: links.settings.handshakeNanoseconds) { [weak self] in
+            self?.deadline = nil
+            self?.fail("no handshake in time")
+        }
+    }
+
+    private func cancelDeadline() {
+        if let deadline { connection.loop.cancel(deadline) }
+        deadline = nil
+    }
+
+    private func sendFrame(_ body: ByteSlice) {
+        connection.send([PeerLinks.prefix(body.count), body])
+    }
+
+    private func fail(_ reason: String) {
+        links?.handshakeFailed(self, reason)
+        phase = .over
+        connection.close(.closedLocally(reason))
+    }
+
+    /// Refuses a handshake: reports the reason, sends it to the other node, and closes the connection.
+    private func refuse(_ reason: String) {
+        links?.handshakeFailed(self, reason)
+        phase = .over
+        sendFrame(PeerHandshake.refusal(reason).encode())
+        cancelDeadline()
+        connection.closeAfterFlush()
+    }
+
+    // MARK: ConnectionHandler
+
+    func connection(_ connection: Connection, received frame: ByteSlice) {
+        switch phase {
+        case .up(let peer): links?.received(frame, from: peer)
+        case .accepted, .dialled: perform(authentication.receive(frame))
+        case .over: break
+        }
+    }
+
+    func connectionClosed(_ connection: Connection, reason: CloseReason) {
+        cancelDeadline()
+        links?.sessionClosed(self, reason)
+        phase = .over
+    }
+
+    func connectionDrained(_ connection: Connection) {}
+
+    // MARK: Handshake
+
+    /// Sends the first frame on a connection that this node has opened.
+    func call(_ peer: NodeID) { perform(authentication.call(peer)) }
+
+    private func perform(_ step: PeerAuthentication.Step) {
+        switch step {
+        case .send(let frame): sendFrame(frame.encode())
+        case .refuse(let reason): refuse(reason)
+        case .fail(let reason): fail(reason)
+        case .refused(let reason):
+            links?.refused(self, reason)
+            phase = .over
+            connection.close(.closedLocally("refused by the peer"))
+        case .proven(let peer, let welcome):
+            if let welcome {
+                if let reason = links?.reasonToRefuse(peer) { return refuse(reason) }
+                sendFrame(welcome.encode())
+            }
+            comeUp(peer)
+        }
+    }
+
+    private func comeUp(_ peer: NodeID) {
+        guard let links else { return }
+        cancelDeadline()
+        phase = .up(peer)
+        connection.maximumFrame = links.settings.maximumFrame
+        links.sessionUp(self, peer)
+    }
+}

@@ -1,0 +1,92 @@
+import Glibc
+import HoldfastCSystem
+
+/// Accepts TCP connections on one port and hands out their descriptors. For the event-loop thread only.
+final class Acceptor {
+    let port: UInt16
+    /// Called for each new connection. Takes over its non-blocking descriptor, and must close it.
+    var onAccept: ((Int32, SocketAddress) -> Void)?
+    /// Called when accepting fails for lack of descriptors or memory. The acceptor tries again after a pause.
+    var onFailure: ((SystemError) -> Void)?
+
+    private let loop: EventLoop
+    private let host: String
+    private let descriptor: Int32
+    private var retryTimer: TimerID?
+    private var isClosed = false
+
+    private static let backlog: Int32 = 1024
+    private static let acceptsPerTurn = 64
+    /// Idle seconds before a TCP keepalive probe. After four times this period, a vanished client is disconnected.
+    private static let keepaliveSeconds: Int32 = 60
+    private static let retryNanoseconds: UInt64 = 100_000_000
+
+    /// Starts listening. Port 0 lets the operating system choose. The error names host, port and errno.
+    init(loop: EventLoop, host: String, port: UInt16) throws(SystemError) {
+        self.loop = loop
+        self.host = host
+        let target = hostAndPort(host, port)
+        let address = try SocketAddress(host: host, port: port, forListening: true)
+        var raw = address.raw
+        descriptor = holdfast_listen(&raw, Self.backlog)
+        if descriptor < 0 { throw SystemError("listening", target, errno: -descriptor) }
+        let bound = holdfast_local_port(descriptor)
+        self.port = UInt16(clamping: bound)
+        if bound < 0 {
+            holdfast_close(descriptor)
+            throw SystemError("listening", target, errno: -bound)
+        }
+        do throws(SystemError) {
+            try loop.register(descriptor, .readable, self)
+        } catch {
+            holdfast_close(descriptor)
+            throw error
+        }
+    }
+
+    func close() {
+        guard !isClosed else { return }
+        isClosed = true
+        onAccept = nil
+        if let retryTimer { loop.cancel(retryTimer) }
+        loop.unregister(descriptor)
+        holdfast_close(descriptor)
+    }
+
+    /// Stops accepting for a short time. The listening socket stays readable, so the loop would otherwise spin.
+    private func pause(_ error: SystemError) {
+        onFailure?(error)
+        loop.setInterest(descriptor, [])
+        retryTimer = loop.schedule(afterNanoseconds: Self.retryNanoseconds) { [weak self] in
+            guard let self, !isClosed else { return }
+            retryTimer = nil
+            loop.setInterest(descriptor, .readable)
+        }
+    }
+}
+
+extension Acceptor: EventHandler {
+    func ready(_ events: Readiness) {
+        for _ in 0..<Self.acceptsPerTurn where !isClosed {
+            var address = holdfast_address()
+            let accepted = holdfast_accept(descriptor, &address)
+            if accepted >= 0 {
+                // Ignore an error: the connection works without keepalive, but a vanished client is noticed later.
+                _ = holdfast_set_dead_peer_detection(accepted, Self.keepaliveSeconds, 0)
+                if let onAccept {
+                    onAccept(accepted, SocketAddress(raw: address))
+                } else {
+                    holdfast_close(accepted)
+                }
+                continue
+            }
+            switch -accepted {
+            case EAGAIN: return
+            case EMFILE, ENFILE, ENOBUFS, ENOMEM:
+                return pause(SystemError("accepting", hostAndPort(host, port), errno: -accepted))
+            // The connection failed before it was accepted, for example by a network error (accept(2)).
+            default: continue
+            }
+        }
+    }
+}

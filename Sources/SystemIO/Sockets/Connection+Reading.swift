@@ -1,0 +1,117 @@
+import Glibc
+import HoldfastBytes
+import HoldfastCSystem
+
+extension Connection {
+    func readSocket() {
+        switch settings.receive {
+        case .frames: readFrames()
+        case .raw: readRaw()
+        }
+    }
+
+    private func readFrames() {
+        // First deliver the frames that arrived before a pause. If the other side has disconnected since, reading would
+        // close the connection and drop them.
+        if assembler.bufferedBytes > 0 { deliverFrames() }
+        guard state == .open, !isReadingPaused, !isPostponed else { return }
+        var budget = settings.readBudget
+        while budget > 0, mayReceiveFrame() {
+            let room = assembler.room()
+            let count = receive(into: room)
+            guard count > 0 else { return }
+            assembler.filled(count)
+            deliverFrames()
+            budget -= count
+            // A short read has emptied the socket, so another call is unnecessary.
+            if state != .open || isReadingPaused || isPostponed || count < room.count { return }
+        }
+    }
+
+    private func readRaw() {
+        var budget = settings.readBudget
+        while budget > 0 {
+            let room = receiver.room()
+            let count = receive(into: room)
+            guard count > 0 else { return }
+            handler?.connection(self, received: receiver.filled(count))
+            budget -= count
+            if state != .open || isReadingPaused || count < room.count { return }
+            if settings.takesTurns, loop.isTurnSpent { return postpone() }
+        }
+    }
+
+    /// Reads into `room` and returns the number of bytes; 0 if there are none, or if the connection has ended.
+    private func receive(into room: UnsafeMutableRawBufferPointer) -> Int {
+        let count = holdfast_receive(descriptor, room.baseAddress, room.count)
+        if count > 0 {
+            countReceived(count)
+            return count
+        }
+        if count == 0 {
+            close(.closedByPeer)
+        } else if count != -Int(EAGAIN) {
+            close(.failed(SystemError("receiving", peer, errno: Int32(-count))))
+        }
+        return 0
+    }
+
+    func deliverFrames() {
+        // A handler may call `resumeReading` itself. It must not get the next frame before it has returned.
+        guard !isDelivering, case .frames = settings.receive else { return }
+        isDelivering = true
+        defer { isDelivering = false }
+        do throws(FrameError) {
+            while state == .open, !isReadingPaused, let frame = try assembler.next() {
+                handler?.connection(self, received: frame)
+                if largeFrame != .none { endLargeFrame() }
+                if settings.takesTurns, loop.isTurnSpent { return postpone() }
+            }
+        } catch {
+            close(.badFrame(error))
+        }
+    }
+
+    // MARK: Taking turns
+
+    /// Whether input may be handled now. If not, the loop calls `takeTurn` later.
+    func claimTurn() -> Bool {
+        if settings.takesTurns, !isPostponed, loop.isBusy { postpone() }
+        return !isPostponed
+    }
+
+    private func postpone() {
+        isPostponed = true
+        updateInterest()
+        loop.postpone(self)
+    }
+
+    func takeTurn() {
+        isPostponed = false
+        if state == .open, !isUnread { readSocket() }
+        updateInterest()
+    }
+
+    // MARK: Large frames
+
+    /// Whether the next frame may be received: false while a large frame waits for memory from `receiveMemory`.
+    private func mayReceiveFrame() -> Bool {
+        guard let receiveMemory, let length = assembler.largeFrame else { return true }
+        if largeFrame == .none {
+            largeFrame = receiveMemory.claim(length, for: self) ? .arriving : .waiting
+            if largeFrame == .waiting { updateInterest() }
+        }
+        return largeFrame == .arriving
+    }
+
+    func memoryArrived() {
+        largeFrame = .arriving
+        updateInterest()
+    }
+
+    func endLargeFrame() {
+        guard largeFrame != .none else { return }
+        largeFrame = .none
+        receiveMemory?.giveBack(self)
+    }
+}

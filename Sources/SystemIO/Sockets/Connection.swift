@@ -1,0 +1,218 @@
+import Glibc
+import HoldfastBytes
+import HoldfastCSystem
+import HoldfastPorts
+
+/// Non-blocking TCP connection. For the event-loop thread only.
+///
+/// Queued output is written at the end of each iteration of the event loop, in as few system calls as possible. Parts
+/// of files are sent by a disk thread. While it sends, no other thread writes to the socket or closes it.
+package final class Connection {
+    /// Unique among the connections of one event loop.
+    package let id: UInt64
+    /// "address:port" of the other side.
+    package let peer: String
+    package private(set) var bytesReceived: UInt64 = 0
+    package private(set) var bytesSent: UInt64 = 0
+    package private(set) var isReadingPaused = false
+    /// Memory for large frames, shared with other connections; nil if unlimited. Set it before anything is received.
+    package var receiveMemory: ReceiveMemory?
+
+    let loop: EventLoop
+    let descriptor: Int32
+    let settings: ConnectionSettings
+    let files: SystemDiskQueue?
+    var handler: (any ConnectionHandler)?
+    /// Called on the loop after `connectionClosed`, for example to count connections.
+    var onReleased: ((Connection) -> Void)?
+
+    var state = State.open
+    var interest: Readiness = []
+    var assembler: FrameAssembler
+    var receiver: ByteReceiver
+    var isDelivering = false
+    /// Whether the connection waits in the loop's queue for `takeTurn`.
+    var isPostponed = false
+    var largeFrame = LargeFrame.none
+    var output = OutputQueue()
+    var isFlushQueued = false
+    var isBlocked = false
+    var readerOwnsSocket = false
+    private var closeTimer: TimerID?
+    private var lingerBudget = 1 << 20
+
+    enum State {
+        case open, flushing, lingering, closed
+    }
+
+    /// Whether a frame larger than the receive buffer waits for memory from `receiveMemory`, or is arriving.
+    enum LargeFrame {
+        case none, waiting, arriving
+    }
+
+    private static let lingerNanoseconds: UInt64 = 1_000_000_000
+
+    /// Takes over `descriptor`, a connected non-blocking socket. If this fails, the descriptor is closed.
+    init(
+        loop: EventLoop, descriptor: Int32, id: UInt64, peer: String, settings: ConnectionSettings,
+        files: SystemDiskQueue?
+    ) throws(SystemError) {
+        self.loop = loop
+        self.descriptor = descriptor
+        self.id = id
+        self.peer = peer
+        self.settings = settings
+        self.files = files
+        switch settings.receive {
+        case .frames(let maximum):
+            assembler = FrameAssembler(maximumFrame: maximum, bufferSize: settings.receiveBuffer)
+            receiver = ByteReceiver(bufferSize: 0)
+        case .raw:
+            assembler = FrameAssembler(maximumFrame: 1, bufferSize: 64)
+            receiver = ByteReceiver(bufferSize: settings.receiveBuffer)
+        }
+        do throws(SystemError) {
+            try configureSocket()
+            try loop.register(descriptor, .readable, self)
+            interest = .readable
+        } catch {
+            holdfast_close(descriptor)
+            throw error
+        }
+    }
+
+    private func configureSocket() throws(SystemError) {
+        var result = holdfast_set_nodelay(descriptor)
+        if result == 0 && settings.kernelBuffers > 0 {
+            result = holdfast_set_buffers(descriptor, Int32(settings.kernelBuffers), Int32(settings.kernelBuffers))
+        }
+        if result < 0 { throw SystemError("configuring the socket", peer, errno: -result) }
+    }
+
+    /// False once the connection is closed or closing. Anything sent then is dropped.
+    package var isOpen: Bool { state == .open }
+
+    /// Number of queued bytes that the operating system has not taken yet, including file ranges.
+    package var queuedBytes: Int { output.count }
+
+    /// Largest permitted frame, in bytes. A new value applies from the next frame on.
+    package var maximumFrame: Int {
+        get { assembler.maximumFrame }
+        set { assembler.maximumFrame = newValue }
+    }
+
+    func countReceived(_ count: Int) { bytesReceived += UInt64(count) }
+    func countSent(_ count: Int) { bytesSent += UInt64(count) }
+}
+
+// MARK: - Flow control and the end
+
+extension Connection {
+    /// Stops reading and delivering frames. A paused connection does not notice that the other side has closed.
+    package func pauseReading() {
+        isReadingPaused = true
+        updateInterest()
+    }
+
+    package func resumeReading() {
+        guard isReadingPaused else { return }
+        isReadingPaused = false
+        updateInterest()
+        // Frames that arrived before the pause are already in the buffer, so no event will report them.
+        guard assembler.bufferedBytes > 0 else { return }
+        loop.soon { if self.claimTurn() { self.deliverFrames() } }
+    }
+
+    /// Closes the connection now and drops its output. The handler is called later, from the loop.
+    package func close(_ reason: CloseReason = .closedLocally("closed")) {
+        guard state != .closed else { return }
+        state = .closed
+        if let closeTimer { loop.cancel(closeTimer) }
+        output.removeAll()
+        endLargeFrame()
+        loop.unregister(descriptor)
+        if readerOwnsSocket {
+            // `shutdown` ends a running sendfile. Do not close the descriptor yet: a new connection could get the same
+            // number while the disk thread still writes. `takeBack` closes it.
+            holdfast_shutdown(descriptor)
+        } else {
+            holdfast_close(descriptor)
+        }
+        loop.soon {
+            self.handler?.connectionClosed(self, reason: reason)
+            self.handler = nil
+            self.onReleased?(self)
+            self.onReleased = nil
+        }
+    }
+
+    /// Sends the queued output, then closes, at the latest after the time limit. Ignores further output and input.
+    package func closeAfterFlush(within nanoseconds: UInt64 = 5_000_000_000) {
+        guard state == .open else { return }
+        state = .flushing
+        endLargeFrame()
+        closeLater(nanoseconds)
+        updateInterest()
+        queueFlush()
+    }
+
+    /// Ends the sending side, and discards input until the other side closes. If a socket is closed with unread input,
+    /// the kernel sends a reset that can overtake the last response.
+    func linger() {
+        guard state == .flushing else { return }
+        state = .lingering
+        let result = holdfast_shutdown_writing(descriptor)
+        if result < 0 { return close(.closedLocally("closed")) }
+        closeLater(Self.lingerNanoseconds)
+        updateInterest()
+    }
+
+    private func closeLater(_ nanoseconds: UInt64) {
+        if let closeTimer { loop.cancel(closeTimer) }
+        closeTimer = loop.schedule(afterNanoseconds: nanoseconds) { [weak self] in
+            self?.close(.closedLocally("closed"))
+        }
+    }
+
+    private func drainLingering() {
+        withUnsafeTemporaryAllocation(byteCount: 16 * 1024, alignment: 16) { scratch in
+            while true {
+                let count = holdfast_receive(descriptor, scratch.baseAddress, scratch.count)
+                if count == -Int(EAGAIN) { return }
+                lingerBudget -= max(count, 0)
+                if count <= 0 || lingerBudget < 0 { return close(.closedLocally("closed")) }
+            }
+        }
+    }
+
+    var isUnread: Bool { isReadingPaused || largeFrame == .waiting }
+
+    func updateInterest() {
+        guard state != .closed else { return }
+        var wanted: Readiness = []
+        if state == .lingering || (state == .open && !isUnread && !isPostponed) { wanted.insert(.readable) }
+        if isBlocked { wanted.insert(.writable) }
+        guard wanted != interest else { return }
+        interest = wanted
+        loop.setInterest(descriptor, wanted)
+    }
+}
+
+// MARK: - Events
+
+extension Connection: EventHandler {
+    package func ready(_ events: Readiness) {
+        if state == .lingering { return drainLingering() }
+        if state == .open && !isUnread && !events.isDisjoint(with: [.readable, .broken]) && claimTurn() { readSocket() }
+        guard state == .open || state == .flushing else { return }
+        if events.contains(.broken) && (isUnread || state == .flushing) {
+            let error = holdfast_socket_error(descriptor)
+            return close(error == 0 ? .closedByPeer : .failed(SystemError("connection", peer, errno: -error)))
+        }
+        if events.contains(.writable) && isBlocked {
+            isBlocked = false
+            updateInterest()
+            queueFlush()
+        }
+    }
+}

@@ -1,0 +1,62 @@
+import HoldfastBytes
+import HoldfastPorts
+
+/// Receives the events of one connection, on the event-loop thread. `Connection` never calls the handler from inside
+/// `send`, `close` or `resumeReading`, but always later.
+package protocol ConnectionHandler: AnyObject {
+    /// Delivers one frame without its length, or the next bytes in mode `raw`. `bytes` keeps the whole receive buffer
+    /// in memory. To keep a small part for long, copy it with `detached`.
+    func connection(_ connection: Connection, received bytes: ByteSlice)
+    /// Called exactly once, even if the owner itself has closed the connection. No other call follows.
+    func connectionClosed(_ connection: Connection, reason: CloseReason)
+    /// The operating system has taken all queued output.
+    func connectionDrained(_ connection: Connection)
+}
+
+package enum CloseReason: Error, Equatable, Sendable {
+    case closedByPeer
+    case closedLocally(String)
+    /// The stream cannot be split into frames.
+    case badFrame(FrameError)
+    /// A socket call failed, for example a reset by the other side.
+    case failed(SystemError)
+    /// A file range could not be read.
+    case fileFailed(DiskFailure)
+}
+
+extension CloseReason: CustomStringConvertible {
+    package var description: String {
+        switch self {
+        case .closedByPeer: "closed by the other side"
+        case .closedLocally(let reason): reason
+        case .badFrame(let error): "\(error)"
+        case .failed(let error): "\(error)"
+        case .fileFailed(let failure): "\(failure)"
+        }
+    }
+}
+
+/// Form in which a connection delivers its input.
+package enum ReceiveMode: Sendable, Equatable {
+    /// Frames with a four-byte big-endian length in front. `maximum` is the largest permitted length.
+    case frames(maximum: Int)
+    /// Bytes as they arrive.
+    case raw
+}
+
+package struct ConnectionSettings: Sendable {
+    package var receive: ReceiveMode
+    /// Size of the receive buffer for small frames, in bytes. Every connection has one, even while it is idle.
+    package var receiveBuffer = 64 * 1024
+    /// Largest numbers of bytes to read and to write at once, before other connections are served.
+    package var readBudget = 1 << 20
+    package var writeBudget = 4 << 20
+    /// SO_SNDBUF and SO_RCVBUF, in bytes; 0 leaves them to the operating system.
+    package var kernelBuffers = 0
+    /// Whether this is a link to another node. Its output is written after the output to clients (`FlushOrder`).
+    package var isPeer = false
+    /// Whether input waits for a later turn of the event loop when this turn has taken too long. Client ports set this.
+    package var takesTurns = false
+
+    package init(receive: ReceiveMode) { self.receive = receive }
+}

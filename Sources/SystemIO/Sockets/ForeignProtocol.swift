@@ -1,0 +1,41 @@
+import HoldfastBytes
+
+/// Protocol that the other side uses by mistake, on a connection for frames that begin with a four-byte length. Its
+/// first bytes, such as "GET ", are then read as a length, usually one that is not permitted.
+package enum ForeignProtocol: Sendable {
+    case http
+    case tls
+
+    /// First four bytes of HTTP requests, of HTTP/2, and of HTTP responses.
+    private static let httpStarts = [
+        "GET ", "HEAD", "POST", "PUT ", "DELE", "CONN", "OPTI", "TRAC", "PATC", "PRI ", "HTTP",
+    ]
+
+    /// Recognises the protocol by its first four bytes, read as a length. Nil if it is neither HTTP nor TLS.
+    init?(firstLength length: Int32) {
+        switch length {
+        // TLS alert or handshake (RFC 8446, section 5.1): record type 21 or 22, then version 3.x.
+        case 0x1503_0000...0x1503_ffff, 0x1603_0000...0x1603_ffff: self = .tls
+        default:
+            let start = withUnsafeBytes(of: length.bigEndian) { String(decoding: $0, as: UTF8.self) }
+            guard Self.httpStarts.contains(start) else { return nil }
+            self = .http
+        }
+    }
+
+    /// Describes one side of the connection in error messages, for example as "an HTTP client".
+    package func name(of side: String) -> String {
+        switch self {
+        case .http: "an HTTP \(side)"
+        case .tls: "a TLS \(side)"
+        }
+    }
+}
+
+extension CloseReason {
+    /// Wrong protocol that ended the connection; nil if there was another reason. Valid only if no frame had arrived.
+    package var foreignProtocol: ForeignProtocol? {
+        guard case .badFrame(.badLength(let length, _)) = self else { return nil }
+        return ForeignProtocol(firstLength: length)
+    }
+}

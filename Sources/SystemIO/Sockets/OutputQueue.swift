@@ -1,0 +1,76 @@
+import HoldfastBytes
+import HoldfastCSystem
+
+/// Queued output of a connection, in order: byte slices, which are not copied, and parts of files.
+struct OutputQueue {
+    enum Chunk {
+        case bytes(ByteSlice)
+        case file(FileChunk)
+
+        var count: Int {
+            switch self {
+            case .bytes(let slice): slice.count
+            case .file(let chunk): chunk.length
+            }
+        }
+    }
+
+    private var chunks = Deque<Chunk>()
+    /// Number of bytes of the first chunk that are already sent.
+    private(set) var headWritten = 0
+    /// Number of queued bytes that are not sent yet.
+    private(set) var count = 0
+
+    var isEmpty: Bool { chunks.isEmpty }
+
+    mutating func append(_ chunk: Chunk) {
+        guard chunk.count > 0 else { return }
+        chunks.append(chunk)
+        count += chunk.count
+    }
+
+    mutating func removeAll() {
+        chunks = []
+        headWritten = 0
+        count = 0
+    }
+
+    /// Parts of files at the front of the queue, up to the next bytes; empty if bytes come first.
+    func headFiles() -> [FileChunk] {
+        var files: [FileChunk] = []
+        for chunk in chunks {
+            guard case .file(let file) = chunk, files.count < 64 else { break }
+            files.append(file)
+        }
+        return files
+    }
+
+    /// Fills `pieces` with the bytes at the front of the queue. `fileFollows` is true if a part of a file comes next.
+    func gather(
+        _ pieces: UnsafeMutablePointer<holdfast_piece>, capacity: Int
+    ) -> (used: Int, bytes: Int, fileFollows: Bool) {
+        var used = 0
+        var bytes = 0
+        var skip = headWritten
+        for chunk in chunks {
+            guard case .bytes(let slice) = chunk else { return (used, bytes, true) }
+            if used == capacity { break }
+            let base = slice.unsafeBytes.baseAddress?.advanced(by: skip)
+            (pieces + used).initialize(to: holdfast_piece(base: base, length: slice.count - skip))
+            bytes += slice.count - skip
+            used += 1
+            skip = 0
+        }
+        return (used, bytes, false)
+    }
+
+    mutating func advance(_ written: Int) {
+        guard written >= 0 && written <= count else { fatalError("OutputQueue: \(written) of \(count) bytes written") }
+        count -= written
+        headWritten += written
+        while let length = chunks.first?.count, headWritten >= length {
+            headWritten -= length
+            chunks.removeFirst()
+        }
+    }
+}

@@ -1,0 +1,101 @@
+import HoldfastPorts
+
+/// Memory limit for arriving frames that are larger than a connection's receive buffer. Many connections share it. A
+/// connection that must wait for memory is not read. For the event-loop thread only.
+package final class ReceiveMemory {
+    /// True while the node is overloaded: large frames then wait even if there is memory. Call `proceed` afterwards.
+    package var isHeldBack: () -> Bool = { false }
+
+    private let loop: EventLoop
+    private let limit: Int
+    private let patience: UInt64
+    /// Total size of the frames that are arriving, in bytes.
+    package private(set) var usedBytes = 0
+    private var arriving: [UInt64: Claim] = [:]
+    /// Frames that wait for memory, in order of arrival.
+    private var waiting: [Claim] = []
+    private var timer: TimerID?
+
+    private struct Claim {
+        let connection: Connection
+        let bytes: Int
+        /// Time at which the memory was granted, in monotonic nanoseconds.
+        var since: UInt64 = 0
+    }
+
+    /// `limit` is in bytes; a larger frame is received only if no other one is arriving. While connections wait for
+    /// memory, each frame must arrive within `patience` nanoseconds (default: Kafka's `request.timeout.ms`).
+    package init(loop: EventLoop, limit: Int, patience: UInt64 = 30_000_000_000) {
+        self.loop = loop
+        self.limit = limit
+        self.patience = patience
+    }
+
+    package var waitingCount: Int { waiting.count }
+
+    /// Continues with the waiting frames, as long as there is memory for them.
+    package func proceed() {
+        while let next = waiting.first, hasRoom(next.bytes) {
+            waiting.removeFirst()
+            grant(next)
+            next.connection.memoryArrived()
+        }
+    }
+
+    /// Claims memory for a frame. If it returns false, the connection must wait for `memoryArrived`.
+    func claim(_ bytes: Int, for connection: Connection) -> Bool {
+        let claim = Claim(connection: connection, bytes: bytes)
+        if waiting.isEmpty, hasRoom(bytes) {
+            grant(claim)
+            return true
+        }
+        waiting.append(claim)
+        watch()
+        return false
+    }
+
+    /// Releases the memory of a frame that has arrived or will never arrive, or stops waiting for memory.
+    func giveBack(_ connection: Connection) {
+        if let claim = arriving.removeValue(forKey: connection.id) {
+            usedBytes -= claim.bytes
+        } else {
+            waiting.removeAll { $0.connection === connection }
+        }
+        proceed()
+    }
+
+    private func hasRoom(_ bytes: Int) -> Bool {
+        !isHeldBack() && (arriving.isEmpty || usedBytes + bytes <= limit)
+    }
+
+    private func grant(_ claim: Claim) {
+        usedBytes += claim.bytes
+        arriving[claim.connection.id] = Claim(
+            connection: claim.connection, bytes: claim.bytes, since: loop.monotonicNanoseconds)
+    }
+
+    /// Schedules a check for frames that take too long, while other connections wait.
+    private func watch() {
+        guard timer == nil, !waiting.isEmpty else { return }
+        let oldest = arriving.values.map(\.since).min() ?? loop.monotonicNanoseconds
+        let end = max(oldest + patience, loop.monotonicNanoseconds + patience / 10)
+        timer = loop.schedule(afterNanoseconds: end - loop.monotonicNanoseconds) { [weak self] in
+            self?.timer = nil
+            self?.endOverdue()
+            self?.watch()
+        }
+    }
+
+    /// Closes connections whose frames take too long, oldest first, as long as others wait.
+    private func endOverdue() {
+        let now = loop.monotonicNanoseconds
+        // While `isHeldBack` is true, closing a connection helps nobody: waiting frames would not get its memory.
+        while !waiting.isEmpty, !isHeldBack(), let oldest = arriving.values.min(by: { $0.since < $1.since }),
+            oldest.since + patience <= now
+        {
+            let seconds = (now - oldest.since) / 1_000_000_000
+            oldest.connection.close(.closedLocally(
+                "\(oldest.bytes) bytes had not arrived after \(seconds) s, while others waited for memory"))
+        }
+    }
+}

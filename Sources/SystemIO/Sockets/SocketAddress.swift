@@ -1,0 +1,60 @@
+import HoldfastCSystem
+
+/// Resolved address with a port.
+struct SocketAddress: Sendable, CustomStringConvertible {
+    private(set) var raw: holdfast_address
+
+    init(raw: holdfast_address) { self.raw = raw }
+
+    /// Resolves `host`. Blocks on the name service, unless `numericOnly` permits only address literals.
+    init(
+        host: String, port: UInt16, numericOnly: Bool = false, forListening: Bool = false
+    ) throws(SystemError) {
+        var address = holdfast_address()
+        let result = holdfast_resolve(host, port, numericOnly ? 1 : 0, forListening ? 1 : 0, &address)
+        if result < 0 { throw SystemError("resolving", hostAndPort(host, port), errno: -result) }
+        raw = address
+    }
+
+    /// Address in `host` if it is a literal; nil for a name that needs a name server.
+    static func literal(_ host: String, _ port: UInt16) -> SocketAddress? {
+        do throws(SystemError) {
+            return try SocketAddress(host: host, port: port, numericOnly: true)
+        } catch {
+            return nil
+        }
+    }
+
+    var isLoopback: Bool { ["127.", "[::1]", "[::ffff:127."].contains(where: description.hasPrefix) }
+
+    var description: String {
+        withUnsafeTemporaryAllocation(of: CChar.self, capacity: 96) { buffer in
+            guard let base = buffer.baseAddress else { return "unknown address" }
+            var address = raw
+            holdfast_address_text(&address, base, buffer.count)
+            return String(cString: base)
+        }
+    }
+}
+
+/// Whether `host` means every address of the machine, like 0.0.0.0 and ::. Clients cannot connect to such a host.
+package func isWildcardAddress(_ host: String) -> Bool {
+    let text = SocketAddress.literal(host, 1)?.description
+    return text == "0.0.0.0:1" || text == "[::]:1" || text == "[::ffff:0.0.0.0]:1"
+}
+
+/// Whether `host` is `localhost` or an address that only this machine can reach.
+package func isLoopbackAddress(_ host: String) -> Bool {
+    host.lowercased() == "localhost" || SocketAddress.literal(host, 1)?.isLoopback == true
+}
+
+/// Whether `host` is an IPv4 or IPv6 address, and not a name.
+package func isAddressLiteral(_ host: String) -> Bool { SocketAddress.literal(host, 1) != nil }
+
+/// Host of "host:port".
+func withoutPort(_ address: String) -> String { String(address[..<(address.lastIndex(of: ":") ?? address.endIndex)]) }
+
+/// "host:port", with brackets around an IPv6 address.
+func hostAndPort(_ host: String, _ port: UInt16) -> String {
+    host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+}

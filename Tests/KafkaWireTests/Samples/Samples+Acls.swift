@@ -1,0 +1,127 @@
+import HoldfastKafkaWire
+
+extension KafkaAclFilter: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> KafkaAclFilter {
+        let resourceType = values.int8()
+        let resourceName = values.nullableString()
+        let patternType = values.int8()
+        let principal = values.nullableString()
+        let host = values.nullableString()
+        let operation = values.int8()
+        let permissionType = values.int8()
+        return KafkaAclFilter(
+            resourceType: resourceType, resourceName: resourceName, patternType: patternType, principal: principal,
+            host: host, operation: operation, permissionType: permissionType)
+    }
+}
+
+extension KafkaAcl: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> KafkaAcl {
+        let resourceType = values.int8()
+        let resourceName = values.string()
+        let patternType = values.int8()
+        let principal = values.string()
+        let host = values.string()
+        let operation = values.int8()
+        let permissionType = values.int8()
+        return KafkaAcl(
+            resourceType: resourceType, resourceName: resourceName, patternType: patternType, principal: principal,
+            host: host, operation: operation, permissionType: permissionType)
+    }
+}
+
+extension DescribeAclsRequest: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> DescribeAclsRequest {
+        let filter = KafkaAclFilter.sample(&values, version: version)
+        return DescribeAclsRequest(filter: filter)
+    }
+}
+
+extension DescribeAclsResponse: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> DescribeAclsResponse {
+        let throttleTimeMs = values.int32()
+        let errorCode = values.errorCode()
+        let errorMessage = values.nullableString()
+        let resources = values.array { Resource.sample(&$0, version: version) }
+        return DescribeAclsResponse(
+            throttleTimeMs: throttleTimeMs, errorCode: errorCode, errorMessage: errorMessage, resources: resources)
+    }
+}
+
+extension DescribeAclsResponse.Resource: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> DescribeAclsResponse.Resource {
+        let resourceType = values.int8()
+        let resourceName = values.string()
+        let patternType = values.int8()
+        let acls = values.array { DescribeAclsResponse.Acl.sample(&$0, version: version) }
+        return DescribeAclsResponse.Resource(
+            resourceType: resourceType, resourceName: resourceName, patternType: patternType, acls: acls)
+    }
+}
+
+extension DescribeAclsResponse.Acl: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> DescribeAclsResponse.Acl {
+        let principal = values.string()
+        let host = values.string()
+        let operation = values.int8()
+        let permissionType = values.int8()
+        return DescribeAclsResponse.Acl(
+            principal: principal, host: host, operation: operation, permissionType: permissionType)
+    }
+}
+
+extension CreateAclsRequest: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> CreateAclsRequest {
+        let creations = values.array { KafkaAcl.sample(&$0, version: version) }
+        return CreateAclsRequest(creations: creations)
+    }
+}
+
+extension CreateAclsResponse: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> CreateAclsResponse {
+        let throttleTimeMs = values.int32()
+        let results = values.array { Result.sample(&$0, version: version) }
+        return CreateAclsResponse(throttleTimeMs: throttleTimeMs, results: results)
+    }
+}
+
+extension CreateAclsResponse.Result: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> CreateAclsResponse.Result {
+        let errorCode = values.errorCode()
+        let errorMessage = values.nullableString()
+        return CreateAclsResponse.Result(errorCode: errorCode, errorMessage: errorMessage)
+    }
+}
+
+extension DeleteAclsRequest: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> DeleteAclsRequest {
+        let filters = values.array { KafkaAclFilter.sample(&$0, version: version) }
+        return DeleteAclsRequest(filters: filters)
+    }
+}
+
+extension DeleteAclsResponse: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> DeleteAclsResponse {
+        let throttleTimeMs = values.int32()
+        let filterResults = values.array { Result.sample(&$0, version: version) }
+        return DeleteAclsResponse(throttleTimeMs: throttleTimeMs, filterResults: filterResults)
+    }
+}
+
+extension DeleteAclsResponse.Result: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> DeleteAclsResponse.Result {
+        let errorCode = values.errorCode()
+        let errorMessage = values.nullableString()
+        let matchingAcls = values.array { DeleteAclsResponse.Match.sample(&$0, version: version) }
+        return DeleteAclsResponse.Result(errorCode: errorCode, errorMessage: errorMessage, matchingAcls: matchingAcls)
+    }
+}
+
+extension DeleteAclsResponse.Match: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> DeleteAclsResponse.Match {
+        let errorCode = values.errorCode()
+        let errorMessage = values.nullableString()
+        let acl = KafkaAcl.sample(&values, version: version)
+        return DeleteAclsResponse.Match(errorCode: errorCode, errorMessage: errorMessage, acl: acl)
+    }
+}

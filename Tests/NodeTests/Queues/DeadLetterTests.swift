@@ -1,0 +1,219 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastSimulator
+import HoldfastTestSupport
+import Testing
+
+@testable import HoldfastNode
+
+/// A confirmed message leaves only by its consumer's word, or by a limit that the user has set.
+struct DeadLetterTests {
+    private static let atLeastOnce: FieldTable = [
+        "x-message-ttl": .int32(10), "x-dead-letter-strategy": .text("at-least-once"),
+    ]
+    private static let holdsTwo: FieldTable = ["x-max-length": .int32(2), "x-overflow": .text("reject-publish")]
+
+    @Test func aMessageThatIsPublishedAgainWithItsDeathsIsNoCycle() throws {
+        let rig = try QueueRig()
+        try rig.declare("work")
+        try rig.declare("second", .deadLetters(to: "work", ["x-message-ttl": .int32(10)]))
+        try rig.declare("first", .deadLetters(to: "second", ["x-message-ttl": .int32(10)]))
+        var headers: FieldTable?
+        for round in 1...3 {
+            try rig.publish("job", to: "first", headers: headers)
+            rig.cluster.run(milliseconds: 200)
+            headers = try #require(try rig.get("work", acknowledges: false)).headers
+            #expect(headers?["x-death"]?.array?.map { $0.table?["count"]?.integer } == [Int64(round), Int64(round)])
+        }
+    }
+
+    @Test func theDeliveryLimitCountsAsARejection() throws {
+        let rig = try QueueRig()
+        try rig.declare("jobs", .deadLetters(to: "wait", ["x-delivery-limit": .int32(0)]))
+        try rig.declare("wait", .deadLetters(to: "jobs", ["x-message-ttl": .int32(10)]))
+        try rig.publish(["job"], to: "jobs")
+        for _ in 0..<3 {
+            try rig.settle([try rig.get("jobs")], .fail)
+            rig.cluster.run(milliseconds: 100)
+        }
+        #expect(try rig.drain("jobs") == ["job"])
+    }
+
+    @Test(arguments: [Verdict.fail, .requeue]) func aFailingMessageStaysInAClassicQueueAndRaisesAnAlarm(
+        verdict: Verdict
+    ) throws {
+        let rig = try QueueRig()
+        try rig.declare("q")
+        try rig.publish(["poison"], to: "q")
+        for _ in 0..<30 { try rig.settle([try rig.get("q")], verdict) }
+        #expect(try rig.report("q").alarm == .failingMessage(offset: 0) && rig.desk.alarms(limit: 0).count == 1)
+        try rig.settle([try rig.get("q")], .ack)
+        #expect(try rig.report("q").alarm == nil && rig.desk.alarms(limit: 0).count == 0 && !rig.exists("dlq.q"))
+    }
+
+    @Test func limitsHoldForDeadLettersAndEachDropIsCounted() throws {
+        let rig = try QueueRig()
+        var notices: [QueueNotice] = []
+        try rig.replica.onEvent = { if case .queues(let notice) = $0 { notices.append(notice) } }
+        try rig.declare("readings", ["x-max-length": .int32(1), "x-dead-letter-exchange": .text("amq.fanout")])
+        try rig.declare("dead", Self.holdsTwo)
+        try rig.declare("offers", .deadLetters(to: "dead", ["x-message-ttl": .int32(10)]))
+        for queue in ["readings", "offers"] as [ByteString] { try rig.publish(["a", "b", "c", "d", "e"], to: queue) }
+        rig.cluster.run(milliseconds: 6_000)
+        #expect(try rig.report("readings").counters.drops == [.noRoute: 4] && !rig.exists("dlq.readings"))
+        #expect(try rig.report("offers").counters.drops == [.targetFull: 3] && rig.report("dead").ready == 2)
+        #expect(notices.map(\.kind) == [.dropped(.noRoute), .dropped(.targetFull)] && notices.map(\.count) == [4, 3])
+        _ = try rig.ask { $0.purge(queue: rig.name("dead"), by: 0, $1) }
+        _ = try rig.ask { $0.delete(queue: rig.name("readings"), ifUnused: false, ifEmpty: false, by: 0, $1) }
+        #expect(try rig.desk.totals.counters.drops == [.noRoute: 4, .targetFull: 3, .purged: 2, .deleted: 1])
+    }
+
+    @Test func theLogGetsFewLinesHoweverManyQueuesDropMessages() {
+        var notices = QueueNotices()
+        for number in 0..<1_000 {
+            notices.add(.dropped(.expired), of: QueueName(host: "/", name: ByteString("\(number)")), count: 2)
+        }
+        let lines = notices.take(now: 1)
+        #expect(lines.count == 11 && lines.reduce(0) { $0 + $1.count } == 2_000)
+        notices.add(.dropped(.expired), of: QueueName(host: "/", name: "q"), count: 1)
+        #expect(notices.take(now: 2).isEmpty)
+    }
+
+    @Test func withAtLeastOnceDeadLettersWaitInOrderAndRaiseAnAlarm() throws {
+        let rig = try QueueRig()
+        try rig.declare("dead", Self.holdsTwo)
+        try rig.declare("q", .deadLetters(to: "dead", Self.atLeastOnce))
+        try rig.publish(["a", "b", "c", "d"], to: "q")
+        rig.cluster.run(milliseconds: 12_000)
+        #expect(try rig.report("q").deadLettersWaiting == 2 && rig.report("q").alarm == .deadLettersWait(.targetFull))
+        #expect(throws: QueueRefusal.self) {
+            try rig.ask { $0.delete(queue: rig.name("q"), ifUnused: false, ifEmpty: true, by: 0, $1) }
+        }
+        let taker = try rig.consume("q")
+        try rig.publish(["fresh"], to: "q")
+        #expect(try taker.bodies == ["fresh"] && rig.drain("dead") == ["a", "b"])
+        rig.cluster.run(milliseconds: 1_500)
+        #expect(try rig.drain("dead") == ["c", "d"] && rig.report("q").alarm == nil)
+    }
+
+    @Test func aRejectedMessageGoesToItsOwnQueueIfTheTargetIsFull() throws {
+        let rig = try QueueRig()
+        try rig.declare("dead", Self.holdsTwo)
+        try rig.declare("q", .deadLetters(to: "dead"))
+        try rig.publish(["a", "b", "c"], to: "q")
+        for _ in 0..<3 { try rig.settle([try rig.get("q")], .reject) }
+        let kept = try #require(try rig.get("dlq.q"))
+        #expect(try kept.message.body.text == "c" && kept.problem == .targetFull && rig.drain("dead") == ["a", "b"])
+    }
+
+    @Test func neitherATopicNorAnExclusiveQueueIsInTheWayOfDeadLetters() throws {
+        let rig = try QueueRig()
+        let topic = TopicCommand.create(name: "dlq.q", id: TopicID(high: 7, low: 7), partitionCount: 1, configs: [])
+        _ = try rig.replica.propose(.topics(topic), waiter: LeaderDuties(DutySettings()), ticket: .max)
+        try rig.declare("dlq2.q", exclusiveTo: try rig.desk.newClient())
+        try rig.declare("q", ["x-dead-letter-exchange": .text("not declared yet")])
+        try rig.publish(["a"], to: "q", expiration: "10")
+        rig.cluster.run(milliseconds: 200)
+        #expect(try rig.get("dlq3.q")?.problem == .missingExchange)
+    }
+
+    @Test func queuesWithLongNamesDoNotShareTheirDeadLetters() {
+        let names = ["a", "b"].map { ByteString(String(repeating: "x", count: 254) + $0) }.map { name in
+            let source = QueueDeclaration(
+                name: QueueName(host: "/", name: name), isDurable: true, isAutoDelete: false, arguments: [:])
+            return DeadLetterQueue.declaration(for: source, attempt: 1).name.name
+        }
+        #expect(names[0] != names[1] && names.allSatisfy { $0.count == 255 })
+    }
+
+    @Test func aWaitingConsumerComesBeforeEveryLimit() throws {
+        let limits: [FieldTable] = [
+            Self.holdsTwo, ["x-max-length": .int32(2)], ["x-message-ttl": .int32(0)], ["x-message-ttl": .int32(1)],
+            ["x-max-length-bytes": .int32(2), "x-overflow": .text("reject-publish")],
+        ]
+        for arguments in limits {
+            let rig = try QueueRig()
+            try rig.declare("q", arguments)
+            let (taker, bodies) = (try rig.consume("q", room: 100), (0..<100).map { "\($0)" })
+            for body in bodies { #expect(try rig.desk.publish(try rig.route(body, to: "q"))) }
+            // The commit takes 50 ms.
+            for _ in 0..<5 { rig.cluster.tick() }
+            rig.cluster.run(milliseconds: 50)
+            #expect(taker.bodies == bodies, "\(arguments)")
+            try rig.publish(["a", "b", "c"], to: "q")
+            rig.cluster.run(milliseconds: 50)
+            #expect(try rig.report("q").ready <= 2, "without room, the limit holds")
+        }
+    }
+
+    @Test func aMessageThatIsPublishedDuringADeletionIsUnroutable() throws {
+        let rig = try QueueRig()
+        try rig.declare("q")
+        try rig.bind("q", to: "amq.fanout")
+        let desk = try rig.desk
+        desk.delete(queue: rig.name("q"), ifUnused: false, ifEmpty: true, by: 0) { _ in }
+        while desk.changing.isEmpty { try #require(rig.cluster.step()) }
+        #expect(try rig.route("a", to: "q").queues.isEmpty && rig.route("a", to: "", by: "amq.fanout").queues.isEmpty)
+    }
+
+    @Test func redriveFollowsOnlyTheBrokersOwnRecord() throws {
+        let rig = try QueueRig()
+        for name in ["payments", "dead"] as [ByteString] { try rig.declare(name) }
+        try rig.declare("mine", .deadLetters(to: "dead"))
+        let forged: FieldTable = ["x-death": .array([.table(["queue": .text("payments")])])]
+        try rig.publish("direct", to: "dead", headers: forged)
+        var history = MessageHistory()
+        history.origin = .init(queue: "payments", exchange: "", routingKey: "", keysAreDenied: false)
+        try rig.produce("by Kafka", to: "dead", headers: [rig.envelope(), ("hf.history", history.encode())])
+        try rig.publish("rejected", to: "mine", headers: forged)
+        try rig.settle([try rig.get("mine")], .reject)
+        #expect(try rig.ask { $0.redrive(rig.name("dead"), limit: 9, $1) } == (moved: 1, left: 2))
+        #expect(try rig.drain("payments").isEmpty && rig.drain("mine") == ["rejected"])
+    }
+
+    @Test func aKafkaClientCannotWriteTheBrokersHeaders() throws {
+        let rig = try QueueRig()
+        try rig.declare("q")
+        try rig.produce("pay", to: "q", headers: [rig.envelope { ($0.userID, $0.type) = ("director", "order") }])
+        let message = try #require(try rig.get("q")).message
+        let properties = try MessageProperties(message.properties)
+        #expect(properties.userID == nil && message.exchange == "" && properties.type == "order")
+    }
+
+    @Test func aRepeatedArgumentNeedsOneValue() throws {
+        let rig = try QueueRig(count: 1)
+        var arguments = FieldTable.deadLetters(to: "sink")
+        arguments.fields.append(arguments.fields[1])
+        try rig.declare("same", arguments)
+        arguments.fields.append(.init(name: "x-dead-letter-routing-key", value: .text("payments")))
+        #expect(throws: QueueRefusal.self) { try rig.declare("other", arguments) }
+        #expect(throws: QueueRefusal.self) { try rig.declare("owned", ["hf.owner": .text("bank")]) }
+        #expect(QueueSettings(arguments).deadLetterKey == "sink", "an older build may have stored both")
+    }
+
+    @Test func anExclusiveQueueMovesItsDeadLettersAfterItsClientHasLeft() throws {
+        let rig = try QueueRig()
+        let client = try rig.desk.newClient()
+        try rig.declare("mine", ["x-dead-letter-exchange": .text("amq.fanout")], exclusiveTo: client)
+        try rig.declare("dead")
+        try rig.bind("dead", to: "amq.fanout")
+        try rig.publish(["a"], to: "mine")
+        try rig.desk.settle(try #require(try rig.get("mine")?.receipt), .reject)
+        try rig.desk.leave(client)
+        rig.cluster.run(milliseconds: 100)
+        #expect(try rig.drain("dead") == ["a"] && rig.desk.exclusive.memoryBytes == 0)
+    }
+
+    @Test(arguments: [true, false], ["amq.direct", "missing"] as [ByteString])
+    func aQueueThatEndsWithItsClientsLeavesNoDurableOne(isExclusive: Bool, exchange: ByteString) throws {
+        let rig = try QueueRig(count: 1)
+        let arguments: FieldTable = ["x-dead-letter-exchange": .text(exchange), "x-delivery-limit": .int32(0)]
+        try rig.declare("q", arguments, autoDelete: !isExclusive, exclusiveTo: isExclusive ? rig.desk.newClient() : 0)
+        try rig.publish(["rejected", "failed"], to: "q")
+        try rig.publish(["expired"], to: "q", expiration: "1")
+        for verdict in [Verdict.reject, .fail] { try rig.settle([try rig.get("q")], verdict) }
+        rig.cluster.run(milliseconds: 100)
+        #expect(try !rig.exists("dlq.q") && rig.report("q").counters.drops == [.noRoute: 3])
+    }
+}

@@ -1,0 +1,224 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRecords
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import HoldfastTestSupport
+import Testing
+
+@testable import HoldfastNode
+
+/// A node without peers has damage, and becomes a new cluster.
+@Suite struct MendedLogTests {
+    /// Place of the damaged byte in an entry with one record.
+    enum Place: CaseIterable {
+        case header, table, batchLength, value
+
+        func offset(in location: EntryLocation) -> Int {
+            let payload = Int(location.payloadOffset)
+            return switch self {
+            case .header: payload - 70
+            case .table: payload + 13
+            case .batchLength: payload + 61 + 11
+            case .value: payload + location.payloadLength - 5
+            }
+        }
+    }
+
+    private let cluster: SimulatedCluster
+    private let writer: Writer
+    private let replica: Replica
+    private let values = (0..<40).map { "\($0) " + String(repeating: "x", count: 1_000) }
+    /// Log index of each value.
+    private var indexes: [UInt64] = []
+    private let key = PartitionKey(topic: 0, partition: 0)
+
+    /// A snapshot covers the first 25 values. It has fences for most of them, and rows for the others.
+    init() throws {
+        var settings = NodeSettings()
+        settings.log.segmentBytes = 16 * 1024
+        cluster = try SimulatedCluster(count: 1, seed: 1, settings: settings)
+        writer = try Writer(cluster)
+        replica = try #require(cluster.member(1).node?.replica)
+        for (number, value) in values.enumerated() {
+            if number == 25 { replica.takeSnapshot() }
+            try writer.produce(value)
+            indexes.append(replica.log.lastIndex)
+            cluster.run(milliseconds: 20)
+        }
+    }
+
+    private func flip(_ place: Place, of index: UInt64) throws {
+        let (path, location) = try cluster.member(1).place(of: index)
+        cluster.member(1).disk.flip(path, byte: place.offset(in: location), mask: 1)
+    }
+
+    private func propose(_ command: Command) -> UInt64 {
+        _ = replica.propose(command, waiter: writer, ticket: 0)
+        cluster.settle()
+        return replica.log.lastIndex
+    }
+
+    /// Makes the node a new cluster. Returns the report.
+    private func recover() throws -> LogDamage {
+        replica.saveFlushedMark()
+        cluster.settle()
+        let image = try cluster.survivor().image
+        try cluster.restore(image)
+        try cluster.start(cluster.member(1))
+        try #require(cluster.run(until: { cluster.leader != nil }))
+        return image.damage
+    }
+
+    private func read() throws -> [String] { try writer.readAll(at: cluster.member(1), cluster) }
+
+    @Test(arguments: Place.allCases, [0, 7, 24, 25, 33])
+    func onlyTheDamagedRecordIsLost(_ place: Place, _ lost: Int) throws {
+        try flip(place, of: indexes[lost])
+        let damage = try recover()
+        #expect(damage.isHarmless == (place == .header))
+        #expect(damage.losses == (place == .header ? [] : ["lost: offset \(lost) of topic t, partition 0"]))
+        #expect(damage.unknown.isEmpty == (lost < 25 || place == .header || place == .value))
+        try writer.produce(["new"])
+        #expect(try read() == values.filter { place == .header || $0 != values[lost] } + ["new"])
+        #expect(writer.endOffset(at: cluster.member(1)) == 41)
+    }
+
+    @Test(arguments: [(Place.value, 3), (.table, 3), (.table, 24), (.value, 27)])
+    func damageInDeletedRecordsIsHarmless(_ place: Place, _ lost: Int) throws {
+        _ = propose(.records(.delete(key, before: 30)))
+        try flip(place, of: indexes[lost])
+        let damage = try recover()
+        #expect(damage.isHarmless && !damage.isEmpty)
+        #expect(try read() == Array(values[30...]))
+    }
+
+    @Test(arguments: [2, 3], [0, 1, 2, 3]) func aLostBlockCostsOnlyItsRecords(block: Int, segment: Int) throws {
+        let path = try cluster.member(1).place(of: indexes[segment * 8]).path
+        cluster.member(1).disk.damage(path) { bytes in for place in 0..<4096 { bytes[block * 4096 + place] = 0 } }
+        let damage = try recover()
+        let kept = Set(try read())
+        let lost = values.indices.filter { !kept.contains(values[$0]) }
+        try #require((3...5).contains(lost.count))
+        #expect(damage.losses == ["lost: offsets \(lost[0]) to \(lost[0] + lost.count - 1) of topic t, partition 0"])
+    }
+
+    @Test func theOtherBatchesOfAnEntryStay() throws {
+        for value in ["first", "second", "third"] { _ = replica.admit(.batch([value], timestamp: 1), to: key) }
+        cluster.settle()
+        let (path, location) = try cluster.member(1).place(of: replica.log.lastIndex)
+        let byte = Int(location.payloadOffset) + location.payloadLength - 80
+        cluster.member(1).disk.flip(path, byte: byte, mask: 1)
+        #expect(try recover().lines.dropFirst() == ["lost: offset 41 of topic t, partition 0"])
+        #expect(try read() == values + ["first", "third"])
+    }
+
+    @Test func anIdempotentProducerKeepsItsLaterBatches() throws {
+        var entries: [UInt64] = []
+        for sequence in Int32(0)..<3 {
+            var builder = RecordBatchBuilder(producerId: 0, producerEpoch: 0, baseSequence: sequence)
+            builder.append(key: nil, value: ByteSlice(utf8: "\(sequence)"), timestamp: 1)
+            _ = replica.admit(builder.finish(), to: key)
+            cluster.settle()
+            entries.append(replica.log.lastIndex)
+        }
+        try flip(.table, of: entries[1])
+        _ = try recover()
+        #expect(try read() == values + ["0", "2"])
+    }
+
+    @Test func aTopicWhoseCreationIsLostKeepsItsRecordsApart() throws {
+        let nameless = try Writer(cluster, topic: "nameless")
+        let creation = replica.log.lastIndex
+        let later = try Writer(cluster, topic: "later")
+        try nameless.produce(["of nameless"])
+        try later.produce(["of later"])
+        try flip(.table, of: creation)
+        #expect(try recover().losses.first?.hasSuffix("it is now recovered-\(creation)-1") == true)
+        let broker = try #require(cluster.leader?.node?.replica.broker)
+        #expect((0..<3).map { broker.topic(number: $0)?.name } == ["t", "recovered-\(creation)-1", "later"])
+        #expect(try [nameless, later].map { try $0.readAll(at: cluster.member(1), cluster) }
+            == [["of nameless"], ["of later"]])
+    }
+
+    @Test func recordsAreNotGivenToATopicByGuessing() throws {
+        let deletion = propose(.topics(.delete(0)))
+        _ = try Writer(cluster, topic: "other")
+        try writer.createTopic()
+        try writer.produce(["of the new t"])
+        let (path, location) = try cluster.member(1).place(of: deletion)
+        cluster.member(1).disk.flip(path, byte: Int(location.payloadOffset) + 2, mask: 1)
+        let error = #expect(throws: BackupError.self) { try recover() }
+        #expect(error?.description.contains("entry \(deletion) is too damaged") == true)
+    }
+}
+
+/// Damage in a queue, whose batches may be acknowledged or moved.
+@Suite struct MendedQueueTests {
+    private let rig: QueueRig
+
+    init() throws {
+        rig = try QueueRig(count: 1) { $0.rewriteCheckMilliseconds = 100 }
+        try rig.declare("jobs")
+        for body in ["held", "acked", "ready", "last"] { try rig.publish(["body " + body], to: "jobs") }
+        _ = try rig.get("jobs")
+        try rig.settle([try rig.get("jobs")], .ack)
+    }
+
+    /// Damages the byte `offset` bytes after the newest copy of `text` in the log, and makes a new cluster.
+    private func recover(damaging text: String, offset: Int = 0) throws -> LogDamage {
+        try rig.replica.saveFlushedMark()
+        rig.cluster.settle()
+        let disk = rig.cluster.member(1).disk
+        let places = try disk.list("group-0").map { "group-0/" + $0.name }.compactMap { path in
+            path.hasSuffix(".log") ? disk.contents(path)?.firstRange(of: text.utf8).map { (path, $0.lowerBound) } : nil
+        }
+        let (path, place) = try #require(places.last)
+        disk.flip(path, byte: place + offset, mask: 1)
+        let image = try rig.cluster.survivor().image
+        try rig.cluster.restore(image)
+        try rig.cluster.start(rig.cluster.member(1))
+        rig.cluster.run(milliseconds: 3_000)
+        return image.damage
+    }
+
+    /// Fills segments with messages that leave again, until the batches of "jobs" are moved and a snapshot has that.
+    /// `newer` messages are not moved.
+    private func move(after newer: [String] = []) throws {
+        try rig.declare("other")
+        for _ in 0..<4 { try rig.publish([String(repeating: "x", count: 40_000)], to: "other") }
+        try rig.publish(newer, to: "jobs")
+        _ = try rig.drain("other")
+        let replica = try rig.replica
+        try #require(rig.cluster.run(until: { replica.broker.partition(PartitionKey(queue: 0))?.generation != 0 }))
+        rig.cluster.run(milliseconds: 1_000)
+        replica.takeSnapshot()
+    }
+
+    @Test func anAcknowledgedMessageIsNoLoss() throws {
+        #expect(try recover(damaging: "body acked").isHarmless)
+        #expect(try rig.drain("jobs") == ["body held", "body ready", "body last"])
+    }
+
+    @Test(arguments: [false, true]) func consumersSkipALostMessage(isMoved: Bool) throws {
+        if isMoved { try move() }
+        #expect(try recover(damaging: "body ready").losses == ["lost: offset 2 of queue jobs"])
+        #expect(try rig.drain("jobs") == ["body held", "body last"])
+    }
+
+    /// The damaged byte is in the header of a batch, so the whole entry is lost.
+    @Test func aLostMoveOfAllRecordsIsGivenUp() throws {
+        try move()
+        #expect(try recover(damaging: "body ready", offset: -56).losses == ["lost: offsets 0, 2 to 3 of queue jobs"])
+        try rig.publish(["new"], to: "jobs")
+        #expect(try rig.drain("jobs") == ["new"])
+    }
+
+    @Test func aLostMoveBehindNewerRecordsIsRefused() throws {
+        try move(after: ["stays"])
+        let error = #expect(throws: BackupError.self) { try recover(damaging: "body ready", offset: -56) }
+        #expect(error?.description.contains("moved or compacted") == true)
+    }
+}

@@ -1,0 +1,167 @@
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import Testing
+
+@testable import HoldfastNode
+
+/// Nodes that are restored from an older copy of their data.
+@Suite struct OldCopyTests {
+    private let cluster: SimulatedCluster
+    private let writer: Writer
+    private let leader: Machine
+    private let restored: Machine
+    private let third: Machine
+
+    init() throws {
+        var settings = NodeSettings()
+        settings.log.segmentBytes = 64 << 10
+        settings.startRenewalMilliseconds = 5_000
+        cluster = try SimulatedCluster(count: 3, seed: 1, settings: settings)
+        writer = try Writer(cluster)
+        cluster.run(milliseconds: 100)
+        leader = try #require(cluster.leader)
+        restored = cluster.members[(leader.number + 1) % 3]
+        third = cluster.members[(leader.number + 2) % 3]
+    }
+
+    private func restore(_ member: Machine, _ copy: SimulatedDisk, asImage: Bool) throws {
+        cluster.crash(member, losesPower: false)
+        member.disk.restore(copy, asImage: asImage)
+        try cluster.start(member)
+    }
+
+    private func expectEverywhere(_ values: [String]) throws {
+        try #require(cluster.run(until: {
+            cluster.leader != nil && cluster.members.allSatisfy { $0.node?.status.isRejoining == false }
+        }))
+        cluster.run(milliseconds: 200)
+        for member in cluster.members { #expect(try writer.readAll(at: member, cluster) == values) }
+    }
+
+    enum Evidence: CaseIterable { case newFiles, laterStart, renewedStart }
+
+    /// Many starts of the copy must not hide the number that the peer remembers.
+    @Test(arguments: Evidence.allCases, [0, 40])
+    func aCopyAndANodeThatIsBehindElectNobody(_ evidence: Evidence, restarts: Int) throws {
+        // The log is idle long before the copy is made.
+        cluster.run(milliseconds: 11_000)
+        let copy = restored.disk.duplicate(seed: 1)
+        if evidence == .laterStart { try cluster.restart(restored) }
+        cluster.run(milliseconds: evidence == .renewedStart ? 5_000 : 100)
+        cluster.crash(third, losesPower: true)
+        try writer.produce(["a", "b"])
+        #expect(writer.acknowledged == 2)
+        cluster.crash(leader, losesPower: true)
+        try restore(restored, copy, asImage: evidence != .newFiles)
+        for _ in 0..<restarts { try cluster.restart(restored) }
+        try cluster.start(third)
+        #expect(!cluster.run(until: { cluster.leader != nil }, limit: 2_000))
+        try cluster.restart(restored)
+        #expect(!cluster.run(until: { cluster.leader != nil }, limit: 2_000))
+        try cluster.start(leader)
+        try expectEverywhere(["a", "b"])
+    }
+
+    @Test func aLeaderRecognisesALogThatIsShorterThanAcknowledged() throws {
+        var losses: [NodeID] = []
+        leader.node?.replica.onEvent = { if case .followerLostEntries(let peer, _, _) = $0 { losses.append(peer) } }
+        let copy = restored.disk.duplicate(seed: 1)
+        try writer.produce(["a", "b"])
+        try restore(restored, copy, asImage: true)
+        cluster.settle()
+        #expect(restored.node?.replica.isOldCopy == true)
+        #expect(losses == [restored.id])
+        try expectEverywhere(["a", "b"])
+        // The second time, the copy has counted fewer losses than the leader remembers.
+        try restore(restored, copy, asImage: true)
+        try expectEverywhere(["a", "b"])
+    }
+
+    /// The old leader gets no ticks, like a paused process, and so still believes that it leads.
+    @Test func aCopyDoesNotHelpADeposedLeaderToCommit() throws {
+        let copy = restored.disk.duplicate(seed: 1)
+        for other in [restored, third] { cluster.network.setLink(leader.id, other.id, up: false) }
+        func tickOthers() {
+            for _ in 0..<100 {
+                for other in [restored, third] { other.node?.tick() }
+                cluster.settle()
+            }
+        }
+        tickOthers()
+        try writer.produce("new", at: try #require([restored, third].first { $0.node?.replica.isLeader == true }))
+        cluster.settle()
+        cluster.crash(third, losesPower: false)
+        try restore(restored, copy, asImage: false)
+        tickOthers()
+        cluster.network.setLink(leader.id, restored.id, up: true)
+        try writer.produce("stale", at: leader)
+        cluster.run(milliseconds: 1_000)
+        #expect(writer.acknowledged == 1)
+        cluster.network.setLink(leader.id, third.id, up: true)
+        try cluster.start(third)
+        try expectEverywhere(["new"])
+    }
+
+    @Test func replacedEntriesInACopyAreNotCommitted() throws {
+        for other in [restored, third] { cluster.network.setLink(leader.id, other.id, up: false) }
+        for _ in 0..<20 { try writer.produce("replaced", at: leader) }
+        cluster.run(milliseconds: 1_500)
+        let copy = leader.disk.duplicate(seed: 1)
+        for other in [restored, third] { cluster.network.setLink(leader.id, other.id, up: true) }
+        try writer.produce(["a"])
+        try expectEverywhere(["a"])
+        try restore(leader, copy, asImage: true)
+        cluster.settle()
+        #expect(leader.node?.replica.isOldCopy == true)
+        try expectEverywhere(["a"])
+    }
+
+    @Test func aCopyOfTheOnlyVoterWaitsForLaterMembers() throws {
+        let single = try SimulatedCluster(count: 1, seed: 1, settings: cluster.settings)
+        let member = single.member(1)
+        single.crash(member, losesPower: false)
+        member.disk.restore(member.disk.duplicate(seed: 1), asImage: false)
+        try single.start(member)
+        #expect(!single.run(until: { single.leader != nil }, limit: 6_000))
+        #expect(single.run(until: { single.leader != nil }))
+    }
+
+    @Test func aWholeClusterCanBeMovedToOtherDisks() throws {
+        try writer.produce(["a"])
+        for member in cluster.members { cluster.crash(member, losesPower: false) }
+        for member in cluster.members { try restore(member, member.disk.duplicate(seed: 1), asImage: false) }
+        try expectEverywhere(["a"])
+    }
+
+    @Test func manyStartsThatAPeerHasMissedAreNoEvidence() throws {
+        cluster.crash(third, losesPower: true)
+        for _ in 0..<40 {
+            try cluster.restart(restored)
+            cluster.settle()
+        }
+        try cluster.start(third)
+        cluster.run(milliseconds: 100)
+        #expect(cluster.members.allSatisfy { $0.node?.replica.log.lossCount == 0 })
+    }
+
+    @Test(arguments: [0x1_0000_0010, 0x3fff_ffff_ffff_ffff, .max] as [UInt64])
+    func anImpossibleTermIsRefused(_ term: UInt64) throws {
+        let node = try #require(restored.node)
+        let before = node.replica.term
+        var refused: [UInt64] = []
+        node.onPeerEvent = { if case .refusedTerm(_, let term) = $0 { refused.append(term) } }
+        let beat = PeerFrame.raft(.heartbeat(Heartbeat(term: term, commit: 0, round: 0)), entries: [])
+        for _ in 0..<3 { leader.node?.replica.send(beat, to: restored.id) }
+        cluster.settle()
+        #expect(node.replica.term == before && refused == [term])
+
+        node.replica.submit(node.replica.log.saveHardState(term: term, vote: nil))
+        cluster.settle()
+        let fault = #expect(throws: NodeFault.self) { try cluster.restart(restored) }
+        #expect(fault?.description.hasPrefix("term-and-vote has term \(term),") == true)
+    }
+}

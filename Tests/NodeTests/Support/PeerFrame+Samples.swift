@@ -1,0 +1,69 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+
+@testable import HoldfastNode
+
+extension PeerFrame {
+    /// At least one frame of each kind.
+    static var samples: [PeerFrame] {
+        let position = Position(index: 5, term: 2)
+        let members = Membership(voters: [1, 2, 3], learners: [4])
+        let command = LogEntry.make(
+            after: 0, index: 6, term: 2, kind: .command, timestamp: 9, payload: [ByteSlice([1, 2, 3])])
+        let configuration = GroupConfiguration(
+            membership: members, records: [MemberRecord(id: 2, incarnation: 5)], level: .quotas)
+        let change = LogEntry.make(
+            after: command.chain, index: 7, term: 3, kind: .configuration, timestamp: 9,
+            payload: [configuration.encoded()])
+        let append = AppendRequest(
+            term: 3, previous: position, last: 7,
+            runs: [TermRun(term: 2, first: 6), TermRun(term: 3, first: 7)], commit: 4)
+        var starts = Starts()
+        starts.add(tag: 1)
+        starts.remember(starts, of: 8)
+        return [
+            .space(SpaceReport(space: DiskSpace(free: 1 << 30, total: 1 << 40), isLow: true)),
+            .raft(.preVoteRequest(VoteRequest(term: 3, last: position, isTransfer: false)), entries: []),
+            .raft(.voteReply(VoteReply(term: 3, isGranted: true)), entries: []),
+            .raft(.append(append), entries: [command, change]),
+            .raft(.appendReply(AppendReply(term: 3, outcome: .flushed(7))), entries: []),
+            .raft(
+                .appendReply(AppendReply(
+                    term: 3, outcome: .mismatch(rejected: 7, hint: position, lastIndex: 6))), entries: []),
+            .raft(.heartbeat(Heartbeat(term: 3, commit: 4, round: 5)), entries: []),
+            .raft(.heartbeatReply(HeartbeatReply(term: 3, round: 5)), entries: []),
+            .snapshotOffer(SnapshotOffer(term: 3, position: position, membership: members), chain: 6),
+            .raft(.snapshotReply(SnapshotReply(term: 3, installed: 5)), entries: []),
+            .raft(.timeoutNow(TimeoutNow(term: 3)), entries: []),
+            .introduction(Introduction(
+                incarnation: 7, isFounder: true, advertisement: Advertisement(rack: "r", listeners: [
+                    ListenerAddress("kafka", Endpoint(host: "h", port: 9092))
+                ]), levels: .first ... .quotas)),
+            .starts(StartReport(
+                directory: 7, starts: starts, term: 3, isOldCopy: false, last: position, membership: members)),
+            .notMember(configuration: 8), .otherData(configuration: 9),
+            .forward(.admin, id: 2, request: ByteSlice([4])),
+            .forward(.kafka, id: 1, request: ByteSlice([1, 2])), .forwardReply(id: 1, reply: ByteSlice([3])),
+            .relay(.open(stream: 1, term: 2, RelayedIdentity(
+                channel: .kafka, host: "h", listener: "l", usesTLS: true, needsLogin: false, user: "u")),
+                position: .unknown),
+            .relay(.bytes(stream: 1, [ByteSlice([1, 2])]), position: .unknown),
+            .relay(.bytes(stream: 1, [ByteSlice([1, 2])]), position: RelayPosition(rawValue: 7)),
+            .relay(.credit(stream: 1, count: 2), position: .unknown),
+            .relay(.close(stream: 1, isAbort: true, reason: "r"), position: .unknown),
+            .relay(.arrived(count: 3), position: .unknown), .relay(.stopping, position: .unknown),
+            .snapshotRead(snapshot: 5, offset: 0, length: 100),
+            .snapshotPart(term: 3, source: position, offset: 0, total: 4, bytes: ByteSlice([1, 2, 3, 4])),
+            .repairRead(first: 6, last: 7), .repairAnswer(first: 6, .entries([command, change])),
+            .repairAnswer(first: 6, .damaged(first: 6, last: 6)), .repairAnswer(first: 6, .absent(base: .zero)),
+            .repairAnswer(first: 6, .absent(base: LogPoint(index: 9, term: 3, chain: change.chain))),
+            .raft(.preVoteReply(VoteReply(term: 3, isGranted: true, isRejoining: true)), entries: []),
+            .raft(.voteRequest(VoteRequest(term: 3, last: position, isTransfer: true)), entries: []),
+            .chain(index: 5, chain: 6), .clock(milliseconds: 9), .level(.quotas),
+            .voters(VoterStatus(offline: [NodeID(3)], outOfSync: [NodeID(2), NodeID(3)])),
+        ]
+    }
+}
