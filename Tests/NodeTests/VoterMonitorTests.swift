@@ -18,8 +18,8 @@ struct VoterMonitorTests {
 
     @Test mutating func aVoterThatWasAwayIsInSyncOnlyWhenItHasCaughtUp() {
         #expect(observe(at: 0, commit: 10, matched: 10) == "in sync")
-        #expect(observe(at: 10, commit: 20, matched: 10, answers: false, isConnected: false) == "offline")
-        #expect(observe(at: 500, commit: 900, matched: 10, answers: false, isConnected: false) == "offline")
+        #expect(observe(at: 10, commit: 20, matched: 10, answers: false, isConnected: false) == "behind")
+        #expect(observe(at: 500, commit: 900, matched: 10, answers: false, isConnected: false) == "behind")
         #expect(observe(at: 510, commit: 910, matched: 10) == "behind")
         #expect(observe(at: 60_000, commit: 5_000, matched: 950) == "behind", "it has what was committed a minute ago")
         #expect(observe(at: 61_000, commit: 5_100, matched: 5_050) == "in sync")
@@ -32,10 +32,10 @@ struct VoterMonitorTests {
         #expect(observe(at: 5_001, commit: 90, matched: 15) == "behind")
     }
 
-    @Test mutating func aSilentVoterIsOfflineAfterThreeSeconds() {
+    @Test(arguments: [true, false]) mutating func aSilentVoterIsOfflineAfterNineSeconds(isConnected: Bool) {
         #expect(observe(at: 0, commit: 10, matched: 10) == "in sync")
-        #expect(observe(at: 3_000, commit: 10, matched: 10, answers: false) == "behind")
-        #expect(observe(at: 3_001, commit: 10, matched: 10, answers: false) == "offline")
+        #expect(observe(at: 9_000, commit: 10, matched: 10, answers: false, isConnected: isConnected) == "behind")
+        #expect(observe(at: 9_001, commit: 10, matched: 10, answers: false, isConnected: isConnected) == "offline")
     }
 
     @Test mutating func aNewLeaderBeginsWithTheViewOfItsPredecessor() {

@@ -3,7 +3,7 @@ import HoldfastPorts
 
 /// The leader's view of the voters. It only informs clients and operators: no commit depends on it.
 package struct VoterStatus: Equatable, Sendable {
-    /// Voters that have no link to the leader, or have not answered it for `VoterMonitor.silenceMilliseconds`.
+    /// Voters that have not answered the leader for `VoterMonitor.silenceMilliseconds`.
     package var offline: [NodeID] = []
     /// Voters that are offline, do not answer now, or lack entries that were committed `VoterMonitor.lagMilliseconds`
     /// ago. A voter that has been away is out of sync until it has caught up.
@@ -28,7 +28,10 @@ extension VoterStatus {
 /// Watches the other voters on the leader, and keeps the leader's last report on a follower.
 /// Times are in monotonic milliseconds.
 struct VoterMonitor {
-    static let silenceMilliseconds: Int64 = 3_000
+    /// Time without an answer after which a voter is offline, also if its link has closed. It is Kafka's
+    /// `broker.session.timeout.ms`. librdkafka never reconnects to a broker that has left the metadata. If its group
+    /// coordinator leaves within a second of a failover, `send_offsets_to_transaction` waits for ever.
+    static let silenceMilliseconds: Int64 = 9_000
     static let lagMilliseconds: Int64 = 5_000
 
     /// A voter as the leader sees it now.
@@ -72,10 +75,9 @@ struct VoterMonitor {
                     watch.goal = (commit, now)
                 }
             }
-            if !voter.isConnected || now - (watch.answeredAt ?? .min / 2) > Self.silenceMilliseconds {
-                watch = Watch(goal: (commit, now))
-                next.offline.append(voter.node)
-            }
+            let isOffline = now - (watch.answeredAt ?? .min / 2) > Self.silenceMilliseconds
+            if isOffline { next.offline.append(voter.node) }
+            if isOffline || !voter.isConnected { (watch.caughtUpAt, watch.goal) = (nil, (commit, now)) }
             if !voter.answers || now - (watch.caughtUpAt ?? .min / 2) > Self.lagMilliseconds {
                 next.outOfSync.append(voter.node)
             }

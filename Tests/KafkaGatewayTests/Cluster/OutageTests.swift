@@ -28,7 +28,16 @@ struct OutageTests {
         try cluster.connect(to: position).call(MetadataRequest(topics: [.init(name: "t")]))
     }
 
+    /// librdkafka waits for ever for a group coordinator that leaves the metadata right after a failover.
+    @Test func aDeadNodeIsOutOfSyncAtOnceButStaysInTheMetadataForSomeSeconds() throws {
+        for position in [leader, follower] {
+            let answer = try metadata(at: position)
+            #expect(answer.brokers.count == 3 && answer.topics[0].partitions[0].isrNodes == alive)
+        }
+    }
+
     @Test func everyNodeGivesTheLeadersViewOfTheBrokers() throws {
+        cluster.run(milliseconds: 9_000)
         for position in [leader, follower] {
             let answer = try metadata(at: position)
             let partition = answer.topics[0].partitions[0]
