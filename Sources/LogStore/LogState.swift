@@ -1,12 +1,13 @@
 import HoldfastBytes
 
-/// Truncation of all entries above index `after`. Recovery ignores their headers: these have an epoch below `epoch`.
+/// Truncation of all entries above index `after`. Recovery ignores headers above that index if their epoch is below
+/// `epoch`.
 struct Truncation: Equatable, Sendable {
     var epoch: UInt32
     var after: UInt64
 }
 
-/// Contents of the state file, `term-and-vote`: Raft's hard state (paper, figure 2), and facts for recovery.
+/// Contents of the state file, `term-and-vote`: Raft's hard state (paper, figure 2), and metadata for recovery.
 ///
 /// The file has two slots, at 0 and 4096. Each save writes and syncs the first, then the second, with equal contents.
 /// If each save wrote only one slot, in turns, damage could bring back an old vote:
@@ -29,56 +30,56 @@ struct LogState: Equatable, Sendable {
     var epoch: UInt32 = 0
     /// Value of `epoch` after the last reset. Segments with a lower one belong to a log that a snapshot has replaced.
     var baseEpoch: UInt32 = 0
-    /// Index of the last snapshot that `reset`, `begin` or `adopt` took into use; 0 if none.
+    /// Index of the last snapshot that `reset`, `begin` or `adopt` installed; 0 if none.
     var adoptedSnapshot: UInt64 = 0
     /// True while a reset is under way: the first segment of the new log may not exist yet.
     var isResetting = false
     /// First index of the oldest segment that must exist. Earlier segments were deleted.
     var logStart: UInt64 = 1
-    /// Last entry before the log's beginning, if the log begins inside its first segment; otherwise index 0. Earlier
-    /// entries in that segment are ignored: some are damaged, and no node needs them.
+    /// Entry after which the log begins, if that is inside the first segment; otherwise index 0. The segment's entries
+    /// up to this one are ignored: some are damaged, and no node needs them.
     var begin: LogPoint = .zero
     /// Last entry known to be durable when this state was saved.
     var flushed: LogPoint = .zero
     /// Latest truncations, ascending by `epoch` and by `after`.
     var truncations: [Truncation] = []
-    /// Boot of the machine (`Disk.cacheIdentity`) in which entries were written without a sync; 0 if all are synced.
-    var unsyncedIn: UInt64 = 0
+    /// `Disk.cacheIdentity` (one boot of the machine) at the time of unsynced writes; 0 if all entries are synced.
+    var unsyncedCacheIdentity: UInt64 = 0
     /// True if the node may have lost entries that it had acknowledged, and has not caught up yet.
     var isRejoining = false
     /// Number of times that the node may have lost acknowledged entries.
     var lossCount: UInt64 = 0
-    var starts = Starts()
-    /// True if no peer was met since the last start. The next start then keeps its number: otherwise, a loop of
-    /// restarts would push out the numbers by which peers recognise a copy.
-    var isStartUnseen = false
+    var bootEpochs = Starts()
+    /// True if no peer has seen the current boot epoch. The next start then reuses it: otherwise, a restart loop would
+    /// evict the boot epochs by which peers recognise an old copy.
+    var isBootEpochUnseen = false
     /// `Disk.creationTime` of the state file at the last start; 0 if unknown.
-    var created: UInt64 = 0
+    var creationTime: UInt64 = 0
     /// True if the directory may be an older copy, and the node has not learned the cluster's term yet.
     var isOldCopy = false
 
-    mutating func noteOldCopy() {
+    mutating func recordOldCopy() {
         isOldCopy = true
-        noteLoss()
+        recordLoss()
     }
 
-    mutating func noteLoss() {
+    mutating func recordLoss() {
         isRejoining = true
         lossCount += 1
     }
 
     /// Records a truncation after entry `index`. New entries get a higher epoch, to distinguish them from removed ones.
-    mutating func cut(after index: UInt64) {
+    mutating func recordTruncation(after index: UInt64) {
         epoch += 1
         truncations.removeAll { $0.after >= index }
         truncations.append(Truncation(epoch: epoch, after: index))
         if truncations.count > LogState.maximumTruncations { truncations.removeFirst() }
     }
 
-    /// Whether recovery ignores a header: a truncation or a reset has removed its entry, or its epoch is impossible.
-    func isVoid(epoch: UInt32, index: UInt64) -> Bool {
+    /// Whether an entry header is stale: a truncation or a reset has removed its entry, or its epoch is in the future.
+    func isStale(epoch: UInt32, index: UInt64) -> Bool {
         if epoch > self.epoch || epoch < baseEpoch { return true }
-        for cut in truncations where epoch < cut.epoch && index > cut.after { return true }
+        for truncation in truncations where epoch < truncation.epoch && index > truncation.after { return true }
         return false
     }
 
@@ -99,18 +100,18 @@ struct LogState: Equatable, Sendable {
         writer.logPoint(flushed)
         writer.uint64(adoptedSnapshot)
         writer.uint32(UInt32(truncations.count))
-        for cut in truncations {
-            writer.uint32(cut.epoch)
-            writer.uint64(cut.after)
+        for truncation in truncations {
+            writer.uint32(truncation.epoch)
+            writer.uint64(truncation.after)
         }
-        writer.uint64(unsyncedIn)
+        writer.uint64(unsyncedCacheIdentity)
         writer.uint64(lossCount)
         writer.uint32(isRejoining ? 1 : 0)
         writer.logPoint(begin)
-        writer.uint64(created)
+        writer.uint64(creationTime)
         writer.uint32(isOldCopy ? 1 : 0)
-        writer.uint32(isStartUnseen ? 1 : 0)
-        starts.encode(into: &writer)
+        writer.uint32(isBootEpochUnseen ? 1 : 0)
+        bootEpochs.encode(into: &writer)
         writer.bytes([UInt8](repeating: 0, count: LogState.slotSize - writer.count))
         writer.patch(writer.withWrittenBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[8...])) }, at: 4)
         return writer.finish()
@@ -143,20 +144,23 @@ struct LogState: Equatable, Sendable {
         let count = Int(try reader.uint32())
         try reader.requireElements(count, minimumSize: 12)
         for _ in 0..<count {
-            let cut = Truncation(epoch: try reader.uint32(), after: try reader.uint64())
+            let truncation = Truncation(epoch: try reader.uint32(), after: try reader.uint64())
+            let previous = state.truncations.last
             // A truncation with an epoch above the current one would also remove the entries that are written next.
-            let follows = state.truncations.last.map { $0.epoch < cut.epoch && $0.after < cut.after } ?? true
-            guard follows && cut.epoch <= state.epoch else { throw .badValue("truncation epoch", Int64(cut.epoch)) }
-            state.truncations.append(cut)
+            let follows = previous.map { $0.epoch < truncation.epoch && $0.after < truncation.after } ?? true
+            guard follows && truncation.epoch <= state.epoch else {
+                throw .badValue("truncation epoch", Int64(truncation.epoch))
+            }
+            state.truncations.append(truncation)
         }
-        state.unsyncedIn = try reader.uint64()
+        state.unsyncedCacheIdentity = try reader.uint64()
         state.lossCount = try reader.uint64()
         state.isRejoining = try reader.uint32() == 1
         state.begin = try reader.logPoint()
-        state.created = try reader.uint64()
+        state.creationTime = try reader.uint64()
         state.isOldCopy = try reader.uint32() == 1
-        state.isStartUnseen = try reader.uint32() == 1
-        state.starts = try Starts(reading: &reader)
+        state.isBootEpochUnseen = try reader.uint32() == 1
+        state.bootEpochs = try Starts(reading: &reader)
         guard state.baseEpoch <= state.epoch, state.logStart > 0 else {
             throw .badValue("base epoch", Int64(state.baseEpoch))
         }

@@ -16,17 +16,14 @@ package final class LogStore {
     var state: LogState
     /// Segments in ascending order, without gaps; at least one once the log is open. New entries go to the last one.
     var segments: [Segment] = []
+    /// Terms of the entries, ascending.
     var runs: [LogTermRun] = []
+    /// Damaged ranges, ascending by index.
     var damage: [DamagedRange] = []
-    var spares: [SpareSegment] = []
-    var snapshot: SnapshotMetadata? {
-        didSet { damagedSnapshots.removeAll { $0 == snapshot?.path } }
-    }
-    /// Paths of damaged snapshot files. They are kept until an intact snapshot is in use.
-    var damagedSnapshots: [String] = []
-    /// Slots of released segments that were read lately.
-    var slotPages: [SlotPage: [EntrySlot]] = [:]
-    var maintenance = MaintenanceState()
+    var spares: SpareFiles
+    var indexFiles: IndexFiles
+    var snapshots: SnapshotFiles
+    var positionCache: EntryPositionCache
 
     /// Last entry of the log, durable or not.
     package internal(set) var last: LogPoint = .zero
@@ -34,10 +31,10 @@ package final class LogStore {
     /// Highest index up to which all entries are durable.
     package internal(set) var flushedIndex: UInt64 = 0
     /// Whether the last segment has writes without a sync after them.
-    var isSyncDue = false
+    var hasUnsyncedWrites = false
     /// First index that the latest truncation removed. Nil as soon as a new entry with this index is durable: until
     /// then, writes from before the truncation may be unfinished.
-    var firstAfterCut: UInt64?
+    var firstTruncatedIndex: UInt64?
 
     init(
         disk: any Disk, directory: String, settings: LogStoreSettings, entropy: @escaping () -> UInt64,
@@ -49,6 +46,10 @@ package final class LogStore {
         self.entropy = entropy
         self.stateFile = stateFile
         self.state = state
+        spares = SpareFiles(disk, directory: directory, settings: settings)
+        indexFiles = IndexFiles(directory: directory)
+        snapshots = SnapshotFiles(directory: directory, group: settings.group)
+        positionCache = EntryPositionCache(capacity: settings.residentEntries)
     }
 
     package var lastIndex: UInt64 { last.index }
@@ -61,7 +62,7 @@ package final class LogStore {
     package var isRejoining: Bool { state.isRejoining }
     package var lossCount: UInt64 { state.lossCount }
     /// Snapshot in use; nil if there is none.
-    package var newestSnapshot: SnapshotMetadata? { snapshot }
+    package var newestSnapshot: SnapshotMetadata? { snapshots.current }
     /// Damaged entries that are neither repaired nor removed, ascending.
     package var damagedRanges: [DamagedRange] { damage }
 
@@ -71,7 +72,7 @@ package final class LogStore {
     /// index may now belong to a new entry that is not durable.
     package func onFlushed(through index: UInt64) {
         flushedIndex = max(flushedIndex, min(index, last.index))
-        if let first = firstAfterCut, flushedIndex >= first { firstAfterCut = nil }
+        if let first = firstTruncatedIndex, flushedIndex >= first { firstTruncatedIndex = nil }
     }
 
     /// Saves term and vote; durable when the operations are finished. `term` must not decrease.
@@ -86,16 +87,16 @@ package final class LogStore {
     /// of a later entry proves that an entry was durable, but no header follows the last entry. Without the saved
     /// index, damage to it would look like an interrupted write.
     package func saveFlushedMark() -> [DiskOperation] {
-        if state.unsyncedIn != 0, flushedIndex == last.index {
-            state.unsyncedIn = 0
+        if state.unsyncedCacheIdentity != 0, flushedIndex == last.index {
+            state.unsyncedCacheIdentity = 0
             return saveState()
         }
         return flushedPoint().index > state.flushed.index ? saveState() : []
     }
 
     func markUnsynced() -> [DiskOperation] {
-        guard state.unsyncedIn != disk.cacheIdentity else { return [] }
-        state.unsyncedIn = disk.cacheIdentity
+        guard state.unsyncedCacheIdentity != disk.cacheIdentity else { return [] }
+        state.unsyncedCacheIdentity = disk.cacheIdentity
         return saveState()
     }
 
@@ -121,7 +122,7 @@ package final class LogStore {
         return operations
     }
 
-    /// Highest durable entry. If its term or chain checksum is unknown, the entry that the state file has already.
+    /// Highest durable entry. Falls back to `state.flushed` if its term or chain checksum is unknown.
     private func flushedPoint() -> LogPoint {
         if flushedIndex == last.index { return last }
         guard flushedIndex > state.flushed.index, let term = term(at: flushedIndex), let chain = chain(at: flushedIndex)

@@ -20,7 +20,7 @@ package enum LogStoreError: Error, Equatable, Sendable {
 }
 
 extension LogStoreError {
-    /// Whether data that the log needs is lost on this node for good.
+    /// Whether this node has permanently lost data that the log needs.
     package var isLoss: Bool {
         switch self {
         case .notFormatted, .stateDamaged, .missingSegment, .segmentDamaged, .missingSnapshot: true

@@ -6,7 +6,8 @@ package struct LogStoreSettings: Sendable {
     package var spareSegments: Int
     /// Payload parts up to this many bytes are copied next to the headers, so that a write has fewer parts.
     package var copyThreshold: Int
-    /// Number of entries before the last segment whose slots stay in memory. As many older slots are cached.
+    /// Number of entries before the last segment whose positions stay in memory. The cache for older positions has the
+    /// same capacity.
     package var residentEntries = 200_000
 
     package init(
@@ -21,7 +22,7 @@ package struct LogStoreSettings: Sendable {
         self.copyThreshold = copyThreshold
     }
 
-    /// Index of the first entry whose slot stays in memory, if the last segment begins with entry `first`. The entry
-    /// before `first` always stays: the last segment may be empty, and a truncation may then end at that entry.
+    /// Index of the first entry whose position stays in memory, if the last segment begins with entry `first`. The
+    /// entry before `first` always stays: the last segment may be empty, and a truncation may then end at that entry.
     func firstResident(activeFrom first: UInt64) -> UInt64 { first - min(first, UInt64(max(residentEntries, 1))) }
 }

@@ -1,62 +1,64 @@
 import HoldfastBytes
 
-/// Start numbers of this node and of its peers. They reveal a node that runs from an older copy of its data: a peer
-/// then remembers a start that the node does not know. See "Old copies" in `Node.docc/Node.md`.
+/// Boot epochs of this node and of its peers; each start of a process begins one. They reveal a node that runs from an
+/// older copy of its data: a peer then remembers a boot epoch that the node does not know. See "Old copies" in
+/// `Node.docc/Node.md`.
 package struct Starts: Equatable, Sendable {
     package struct Start: Equatable, Sendable {
         package let number: UInt32
-        /// Random value. A restored copy uses the numbers of its lost starts again, but with other tags.
+        /// Random value. A restored copy uses the numbers of its lost boot epochs again, but with other tags.
         package let tag: UInt32
     }
 
-    struct Sighting: Equatable, Sendable {
+    struct PeerEpoch: Equatable, Sendable {
         /// Random number that names the peer's data directory.
         let directory: UInt64
         let start: Start
     }
 
-    /// Largest number of own starts, and of peers, that are kept.
+    /// Maximum number of own boot epochs that are kept, and maximum number of peers.
     static let capacity = 32
 
-    /// This node's latest starts, oldest first.
+    /// This node's latest boot epochs, oldest first.
     private(set) var own: [Start] = []
-    /// Newest known start of each peer. The one that changed last is at the end.
-    private(set) var sightings: [Sighting] = []
+    /// Newest known boot epoch of each peer, ordered by the time of the last change.
+    private(set) var peerEpochs: [PeerEpoch] = []
 
     package init() {}
 
-    /// Number of this node's newest start; 0 before the first.
+    /// Number of this node's newest boot epoch; 0 before the first.
     var newestNumber: UInt32 { own.last?.number ?? 0 }
 
-    /// Whether `start` belongs to this node's past. A start from before all kept ones does: the data is newer than it.
+    /// Whether `start` is one of this node's boot epochs. Also true if it is older than all that are kept.
     package func includes(_ start: Start) -> Bool { own.contains(start) || start.number < own.first?.number ?? 0 }
 
-    /// Newest known start of the peer with this data directory; nil if none is known.
-    package func newest(of directory: UInt64) -> Start? { sightings.first { $0.directory == directory }?.start }
+    /// Newest known boot epoch of the peer with this data directory; nil if none is known.
+    package func newest(of directory: UInt64) -> Start? { peerEpochs.first { $0.directory == directory }?.start }
 
-    /// Adds a start. `lost` is a start that only a peer remembers; afterwards it belongs to the past, too.
+    /// Adds a boot epoch. `lost` is one that only a peer remembers; afterwards, `includes(lost)` is true.
     package mutating func add(tag: UInt64, after lost: Start? = nil) {
         let last = max(newestNumber, lost?.number ?? 0)
         own = lost == nil ? own.suffix(Self.capacity - 1) : []
         own.append(Start(number: last + 1, tag: UInt32(truncatingIfNeeded: tag)))
     }
 
-    /// Remembers the newest start of a peer. An old copy changes nothing, so it is recognised again after a restart.
+    /// Remembers the newest boot epoch of a peer. Ignores a peer that runs from an old copy, so that it is detected
+    /// again after a restart.
     package mutating func remember(_ peer: Starts, of directory: UInt64) {
         guard let start = peer.own.last else { return }
         if let known = newest(of: directory), known == start || !peer.includes(known) { return }
-        sightings = sightings.filter { $0.directory != directory }.suffix(Self.capacity - 1)
-        sightings.append(Sighting(directory: directory, start: start))
+        peerEpochs = peerEpochs.filter { $0.directory != directory }.suffix(Self.capacity - 1)
+        peerEpochs.append(PeerEpoch(directory: directory, start: start))
     }
 }
 
-/// Byte layout: count u8, own starts; count u8, for each peer its directory u64 and a start. Start: number u32, tag
-/// u32.
+/// Byte layout: count u8, own boot epochs; count u8, for each peer its directory u64 and a boot epoch. A boot epoch is
+/// number u32, tag u32.
 extension Starts {
     package init(reading reader: inout ByteReader) throws(DecodeError) {
         for _ in 0..<(try Self.count(&reader)) { own.append(try Start(reading: &reader)) }
         for _ in 0..<(try Self.count(&reader)) {
-            sightings.append(Sighting(directory: try reader.uint64(), start: try Start(reading: &reader)))
+            peerEpochs.append(PeerEpoch(directory: try reader.uint64(), start: try Start(reading: &reader)))
         }
     }
 
@@ -69,10 +71,10 @@ extension Starts {
     package func encode(into writer: inout ByteWriter) {
         writer.uint8(UInt8(own.count))
         for start in own { start.encode(into: &writer) }
-        writer.uint8(UInt8(sightings.count))
-        for sighting in sightings {
-            writer.uint64(sighting.directory)
-            sighting.start.encode(into: &writer)
+        writer.uint8(UInt8(peerEpochs.count))
+        for peerEpoch in peerEpochs {
+            writer.uint64(peerEpoch.directory)
+            peerEpoch.start.encode(into: &writer)
         }
     }
 }

@@ -14,7 +14,7 @@ extension FuzzTarget {
             var state = LogState()
             state.term = 5
             state.vote = 2
-            for index in 1...5 { state.cut(after: UInt64(index)) }
+            for index in 1...5 { state.recordTruncation(after: UInt64(index)) }
             return [LogState().encode(), state.encode()]
         },
         run: { input in
@@ -63,7 +63,9 @@ extension FuzzTarget {
     private static let segment = SegmentHeader(
         group: 0, first: 10, salt: 7, previousChain: 8, previous: .none, epoch: 0, previousFirst: 1)
 
-    private static let sidecars = [1, 3, 40].map { Sidecar(directory: "d", header: segment, count: $0, lastChain: 7) }
+    private static let segmentIndexes = [1, 3, 40].map {
+        SegmentIndex(directory: "d", header: segment, count: $0, lastChain: 7)
+    }
 
     static let sidecar = FuzzTarget(
         "sidecar", "the index file of a sealed segment",
@@ -74,23 +76,23 @@ extension FuzzTarget {
                 salt: 7, index: 10, term: 2, kind: .command, timestamp: 3, flushedMark: 9, chain: 7,
                 payloadLength: 1, payloadChecksum: entry.payloadChecksum, previous: .none, epoch: 0, group: 0)
             let record = EntryRecord(header, at: SegmentHeader.regionSize)
-            return sidecars.map { ByteSlice.joined($0.encode(Array(repeating: record, count: $0.count))) }
+            return segmentIndexes.map { ByteSlice.joined($0.encode(Array(repeating: record, count: $0.count))) }
         },
         run: { input in
             let disk = SimulatedDisk(seed: 1)
-            try disk.write([input], to: FileNames.sidecar(segment.first), in: "d")
-            for sidecar in sidecars {
-                let page = try sidecar.readPages([0..<1], disk)?.first
-                guard let records = try sidecar.readAll(disk) else { continue }
-                require(page == Array(records.prefix(Sidecar.pageEntries)), "a page alone has the same records")
-                try disk.replace(sidecar.path, with: sidecar.encode(records), directory: "d")
-                require(try sidecar.readAll(disk) == records, "records survive encoding")
+            try disk.write([input], to: FileNames.segmentIndex(segment.first), in: "d")
+            for index in segmentIndexes {
+                let page = try index.readPages([0..<1], disk)?.first
+                guard let records = try index.readAll(disk) else { continue }
+                require(page == Array(records.prefix(SegmentIndex.entriesPerPage)), "a page alone has equal records")
+                try disk.replace(index.path, with: index.encode(records), directory: "d")
+                require(try index.readAll(disk) == records, "records survive encoding")
             }
         })
 
     private static let indexed = StoredSegment(
         first: 1, last: 20, chain: 7, isSealed: true, hasRows: true, hasSidecar: true, path: "d/s",
-        rowsPath: "d/r", sidecar: sidecars[0], slots: .resident([]))
+        rowsPath: "d/r", segmentIndex: segmentIndexes[0], positions: .resident([]))
 
     static let segmentRows = FuzzTarget(
         "segment-rows", "the index of a segment's batches, with lookups of a partition",

@@ -10,7 +10,7 @@ import Testing
 @Suite struct DamageTests {
     /// Builds a log of three segments, the first two sealed. With `mark`, the state file records that all entries are
     /// durable.
-    private func build(mark: Bool, sidecars: Bool) throws -> (Fixture, [Content]) {
+    private func build(mark: Bool, indexed: Bool) throws -> (Fixture, [Content]) {
         let fixture = Fixture()
         let store = try fixture.created()
         for (position, size) in [3000, 40, 4500, 4000, 100, 3000, 900, 5000, 7, 300].enumerated() {
@@ -22,9 +22,9 @@ import Testing
         #expect(store.segments.map { $0.first } == [1, 4, 7])
         fixture.disk.killProcess()
         let names = try fixture.disk.list(Fixture.directory).map { $0.name }
-        #expect(names.contains(FileNames.sidecar(1)))
-        if !sidecars {
-            for name in names where name.hasSuffix(FileNames.sidecarSuffix) {
+        #expect(names.contains(FileNames.segmentIndex(1)))
+        if !indexed {
+            for name in names where name.hasSuffix(FileNames.segmentIndexSuffix) {
                 try fixture.disk.remove(fixture.path(name))
                 try fixture.disk.syncDirectory(Fixture.directory)
             }
@@ -71,17 +71,17 @@ import Testing
     private func places(_ fixture: Fixture, segment: Int) throws -> [(index: UInt64, start: Int, end: Int)] {
         let copy = copyOf(fixture)
         let store = try copy.open().store
-        return store.segments[segment].slots.enumerated().map { position, slot in
-            let start = Int(slot.headerOffset)
-            let end = start + EntryHeader.size + Int(slot.payloadLength)
-            return (store.segments[segment].first + UInt64(position), start, end)
+        return store.segments[segment].positions.enumerated().map { number, position in
+            let start = Int(position.headerOffset)
+            let end = start + EntryHeader.size + Int(position.payloadLength)
+            return (store.segments[segment].first + UInt64(number), start, end)
         }
     }
 
     /// Checksums are right, but the numbers are absurd. Recovery must not allocate memory for entries that never
     /// existed.
     @Test func absurdFlushedMarksAreNotTrusted() throws {
-        let (fixture, _) = try build(mark: true, sidecars: true)
+        let (fixture, _) = try build(mark: true, indexed: true)
         let place = Int(SegmentHeader.regionSize)
         let marked = copyOf(fixture)
         marked.disk.damage(marked.path(FileNames.segment(7))) { content in
@@ -112,7 +112,7 @@ import Testing
 
     /// All its entries would count as truncated, and so would entries written next.
     @Test func aFirstSegmentOfAFutureEpochIsRefused() throws {
-        let (fixture, _) = try build(mark: false, sidecars: true)
+        let (fixture, _) = try build(mark: false, indexed: true)
         fixture.disk.damage(fixture.path(FileNames.segment(1))) { content in
             var header = SegmentHeader.decode(ByteSlice(content[..<SegmentHeader.size]))
             header?.epoch = 9
@@ -123,7 +123,7 @@ import Testing
 
     /// The segment started after the loss must not make the log look older at later starts.
     @Test func theTermOfALostLastEntrySurvivesRestarts() throws {
-        let (fixture, truth) = try build(mark: true, sidecars: true)
+        let (fixture, truth) = try build(mark: true, indexed: true)
         fixture.disk.damage(fixture.path(FileNames.segment(7))) { $0.removeLast($0.count - 8192) }
         for _ in 0..<3 {
             let recovered = try fixture.open().recovered
@@ -145,7 +145,7 @@ import Testing
     }
 
     @Test(arguments: [0, 2], [true, false]) func flippedBytesInASegmentAreFound(segment: Int, mark: Bool) throws {
-        let (fixture, truth) = try build(mark: mark, sidecars: false)
+        let (fixture, truth) = try build(mark: mark, indexed: false)
         let places = try places(fixture, segment: segment)
         let path = fixture.path(FileNames.segment(places[0].index))
         let count = fixture.disk.contents(path)?.count ?? 0
@@ -168,9 +168,9 @@ import Testing
         }
     }
 
-    @Test func flippedBytesInASidecarLoseNothing() throws {
-        let (fixture, truth) = try build(mark: true, sidecars: true)
-        let path = fixture.path(FileNames.sidecar(1))
+    @Test func flippedBytesInASegmentIndexLoseNothing() throws {
+        let (fixture, truth) = try build(mark: true, indexed: true)
+        let path = fixture.path(FileNames.segmentIndex(1))
         let count = try #require(fixture.disk.contents(path)?.count)
         for byte in 0..<count {
             let copy = copyOf(fixture)
@@ -181,7 +181,7 @@ import Testing
     }
 
     @Test func flippedBytesInOneStateSlotLoseNothing() throws {
-        let (fixture, truth) = try build(mark: true, sidecars: false)
+        let (fixture, truth) = try build(mark: true, indexed: false)
         for slot in LogState.slotOffsets {
             for byte in stride(from: 0, to: LogState.slotSize, by: 3) {
                 let copy = copyOf(fixture)
@@ -197,10 +197,10 @@ import Testing
 
     /// The device returns no block until the whole block is written again. That counts as damage. The log continues in
     /// and behind the block, and the next start finds no further damage.
-    @Test(arguments: [true, false]) func unreadableBlocksCountAsDamage(sidecars: Bool) throws {
-        let (fixture, truth) = try build(mark: true, sidecars: sidecars)
-        // With a sidecar, opening does not read the entries themselves.
-        let unread = sidecars ? [1, 4].map { fixture.path(FileNames.segment($0)) } : []
+    @Test(arguments: [true, false]) func unreadableBlocksCountAsDamage(indexed: Bool) throws {
+        let (fixture, truth) = try build(mark: true, indexed: indexed)
+        // With a segment index, opening does not read the entries themselves.
+        let unread = indexed ? [1, 4].map { fixture.path(FileNames.segment($0)) } : []
         var reports = 0
         for path in fixture.disk.paths where !unread.contains(path) {
             for block in 0...(try #require(fixture.disk.contents(path)?.count) - 1) / 4096 {
@@ -220,13 +220,13 @@ import Testing
                 #expect(stillDamaged == damaged, "\(path), block \(block)")
             }
         }
-        #expect(reports == (sidecars ? 2 : 6))
+        #expect(reports == (indexed ? 2 : 6))
     }
 
     /// The last entries were durable, but no mark proves it, and their block is unreadable. The node must not vote as
     /// if they had never existed. A node without peers can only wait for its disk.
     @Test func anUnreadableEndOfTheLogIsALoss() throws {
-        let (fixture, _) = try build(mark: false, sidecars: true)
+        let (fixture, _) = try build(mark: false, indexed: true)
         let path = fixture.path(FileNames.segment(7))
         let end = try #require(try places(fixture, segment: 2).last).end
         #expect(!(try copyOf(fixture).open().store.isRejoining))
@@ -251,7 +251,7 @@ import Testing
     /// The device fails for a moment, and returns the end of the log after recovery has given it up. Those bytes must
     /// not count as entries.
     @Test func anEndThatBecomesReadableAgainIsVoid() throws {
-        let (fixture, _) = try build(mark: false, sidecars: true)
+        let (fixture, _) = try build(mark: false, indexed: true)
         var copies: [(fixture: Fixture, store: LogStore)] = []
         for skip in 0..<40 {
             let copy = copyOf(fixture)
@@ -274,16 +274,16 @@ import Testing
     }
 
     /// A zeroed block or a shortened file: durable entries are reported as damaged, and never vanish silently.
-    @Test(arguments: [true, false]) func zeroedAndShortenedSegmentsAreReported(sidecars: Bool) throws {
-        let (fixture, truth) = try build(mark: true, sidecars: sidecars)
+    @Test(arguments: [true, false]) func zeroedAndShortenedSegmentsAreReported(indexed: Bool) throws {
+        let (fixture, truth) = try build(mark: true, indexed: indexed)
         let path = fixture.path(FileNames.segment(1))
         for start in stride(from: Int(SegmentHeader.regionSize), to: 16384, by: 4096) {
             let copy = copyOf(fixture)
             copy.disk.damage(path) { bytes in
                 for byte in start..<min(start + 4096, bytes.count) { bytes[byte] = 0 }
             }
-            // With a sidecar, opening does not read the payload. Reading the entry must then reject it.
-            if sidecars {
+            // With a segment index, opening does not read the payload. Reading the entry must then reject it.
+            if indexed {
                 let (_, recovered) = try copy.open()
                 #expect(recovered.damaged.isEmpty)
                 #expect(throws: LogStoreError.self) { try recovered.contents() }
@@ -305,7 +305,7 @@ import Testing
     /// The newest entries are zeroed although the state file says that they were durable. The log continues in a new
     /// segment and opens again.
     @Test func lostTailIsReportedAndTheLogGoesOn() throws {
-        let (fixture, truth) = try build(mark: true, sidecars: false)
+        let (fixture, truth) = try build(mark: true, indexed: false)
         let places = try places(fixture, segment: 2)
         let path = fixture.path(FileNames.segment(places[0].index))
         fixture.disk.damage(path) { bytes in
@@ -329,7 +329,7 @@ import Testing
     }
 
     @Test func aSegmentSurvivesDamageToBothHeaderCopies() throws {
-        let (fixture, truth) = try build(mark: true, sidecars: false)
+        let (fixture, truth) = try build(mark: true, indexed: false)
         for first in [UInt64(1), try places(fixture, segment: 2)[0].index] {
             let copy = copyOf(fixture)
             copy.disk.damage(fixture.path(FileNames.segment(first))) { bytes in

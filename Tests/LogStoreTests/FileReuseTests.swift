@@ -11,7 +11,7 @@ import Testing
         let store = try fixture.created()
         fixture.fill(store, sizes: Array(repeating: 5000, count: 8))
         try fixture.snapshot(store, at: 8)
-        store.spares.removeAll()
+        store.discardSpares()
         return store
     }
 
@@ -20,7 +20,7 @@ import Testing
         let store = try filled(fixture)
         let location = try #require(store.location(of: 1))
         fixture.complete(store.deletePrefix(before: 8), of: store)
-        #expect(store.spares.count == 1 && store.spares[0].file != location.file)
+        #expect(store.spares.ready.count == 1 && store.spares.ready[0].file != location.file)
         #expect(throws: DiskFailure.self) { try fixture.disk.read(location.file, offset: 0, count: 1) }
     }
 
@@ -31,10 +31,10 @@ import Testing
         let dropped = store.segments.count - 1
         fixture.disk.filesBeingSent = Set(store.segments.map { $0.file })
         fixture.complete(store.deletePrefix(before: 8), of: store)
-        #expect(store.segments.count == 1 && store.spares.isEmpty)
-        #expect(try fixture.disk.list(Fixture.directory).count == files - 2 * dropped, "segments and sidecars are gone")
+        #expect(store.segments.count == 1 && store.spares.ready.isEmpty)
+        #expect(try fixture.disk.list(Fixture.directory).count == files - 2 * dropped, "segments and indexes are gone")
         fixture.maintain(store)
-        #expect(store.spares.count == 1)
+        #expect(store.spares.ready.count == 1)
     }
 
     /// All files are being sent and there is no spare, so the reset must wait for one.

@@ -71,9 +71,9 @@ final class Fixture {
         store.onFlushed(through: store.lastIndex)
     }
 
-    /// Removes all sidecars, so that the next opening must read the segments.
-    func removeSidecars() throws {
-        for file in try disk.list(Self.directory) where file.name.hasSuffix(FileNames.sidecarSuffix) {
+    /// Removes all segment indexes, so that the next opening must read the segments.
+    func removeSegmentIndexes() throws {
+        for file in try disk.list(Self.directory) where file.name.hasSuffix(FileNames.segmentIndexSuffix) {
             try disk.remove(path(file.name))
         }
     }
@@ -120,6 +120,11 @@ final class Fixture {
 }
 
 extension LogStore {
+    /// Empties the pool of spare files. The files stay on the disk.
+    func discardSpares() {
+        while spares.take() != nil {}
+    }
+
     /// Creates an entry that continues the log. Its payload depends on index, term and `salt`.
     func entry(term: UInt64, size: Int, kind: EntryKind = .command, salt: UInt64 = 0) -> LogEntry {
         .make(

@@ -56,7 +56,7 @@ import Testing
         state.isResetting = true
         state.logStart = 6
         state.flushed = LogPoint(index: 7, term: 8, chain: 9)
-        for index in 1...40 { state.cut(after: UInt64(index)) }
+        for index in 1...40 { state.recordTruncation(after: UInt64(index)) }
         #expect(state.truncations.count == LogState.maximumTruncations)
         let slot = state.encode()
         #expect(slot.count == LogState.slotSize)
@@ -71,7 +71,7 @@ import Testing
     @Test func aContradictoryStateIsRejected() {
         func isTaken(_ change: (inout LogState) -> Void) -> Bool {
             var state = LogState()
-            for index in [10, 20] { state.cut(after: UInt64(index)) }
+            for index in [10, 20] { state.recordTruncation(after: UInt64(index)) }
             change(&state)
             return LogState.decode(state.encode()) != nil
         }
@@ -85,13 +85,13 @@ import Testing
 
     @Test func aLaterTruncationReplacesThoseAboveIt() {
         var state = LogState()
-        state.cut(after: 10)
-        state.cut(after: 20)
-        state.cut(after: 15)
+        state.recordTruncation(after: 10)
+        state.recordTruncation(after: 20)
+        state.recordTruncation(after: 15)
         #expect(state.truncations == [Truncation(epoch: 1, after: 10), Truncation(epoch: 3, after: 15)])
-        #expect(state.isVoid(epoch: 0, index: 11) && !state.isVoid(epoch: 0, index: 10))
-        #expect(state.isVoid(epoch: 2, index: 16) && !state.isVoid(epoch: 2, index: 15))
-        #expect(!state.isVoid(epoch: 3, index: 16) && state.isVoid(epoch: 4, index: 1))
+        #expect(state.isStale(epoch: 0, index: 11) && !state.isStale(epoch: 0, index: 10))
+        #expect(state.isStale(epoch: 2, index: 16) && !state.isStale(epoch: 2, index: 15))
+        #expect(!state.isStale(epoch: 3, index: 16) && state.isStale(epoch: 4, index: 1))
     }
 
     @Test func wireFormRoundTripsAndRefusesEveryFlippedBit() throws {

@@ -57,7 +57,7 @@ import Testing
         let store = try fixture.open().store
         #expect(store.damagedRanges.map { $0.first...$0.last } == [11...20])
         fixture.complete(store.truncate(after: 18), of: store)
-        store.spares = []
+        store.discardSpares()
         let more = entries(after: LogPoint(index: 18, term: 1, chain: truth[17].chain), terms: [2, 2], size: 500)
         fixture.complete(store.append(more), of: store)
         let job = try #require(try rebuildJob(truth[10...17], store, fixture))

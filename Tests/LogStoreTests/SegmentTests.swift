@@ -111,10 +111,10 @@ import Testing
             try fixture.snapshot(store, at: store.lastIndex)
             let before = store.segments.map { $0.name }
             fixture.maintain(store)
-            store.spares.removeAll()
+            store.discardSpares()
             fixture.complete(store.deletePrefix(before: store.lastIndex), of: store)
-            #expect(store.segments.count < before.count && store.spares.count == 1)
-            let recycled = store.spares[0].file
+            #expect(store.segments.count < before.count && store.spares.ready.count == 1)
+            let recycled = store.spares.ready[0].file
             // Entries of the same size as before put new headers exactly where the old ones are.
             while store.segments.last?.file != recycled {
                 fixture.complete(store.append([store.entry(term: 2, size: 1000)]), of: store)
@@ -157,7 +157,7 @@ import Testing
         fixture.disk.capacity = 1 << 30
         store.retryMaintenance()
         fixture.maintain(store)
-        #expect(store.spares.count == 1)
+        #expect(store.spares.ready.count == 1)
     }
 
     /// One append makes one write and one sync. Large payloads are written by reference, small ones are copied
@@ -210,12 +210,12 @@ import Testing
         }
     }
 
-    /// Opening reads the sidecars instead of the sealed segments.
-    @Test func sidecarsReplaceScanning() throws {
+    /// Opening reads the segment indexes instead of the sealed segments.
+    @Test func segmentIndexesReplaceScanning() throws {
         let fixture = Fixture()
         let store = try fixture.created()
         fixture.fill(store, sizes: Array(repeating: 3000, count: 12))
-        #expect(store.segments.dropLast().allSatisfy { $0.hasSidecar })
+        #expect(store.segments.dropLast().allSatisfy { $0.hasSegmentIndex })
         let expected = try fixture.open()
         fixture.disk.killProcess()
         // An opening that does not read a sealed segment does not see damage to its payloads.
@@ -223,12 +223,12 @@ import Testing
         let indexed = try fixture.open()
         #expect(indexed.recovered.damaged.isEmpty && indexed.recovered.runs == expected.recovered.runs)
         fixture.disk.killProcess()
-        try fixture.disk.remove(fixture.path(FileNames.sidecar(1)))
+        try fixture.disk.remove(fixture.path(FileNames.segmentIndex(1)))
         let scanned = try fixture.open()
         #expect(scanned.recovered.damaged.count == 1)
-        // A sidecar would hide the damage, so a damaged segment gets none.
+        // A segment index would hide the damage, so a damaged segment gets none.
         fixture.maintain(scanned.store)
-        #expect(fixture.disk.contents(fixture.path(FileNames.sidecar(1))) == nil)
+        #expect(fixture.disk.contents(fixture.path(FileNames.segmentIndex(1))) == nil)
     }
 
     @Test func nothingIsCompletedAfterAFailedSync() throws {
@@ -310,9 +310,9 @@ import Testing
         }
     }
 
-    /// An outdated sidecar must be removed before the next one is written, however far behind the ordered queue is.
-    /// Otherwise the new one is removed, and the node stops when it deletes the segment (simulator seed 71732).
-    @Test func anOutdatedSidecarIsRemovedBeforeTheNextIsWritten() throws {
+    /// An outdated segment index must be removed before the next one is written, however far behind the ordered queue
+    /// is. Otherwise the new one is removed, and the node stops when it deletes the segment (simulator seed 71732).
+    @Test func anOutdatedSegmentIndexIsRemovedBeforeTheNextIsWritten() throws {
         let fixture = Fixture(spares: 2)
         let store = try fixture.created()
         fixture.maintain(store)
@@ -333,8 +333,8 @@ import Testing
         fixture.maintain(store)
         fixture.submit(late)
         fixture.queue.runAll()
-        #expect(store.segments[0].hasSidecar)
-        #expect(try fixture.disk.list(Fixture.directory).contains { $0.name == FileNames.sidecar(1) })
+        #expect(store.segments[0].hasSegmentIndex)
+        #expect(try fixture.disk.list(Fixture.directory).contains { $0.name == FileNames.segmentIndex(1) })
     }
 
     /// The log is truncated after the last entry of a sealed segment, and the next entry seals it again at once. The
@@ -344,7 +344,7 @@ import Testing
         let store = try fixture.created()
         fixture.fill(store, sizes: Array(repeating: 1500, count: 7))
         let end = try #require(store.segments.first?.last)
-        try #require(store.segments.count == 2 && store.segments[0].hasSidecar)
+        try #require(store.segments.count == 2 && store.segments[0].hasSegmentIndex)
         fixture.submit(store.truncate(after: end))
         fixture.submit(store.append([store.entry(term: 2, size: 1500)]))
         try #require(store.segments.map(\.last) == [end, end + 1])
@@ -356,11 +356,11 @@ import Testing
             while fixture.queue.runNextJob() {}
         }
         fixture.queue.runAll()
-        #expect(!store.segments[0].hasSidecar && store.segmentToIndex(applied: end, except: []) == nil)
+        #expect(!store.segments[0].hasSegmentIndex && store.segmentToIndex(applied: end, except: []) == nil)
         store.onFlushed(through: end + 1)
         fixture.maintain(store)
-        #expect(store.segments[0].hasSidecar && store.segmentToIndex(applied: end, except: [])?.last == end)
-        #expect(try fixture.disk.list(Fixture.directory).contains { $0.name == FileNames.sidecar(1) })
+        #expect(store.segments[0].hasSegmentIndex && store.segmentToIndex(applied: end, except: [])?.last == end)
+        #expect(try fixture.disk.list(Fixture.directory).contains { $0.name == FileNames.segmentIndex(1) })
     }
 
     /// An index file is finished after its segment was truncated. It is removed before a new one is written.
@@ -376,7 +376,7 @@ import Testing
         #expect(!store.mayWriteIndexes)
         fixture.maintain(store)
         #expect(store.mayWriteIndexes)
-        #expect(try !fixture.disk.list(Fixture.directory).contains { $0.name == FileNames.rows(1) })
+        #expect(try !fixture.disk.list(Fixture.directory).contains { $0.name == FileNames.offsetIndex(1) })
     }
 
     /// The first entry of a segment is torn. The segment needs a new header: under the old one, later entries would
@@ -420,13 +420,13 @@ import Testing
         let fixture = Fixture()
         var store = try fixture.created()
         fixture.fill(store, sizes: [100])
-        let path = fixture.path(FileNames.rows(1))
+        let path = fixture.path(FileNames.offsetIndex(1))
         let failure = fixture.run { (disk: any Disk) throws(DiskFailure) in
             try disk.replace(path, with: [ByteSlice([1])], directory: Fixture.directory)
         }
         #expect(failure == nil)
         store = try fixture.open().store
-        #expect(try !fixture.disk.list(Fixture.directory).contains { $0.name == FileNames.rows(1) })
+        #expect(try !fixture.disk.list(Fixture.directory).contains { $0.name == FileNames.offsetIndex(1) })
         fixture.fill(store, sizes: Array(repeating: 3_000, count: 12))
         fixture.maintain(store)
         #expect(store.segmentToIndex(applied: store.lastIndex, except: [])?.first == 1)

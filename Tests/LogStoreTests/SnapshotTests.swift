@@ -204,7 +204,7 @@ import Testing
             fixture.queue.runAll()
             #expect(store.firstIndex == end + 1 && store.damagedRanges.isEmpty && store.lastIndex == 12)
             fixture.disk.losePower()
-            try fixture.removeSidecars()
+            try fixture.removeSegmentIndexes()
             let (again, recovered) = try fixture.open()
             starts.insert(again.firstIndex)
             #expect(recovered.lastIndex == 12 && recovered.last.chain == store.lastChain)
@@ -234,7 +234,7 @@ import Testing
             #expect(store.firstIndex == 3 && store.damagedRanges.isEmpty && store.chain(at: 2) == behind.chain)
             #expect(store.location(of: 2) == nil && store.location(of: 3) != nil && store.term(at: 2) == 1)
             fixture.disk.losePower()
-            try fixture.removeSidecars()
+            try fixture.removeSegmentIndexes()
             let (again, recovered) = try fixture.open()
             starts.insert(again.firstIndex)
             #expect(recovered.lastIndex == 24 && recovered.last.chain == store.lastChain)
@@ -269,7 +269,7 @@ import Testing
                     fixture.disk.flip(fixture.path(FileNames.segment(1)), byte: Int(place.headerOffset) + 20, mask: 1)
                 }
                 fixture.disk.losePower()
-                try fixture.removeSidecars()
+                try fixture.removeSegmentIndexes()
                 let (again, recovered) = try fixture.open()
                 #expect(again.firstIndex == 1 && recovered.damaged.map { $0.first...$0.last } == [2...3])
                 let point = try #require(again.pointAfter(recovered.damaged[0]))
@@ -278,10 +278,10 @@ import Testing
             }
             fixture.complete(store.deletePrefix(before: 10), of: store)
             let first = store.firstIndex
-            #expect(first > 3 && !store.beginsAmidSegment)
+            #expect(first > 3 && !store.beginsInsideSegment)
             fixture.disk.losePower()
             let (again, recovered) = try fixture.open()
-            #expect(again.firstIndex == first && recovered.damaged.isEmpty && !again.beginsAmidSegment)
+            #expect(again.firstIndex == first && recovered.damaged.isEmpty && !again.beginsInsideSegment)
         }
     }
 

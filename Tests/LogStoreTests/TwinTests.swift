@@ -199,7 +199,7 @@ private final class TwinRun {
         resets += 1
         if random.below(2) == 0 { fixture.disk.filesBeingSent = Set(store.segments.map { $0.file }) }
         guard let operations = store.reset(to: snapshot, base: base) else {
-            #expect(store.spares.isEmpty && !fixture.disk.filesBeingSent.isEmpty)
+            #expect(store.spares.ready.isEmpty && !fixture.disk.filesBeingSent.isEmpty)
             return fixture.disk.filesBeingSent = []
         }
         fixture.disk.filesBeingSent = []

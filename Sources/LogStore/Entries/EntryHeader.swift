@@ -23,7 +23,7 @@ struct EntryHeader: Equatable {
     var payloadLength: Int
     var payloadChecksum: UInt32
     var previous: EntryIdentity
-    /// Number of truncations and resets before this write. It shows recovery if a later truncation removed the entry.
+    /// Number of truncations and resets before this write. Recovery uses it to recognise truncated entries.
     var epoch: UInt32
     var group: UInt32
 
@@ -56,7 +56,7 @@ struct EntryHeader: Equatable {
     }
 
     /// Decodes the header at the start of `slice`; nil unless magic, checksum, kind and payload length are valid.
-    /// `fallback` stands for a kind that this build does not know.
+    /// `fallback` replaces a kind that this build does not know.
     static func decode(_ slice: ByteSlice, fallback: EntryKind? = nil) -> EntryHeader? {
         guard slice.count >= size, slice.uint32(at: 0) == magic,
             slice.uint32(at: 4) == CRC32C.checksum(slice.slice(8, size - 8)),

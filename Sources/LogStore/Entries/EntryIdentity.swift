@@ -5,7 +5,7 @@ package struct EntryIdentity: Equatable, Sendable {
     package let term: UInt64
     package let payloadLength: Int
     package let payloadChecksum: UInt32
-    /// False if only `term` is known. That is so for the last entry after a truncation or a reset.
+    /// False if only `term` is known. This applies to the last entry after a truncation or a reset.
     package let isKnown: Bool
 
     package init(term: UInt64, payloadLength: Int, payloadChecksum: UInt32, isKnown: Bool) {
@@ -15,8 +15,10 @@ package struct EntryIdentity: Equatable, Sendable {
         self.isKnown = isKnown
     }
 
-    /// Stands for the entry before entry 1, which does not exist.
-    static let none = EntryIdentity(term: 0, payloadLength: 0, payloadChecksum: 0, isKnown: false)
+    init(termOnly term: UInt64) { self.init(term: term, payloadLength: 0, payloadChecksum: 0, isKnown: false) }
+
+    /// Identity of the entry before entry 1, which does not exist.
+    static let none = EntryIdentity(termOnly: 0)
 
     static let size = 16
 

@@ -1,8 +1,8 @@
 import HoldfastPorts
 
-/// Place of an entry in its file. The entry may be truncated, or its segment deleted, while it is being read. So check
-/// the bytes after the read, with `LogStore.decodeStored` or `decodeStoredRun`. Then check that the log still has the
-/// entry, with `LogStore.holds`.
+/// Location of an entry in its file. The entry may be truncated, or its segment deleted, while it is being read. So
+/// check the bytes after the read, with `LogStore.decodeStored` or `decodeStoredRun`. Then check that the log still has
+/// the entry, with `LogStore.holds`.
 package struct EntryLocation: Equatable, Sendable {
     package let file: DiskFile
     /// Offset of the header in the file, in bytes. The payload follows directly.

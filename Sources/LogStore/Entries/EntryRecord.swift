@@ -1,35 +1,37 @@
 import HoldfastBytes
 
-/// Facts about one stored entry. Recovery collects them from the segment or from its index file (`Sidecar`).
+/// Metadata of one stored entry. Recovery reads it from the segment or from its `SegmentIndex`.
 struct EntryRecord: Equatable {
     var term: UInt64
     var chain: UInt64
-    var place: UInt32
+    var alignedOffset: UInt32
     var payloadLength: UInt32
     var payloadChecksum: UInt32
     var kind: EntryKind
 
-    var slot: EntrySlot { EntrySlot(place: place, payloadLength: payloadLength, chain: chain) }
+    var position: EntryPosition {
+        EntryPosition(alignedOffset: alignedOffset, payloadLength: payloadLength, chain: chain)
+    }
     var identity: EntryIdentity {
         EntryIdentity(
             term: term, payloadLength: Int(payloadLength), payloadChecksum: payloadChecksum,
-            isKnown: place != EntrySlot.unknown)
+            isKnown: alignedOffset != EntryPosition.unknown)
     }
 
     init(_ header: EntryHeader, at offset: UInt64) {
         term = header.term
         chain = header.chain
-        place = EntrySlot.place(of: offset)
+        alignedOffset = EntryPosition.alignedOffset(of: offset)
         payloadLength = UInt32(header.payloadLength)
         payloadChecksum = header.payloadChecksum
         kind = header.kind
     }
 
-    /// Record of a lost entry. Its place and payload are unknown, and `term` may be a guess.
+    /// Record of a lost entry. Its offset and payload are unknown, and `term` may be a guess.
     init(lostTerm term: UInt64) {
         self.term = term
         chain = 0
-        place = EntrySlot.unknown
+        alignedOffset = EntryPosition.unknown
         payloadLength = 0
         payloadChecksum = 0
         kind = .command
@@ -40,7 +42,7 @@ struct EntryRecord: Equatable {
     func encode(into writer: inout ByteWriter) {
         writer.uint64(term)
         writer.uint64(chain)
-        writer.uint32(place)
+        writer.uint32(alignedOffset)
         writer.uint32(payloadLength)
         writer.uint32(payloadChecksum)
         writer.uint32(UInt32(kind.rawValue) << 24)
@@ -49,7 +51,7 @@ struct EntryRecord: Equatable {
     init(from reader: inout ByteReader) throws(DecodeError) {
         term = try reader.uint64()
         chain = try reader.uint64()
-        place = try reader.uint32()
+        alignedOffset = try reader.uint32()
         payloadLength = try reader.uint32()
         payloadChecksum = try reader.uint32()
         let field = try reader.uint32()

@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// Entry of a Raft group's log. The payload consists of slices, so that its bytes need not be copied.
 package struct LogEntry: Sendable {
-    /// Position in the log, from 1.
+    /// Index in the log, from 1.
     package let index: UInt64
     package let term: UInt64
     package let kind: EntryKind
@@ -28,7 +28,7 @@ package struct LogEntry: Sendable {
         self.chain = chain
     }
 
-    /// Largest payload of an entry, in bytes. Length fields from disk and from peers are checked against it.
+    /// Maximum payload size of an entry, in bytes. Length fields from disk and from peers are checked against it.
     package static let maximumPayload = 1 << 30
 
     /// Creates an entry and its checksums. `previousChain`: chain checksum of the entry before; 0 for entry 1.
@@ -37,7 +37,7 @@ package struct LogEntry: Sendable {
         payload: [ByteSlice]
     ) -> LogEntry {
         var length = 0
-        for piece in payload { length += piece.count }
+        for slice in payload { length += slice.count }
         guard length <= maximumPayload else { fatalError("LogEntry: payload of \(length) bytes at index \(index)") }
         let checksum = CRC32C.checksum(payload)
         let chain = Chain.next(

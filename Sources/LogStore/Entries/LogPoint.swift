@@ -10,6 +10,6 @@ package struct LogPoint: Equatable, Sendable {
         self.chain = chain
     }
 
-    /// Position before entry 1.
+    /// Point before entry 1.
     package static let zero = LogPoint(index: 0, term: 0, chain: 0)
 }

@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// An entry as it was found on a disk that may be damaged.
+/// Entry as read from a disk that may be damaged.
 package struct FoundEntry {
     /// Unless the entry is intact, its payload may be wrong, and its kind, term and time may be guesses.
     package let entry: LogEntry
@@ -11,7 +11,8 @@ package struct FoundEntry {
         self.isIntact = isIntact
     }
 
-    /// An entry without a header. It counts as a command, and the default payload does not match its checksum.
+    /// Creates an entry whose header is lost. It is treated as a command. The default checksum is wrong on purpose, so
+    /// that the default payload never passes as intact.
     package init(headless index: UInt64, term: UInt64, payload: ByteSlice = .empty, checksum: UInt32 = 1) {
         entry = LogEntry(
             index: index, term: term, kind: .command, timestamp: 0, payload: [payload], payloadLength: payload.count,

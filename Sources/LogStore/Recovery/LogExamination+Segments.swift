@@ -14,10 +14,10 @@ extension LogExamination {
             }
             found.append(try readHeader(first: first, size: file.size, names))
         }
-        for (position, segment) in found.enumerated() {
+        for (number, segment) in found.enumerated() {
             let isOldLog = segment.header.epoch < state.baseEpoch
-            let isCutAway = state.isVoid(epoch: segment.header.epoch, index: segment.header.first) && position > 0
-            if isOldLog || isCutAway {
+            let isTruncated = state.isStale(epoch: segment.header.epoch, index: segment.header.first) && number > 0
+            if isOldLog || isTruncated {
                 obsolete.append(FileNames.segment(segment.header.first))
             } else {
                 segments.append(segment)
@@ -26,12 +26,12 @@ extension LogExamination {
         let sealed = Set(segments.dropLast().map(\.header.first))
         for file in files {
             let number =
-                FileNames.number(of: file.name, suffix: FileNames.sidecarSuffix)
-                ?? FileNames.number(of: file.name, suffix: FileNames.rowsSuffix)
+                FileNames.number(of: file.name, suffix: FileNames.segmentIndexSuffix)
+                ?? FileNames.number(of: file.name, suffix: FileNames.offsetIndexSuffix)
             if let number, !sealed.contains(number) { obsolete.append(file.name) }
         }
         // An index file of the last segment is outdated: it was written when later segments existed.
-        if let active = segments.indices.last { segments[active].hasRows = false }
+        if let active = segments.indices.last { segments[active].hasOffsetIndex = false }
         try checkNoSegmentIsMissing()
     }
 
@@ -50,9 +50,9 @@ extension LogExamination {
             throw .missingSegment(directory: directory, first: state.logStart, last: lowest.header.first - 1)
         }
         for (left, right) in zip(segments, segments.dropFirst()) {
-            let named = right.header.previousFirst
-            if named != 0 && named != left.header.first {
-                throw .missingSegment(directory: directory, first: named, last: right.header.first - 1)
+            let previous = right.header.previousFirst
+            if previous != 0 && previous != left.header.first {
+                throw .missingSegment(directory: directory, first: previous, last: right.header.first - 1)
             }
         }
     }
@@ -61,8 +61,8 @@ extension LogExamination {
     private mutating func readHeader(
         first: UInt64, size: UInt64, _ names: Set<String>
     ) throws(LogStoreError) -> ExaminedSegment {
-        let hasSidecar = names.contains(FileNames.sidecar(first))
-        let hasRows = names.contains(FileNames.rows(first))
+        let hasSegmentIndex = names.contains(FileNames.segmentIndex(first))
+        let hasOffsetIndex = names.contains(FileNames.offsetIndex(first))
         let path = path(FileNames.segment(first))
         let disk = disk
         let (heads, entry) = try onDisk { () throws(DiskFailure) in
@@ -81,66 +81,67 @@ extension LogExamination {
         }
         let copies = heads.map(SegmentHeader.decode)
         for (number, copy) in copies.enumerated() where copy == nil {
-            note(path, "copy \(number) of the segment header is damaged")
+            report(path, "copy \(number) of the segment header is damaged")
         }
         let group = state.group
         if let header = copies.compactMap({ $0 }).first(where: { $0.first == first && $0.group == group }) {
             return ExaminedSegment(
-                header: header, size: size, needsHeader: copies.contains { $0 != header }, hasSidecar: hasSidecar,
-                hasRows: hasRows)
+                header: header, size: size, needsHeaderRewrite: copies.contains { $0 != header },
+                hasSegmentIndex: hasSegmentIndex, hasOffsetIndex: hasOffsetIndex)
         }
         guard let entry, entry.index == first, entry.group == group else {
             throw .segmentDamaged(path: path)
         }
-        note(path, "both copies of the segment header are damaged; rebuilt from the first entry")
+        report(path, "both copies of the segment header are damaged; rebuilt from the first entry")
         let header = SegmentHeader(
             group: group, first: first, salt: entry.salt, previousChain: 0, previous: entry.previous,
             epoch: entry.epoch, previousFirst: 0)
         return ExaminedSegment(
-            header: header, size: size, needsHeader: true, hasSidecar: hasSidecar, hasRows: hasRows)
+            header: header, size: size, needsHeaderRewrite: true, hasSegmentIndex: hasSegmentIndex,
+            hasOffsetIndex: hasOffsetIndex)
     }
 
-    /// Collects facts about all entries. Reads a segment only if its index file (sidecar) is missing or damaged.
+    /// Collects the records of all entries. Reads a segment only if its segment index is missing or damaged.
     mutating func scanSegments(_ files: [DirectoryEntry]) throws(LogStoreError) {
         let firstResident = firstResident
-        for position in segments.indices {
-            let isLast = position == segments.count - 1
-            let next = isLast ? nil : segments[position + 1].header
-            let first = segments[position].header.first
+        for number in segments.indices {
+            let isLast = number == segments.count - 1
+            let next = isLast ? nil : segments[number + 1].header
+            let first = segments[number].header.first
             let isReleased = next.map { $0.first <= firstResident } == true && first > state.begin.index
-                && (position == 0 || segments[position - 1].scan.damage.isEmpty)
-            if let next, let scan = try readSidecar(segments[position], next: next, isReleased: isReleased) {
-                segments[position].scan = scan
+                && (number == 0 || segments[number - 1].scan.damage.isEmpty)
+            if let next, let scan = try readSegmentIndex(segments[number], next: next, isReleased: isReleased) {
+                segments[number].scan = scan
             } else {
-                if next != nil && usesSidecars && segments[position].hasSidecar {
-                    let sidecar = FileNames.sidecar(segments[position].header.first)
-                    obsolete.append(sidecar)
-                    note(path(sidecar), "sidecar does not match its segment; the segment is read instead")
+                if next != nil && usesSegmentIndexes && segments[number].hasSegmentIndex {
+                    let segmentIndex = FileNames.segmentIndex(segments[number].header.first)
+                    obsolete.append(segmentIndex)
+                    report(path(segmentIndex), "sidecar does not match its segment; the segment is read instead")
                 }
-                segments[position].hasSidecar = segments[position].hasSidecar && !usesSidecars
-                segments[position].scan = try scan(position, limit: next.map { $0.first - 1 })
-                let scan = segments[position].scan
+                segments[number].hasSegmentIndex = segments[number].hasSegmentIndex && !usesSegmentIndexes
+                segments[number].scan = try scan(number, limit: next.map { $0.first - 1 })
+                let scan = segments[number].scan
                 try requireKnownKind(scan.unknownKind, path(FileNames.segment(first)))
-                if !isLast, segments[position].hasSidecar { try compareSidecar(position) }
+                if !isLast, segments[number].hasSegmentIndex { try compareSegmentIndex(number) }
                 if isReleased, scan.damage.isEmpty {
-                    segments[position].scan.summary = SegmentSummary(scan.records, first: first)
-                    segments[position].scan.records = []
+                    segments[number].scan.summary = SegmentSummary(scan.records, first: first)
+                    segments[number].scan.records = []
                 }
             }
-            if let failure = segments[position].scan.unreadable?.failure {
-                note(path(FileNames.segment(segments[position].header.first)), failure.description)
+            if let failure = segments[number].scan.unreadable?.failure {
+                report(path(FileNames.segment(segments[number].header.first)), failure.description)
             }
-            if let next, next.previousChain != 0, segments[position].scan.lastChain == nil {
-                segments[position].scan.lastChain = next.previousChain
+            if let next, next.previousChain != 0, segments[number].scan.lastChain == nil {
+                segments[number].scan.lastChain = next.previousChain
             }
-            for range in segments[position].scan.damage where range.last > state.begin.index {
-                note(path(range.segment), "\(range)")
+            for range in segments[number].scan.damage where range.last > state.begin.index {
+                report(path(range.segment), "\(range)")
             }
         }
     }
 
-    /// Index of the first entry whose slot is needed in memory. A snapshot of this log proves that all earlier entries
-    /// are committed: `choice` selects that snapshot or a newer one.
+    /// Index of the first entry whose position is needed in memory. A snapshot of this log proves that all earlier
+    /// entries are committed: `chooseSnapshot` selects that snapshot or a newer one.
     private var firstResident: UInt64 {
         guard !state.isResetting, let active = segments.last,
             let snapshot = snapshots.last(where: { isOwn($0) || isAdopted($0) })
@@ -148,49 +149,51 @@ extension LogExamination {
         return min(snapshot.metadata.index, settings.firstResident(activeFrom: active.header.first))
     }
 
-    /// Reads the index file, or only its summary. Nil unless it fits the segment's size and the next segment's header.
-    private func readSidecar(
+    /// Reads the segment index; only its summary if `isReleased`. Nil unless the index is consistent with the segment's
+    /// size and the next segment's header.
+    private func readSegmentIndex(
         _ segment: ExaminedSegment, next: SegmentHeader, isReleased: Bool
     ) throws(LogStoreError) -> SegmentScan? {
-        guard usesSidecars && segment.hasSidecar && next.previousChain != 0 else { return nil }
-        let sidecar = Sidecar(
+        guard usesSegmentIndexes && segment.hasSegmentIndex && next.previousChain != 0 else { return nil }
+        let segmentIndex = SegmentIndex(
             directory: directory, header: segment.header, count: Int(clamping: next.first - segment.header.first),
             lastChain: next.previousChain)
         return try onDisk { () throws(DiskFailure) in
-            guard let summary = try sidecar.readSummary(disk), summary.end > SegmentHeader.regionSize,
-                summary.end <= segment.size, let records = isReleased ? [] : try sidecar.readAll(disk)
+            guard let summary = try segmentIndex.readSummary(disk), summary.end > SegmentHeader.regionSize,
+                summary.end <= segment.size, let records = isReleased ? [] : try segmentIndex.readAll(disk)
             else { return nil }
             return SegmentScan(
                 records: records, summary: isReleased ? summary : nil, end: summary.end, lastChain: summary.lastChain)
         }
     }
 
-    private mutating func compareSidecar(_ position: Int) throws(LogStoreError) {
-        let (header, scan) = (segments[position].header, segments[position].scan)
-        let chain = scan.lastChain ?? segments[position + 1].header.previousChain
-        let sidecar = Sidecar(directory: directory, header: header, count: scan.count, lastChain: chain)
-        let records = try onDisk { [disk] () throws(DiskFailure) in try sidecar.readAll(disk) }
+    private mutating func compareSegmentIndex(_ number: Int) throws(LogStoreError) {
+        let (header, scan) = (segments[number].header, segments[number].scan)
+        let chain = scan.lastChain ?? segments[number + 1].header.previousChain
+        let segmentIndex = SegmentIndex(directory: directory, header: header, count: scan.count, lastChain: chain)
+        let records = try onDisk { [disk] () throws(DiskFailure) in try segmentIndex.readAll(disk) }
         // Skip entries before the log's beginning. They may be damaged, and the log ignores them.
-        let passed = Int(max(state.begin.index + 1, header.first) - header.first)
-        segments[position].isSidecarWrong = records?.dropFirst(passed) != scan.records.dropFirst(passed)
+        let skipped = Int(max(state.begin.index + 1, header.first) - header.first)
+        segments[number].hasWrongIndex = records?.dropFirst(skipped) != scan.records.dropFirst(skipped)
     }
 
-    private func scan(_ position: Int, limit: UInt64?) throws(LogStoreError) -> SegmentScan {
-        let segment = segments[position]
+    private func scan(_ number: Int, limit: UInt64?) throws(LogStoreError) -> SegmentScan {
+        let segment = segments[number]
         let path = path(FileNames.segment(segment.header.first))
         let disk = disk
         let state = state
-        let mark = max(state.flushed.index, newestOwnSnapshot?.index ?? 0)
-        try requireRoom(for: limit ?? mark, in: segment, path)
+        let flushedMark = max(state.flushed.index, newestOwnSnapshot?.index ?? 0)
+        try requireCapacity(for: limit ?? flushedMark, in: segment, path)
         var chainBefore: UInt64? = segment.header.previousChain
         if chainBefore == 0 && segment.header.first > 1 {
-            chainBefore = position > 0 ? segments[position - 1].scan.lastChain : nil
+            chainBefore = number > 0 ? segments[number - 1].scan.lastChain : nil
         }
         return try onDisk { () throws(DiskFailure) in
             let file = try disk.open(path, .readOnly)
             defer { disk.close(file) }
             var scanner = try SegmentScanner(
-                disk, file, header: segment.header, chainBefore: chainBefore, state: state, limit: limit, mark: mark)
+                disk, file, header: segment.header, chainBefore: chainBefore, state: state, limit: limit,
+                flushedMark: flushedMark)
             return try scanner.run()
         }
     }
@@ -198,10 +201,10 @@ extension LogExamination {
     /// Throws if the entries of `segment` up to `last` would not even fit into the largest segment file. Then `last`
     /// must be wrong, and recovery would need too much memory for so many entries. The size of this segment's file is
     /// no limit, because the file may have been cut short.
-    private func requireRoom(for last: UInt64, in segment: ExaminedSegment, _ path: String) throws(LogStoreError) {
+    private func requireCapacity(for last: UInt64, in segment: ExaminedSegment, _ path: String) throws(LogStoreError) {
         let size = segments.reduce(LogStoreSettings().segmentBytes) { max($0, $1.size) }
-        let room = size / UInt64(EntryHeader.size)
-        guard last >= segment.header.first, last - segment.header.first >= room else { return }
+        let capacity = size / UInt64(EntryHeader.size)
+        guard last >= segment.header.first, last - segment.header.first >= capacity else { return }
         throw .inconsistent(path: path, what: "the segment should have entries through \(last), more than fit into it")
     }
 
@@ -213,30 +216,30 @@ extension LogExamination {
         !snapshot.isReceived && snapshot.metadata.baseEpoch == state.baseEpoch
     }
 
-    /// Whether this is the snapshot that `reset`, `begin` or `adopt` took into use last, according to the state file.
+    /// Whether this is the snapshot that `reset`, `begin` or `adopt` installed last, according to the state file.
     func isAdopted(_ snapshot: ExaminedSnapshot) -> Bool {
         state.adoptedSnapshot > 0 && snapshot.metadata.index == state.adoptedSnapshot
     }
 
     /// Whether log and snapshot have the same chain checksum at the snapshot's index; nil if the log's is lost.
-    func fits(_ snapshot: SnapshotMetadata) -> Bool? {
+    func matchesLog(_ snapshot: SnapshotMetadata) -> Bool? {
         for (number, segment) in segments.enumerated() {
             if snapshot.index + 1 == segment.header.first {
-                let named = segment.header.previousChain
-                let known = number == 0 ? (named == 0 ? nil : named) : segments[number - 1].scan.lastChain
+                let previous = segment.header.previousChain
+                let known = number == 0 ? (previous == 0 ? nil : previous) : segments[number - 1].scan.lastChain
                 return known.map { $0 == snapshot.chain }
             }
             guard snapshot.index >= segment.header.first else { return false }
             let offset = snapshot.index - segment.header.first
             guard offset < UInt64(segment.scan.records.count) else { continue }
             let record = segment.scan.records[Int(offset)]
-            return record.slot.isPlaced ? record.chain == snapshot.chain : nil
+            return record.position.isKnown ? record.chain == snapshot.chain : nil
         }
         return false
     }
 
     /// Selects the snapshot to start from. Also reports newer ones that belong to other logs or contradict this log.
-    func choice() -> SnapshotChoice {
+    func chooseSnapshot() -> SnapshotChoice {
         var choice = SnapshotChoice()
         for candidate in snapshots.reversed() {
             let metadata = candidate.metadata
@@ -247,8 +250,8 @@ extension LogExamination {
             }
             if metadata.index + 1 < state.logStart || metadata.index < state.begin.index { continue }
             let isOfThisLog = isAdopted || isOwn(candidate)
-            let fits = metadata.index > last.index ? isAdopted : fits(metadata) ?? isOfThisLog
-            if fits { return choice.choosing(metadata) }
+            let matches = metadata.index > last.index ? isAdopted : matchesLog(metadata) ?? isOfThisLog
+            if matches { return choice.choosing(metadata) }
             if isOfThisLog {
                 choice.contradicting = metadata
                 return choice
@@ -260,7 +263,7 @@ extension LogExamination {
 
     /// If a damaged range extends across the log's beginning, `state.begin`, moves the beginning back to the start of
     /// the first segment: such a range can only be repaired as a whole.
-    mutating func checkBeginning() {
+    mutating func adjustBeginning() {
         let begin = state.begin.index
         guard segments.contains(where: { $0.scan.damage.contains { $0.first <= begin && begin < $0.last } }) else {
             return
@@ -268,50 +271,49 @@ extension LogExamination {
         state.begin = .zero
     }
 
-    var lostEnd: DiskFailure? { segments.last?.scan.lostEnd }
+    var tailReadFailure: DiskFailure? { segments.last?.scan.tailReadFailure }
 
     /// Determines the last entry of the log.
-    mutating func checkEnd() throws(LogStoreError) {
-        guard let final = segments.last else {
+    mutating func findLastEntry() throws(LogStoreError) {
+        guard let active = segments.last else {
             last = LogPoint(index: state.logStart - 1, term: 0, chain: 0)
             return
         }
-        let index = final.header.first + UInt64(final.scan.records.count) - 1
-        if let record = final.scan.records.last {
+        let index = active.header.first + UInt64(active.scan.records.count) - 1
+        if let record = active.scan.records.last {
             last = LogPoint(index: index, term: record.term, chain: record.chain)
             lastIdentity = record.identity
         } else {
-            last = LogPoint(index: index, term: final.header.previous.term, chain: final.header.previousChain)
-            lastIdentity = final.header.previous
+            last = LogPoint(index: index, term: active.header.previous.term, chain: active.header.previousChain)
+            lastIdentity = active.header.previous
         }
-        if final.scan.isCut {
-            note(path(FileNames.segment(final.header.first)), "torn tail cut after entry \(index)")
+        if active.scan.hasTornTail {
+            report(path(FileNames.segment(active.header.first)), "torn tail cut after entry \(index)")
         }
-        if lostEnd != nil {
-            let file = path(FileNames.segment(final.header.first))
-            note(file, "entries after \(index) may be lost: the end of the file cannot be read")
+        if tailReadFailure != nil {
+            let file = path(FileNames.segment(active.header.first))
+            report(file, "entries after \(index) may be lost: the end of the file cannot be read")
         }
-        guard final.scan.missingThrough != nil else { return }
+        guard active.scan.missingThrough != nil else { return }
         if index == state.flushed.index {
             last = state.flushed
         } else if let own = newestOwnSnapshot, own.index == index {
             last = own.point
         }
-        segments[segments.count - 1].scan.nameLast(last)
-        // The header of the next segment repeats this identity, so that later starts know the term.
-        lastIdentity = EntryIdentity(term: last.term, payloadLength: 0, payloadChecksum: 0, isKnown: false)
+        segments[segments.count - 1].scan.identifyLastEntry(last)
+        // The header of the next segment repeats this identity, so that a later recovery knows the term.
+        lastIdentity = EntryIdentity(termOnly: last.term)
     }
 }
 
 extension SegmentScan {
-    /// Adds what the state file or a snapshot tells about the last entry, which is missing in the segment.
-    /// The chain checksum of `point` is 0 if neither knows it. A later entry must then prove the copy.
-    mutating func nameLast(_ point: LogPoint) {
+    /// Sets term and chain checksum of the missing last entry to those of `point`, from the state file or a snapshot.
+    /// The chain checksum is 0 if neither has it. A later entry must then verify the copy from a peer.
+    mutating func identifyLastEntry(_ point: LogPoint) {
         guard !records.isEmpty, !damage.isEmpty else { return }
         records[records.count - 1].term = point.term
         damage[damage.count - 1].chainAfter = point.chain == 0 ? nil : point.chain
-        damage[damage.count - 1].identity = EntryIdentity(
-            term: point.term, payloadLength: 0, payloadChecksum: 0, isKnown: false)
+        damage[damage.count - 1].identity = EntryIdentity(termOnly: point.term)
         lastChain = damage[damage.count - 1].chainAfter
         lastTerm = point.term
     }

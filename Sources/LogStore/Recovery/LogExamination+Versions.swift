@@ -15,44 +15,31 @@ extension LogExamination {
 
     func checkIndexVersions(_ files: [DirectoryEntry]) throws(LogStoreError) {
         for name in files.map(\.name) {
-            if FileNames.number(of: name, suffix: FileNames.sidecarSuffix) != nil { try checkSidecar(path(name)) }
-            if FileNames.number(of: name, suffix: FileNames.rowsSuffix) != nil { try checkRows(path(name)) }
+            let path = path(name)
+            if FileNames.number(of: name, suffix: FileNames.segmentIndexSuffix) != nil { try checkSegmentIndex(path) }
+            if FileNames.number(of: name, suffix: FileNames.offsetIndexSuffix) != nil { try checkOffsetIndex(path) }
         }
     }
 
-    private func checkSidecar(_ path: String) throws(LogStoreError) {
+    private func checkSegmentIndex(_ path: String) throws(LogStoreError) {
         let head = try onDisk { () throws(DiskFailure) in
             try disk.reading(path) { (file: DiskFile) throws(DiskFailure) in
-                try disk.salvage(file, offset: 0, count: Sidecar.headerSize).bytes
+                try disk.salvage(file, offset: 0, count: SegmentIndex.headerSize).bytes
             }
         }
-        guard let head, let version = head.formatVersion(magic: Sidecar.magic, size: Sidecar.headerSize) else { return }
-        try requireVersion(Sidecar.version, found: version, path)
-        // The segment is not read, so its index file tells the highest kind of its entries.
+        guard let head, let version = head.formatVersion(magic: SegmentIndex.magic, size: SegmentIndex.headerSize)
+        else { return }
+        try requireVersion(SegmentIndex.version, found: version, path)
+        // The segment is not read, so take the highest entry kind from its segment index.
         try requireKnownKind(head.uint32(at: 12), path)
     }
 
-    private func checkRows(_ path: String) throws(LogStoreError) {
+    private func checkOffsetIndex(_ path: String) throws(LogStoreError) {
         let version = try onDisk { () throws(DiskFailure) in
             try disk.reading(path) { (file: DiskFile) throws(DiskFailure) in
                 try formats.unknownRowsVersion(disk, file)
             }
         }
         if let version { throw .unknownVersion(path: path, field: "format version", version) }
-    }
-}
-
-extension LogStore {
-    /// Throws if a file of the log has an unknown version. Changes nothing, and leaves other problems to `open`.
-    package static func requireKnownVersions(
-        _ disk: any Disk, directory: String, formats: OwnerFormats
-    ) throws(LogStoreError) {
-        var examination = LogExamination(disk, directory: directory, group: nil, usesSidecars: true)
-        examination.formats = formats
-        do {
-            try examination.run()
-        } catch {
-            if case .unknownVersion = error { throw error }
-        }
     }
 }

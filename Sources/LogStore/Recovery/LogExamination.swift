@@ -5,11 +5,11 @@ struct ExaminedSegment {
     var header: SegmentHeader
     let size: UInt64
     /// True if a copy of the segment header is damaged. Both copies must then be written again.
-    var needsHeader: Bool
-    var hasSidecar: Bool
-    var hasRows: Bool
-    /// True if the index file differs from the segment. Only an examination that uses no index files compares them.
-    var isSidecarWrong = false
+    var needsHeaderRewrite: Bool
+    var hasSegmentIndex: Bool
+    var hasOffsetIndex: Bool
+    /// True if the segment index differs from the segment. Checked only if `usesSegmentIndexes` is false.
+    var hasWrongIndex = false
     var scan = SegmentScan()
 }
 
@@ -24,7 +24,7 @@ struct LogExamination {
     let directory: String
     /// Group to which the files must belong; nil accepts any.
     let group: UInt32?
-    let usesSidecars: Bool
+    let usesSegmentIndexes: Bool
     var settings = LogStoreSettings()
     var formats = OwnerFormats()
 
@@ -39,18 +39,18 @@ struct LogExamination {
     var spares: [DirectoryEntry] = []
     var findings: [RecoveryFinding] = []
 
-    init(_ disk: any Disk, directory: String, group: UInt32?, usesSidecars: Bool) {
+    init(_ disk: any Disk, directory: String, group: UInt32?, usesSegmentIndexes: Bool) {
         self.disk = disk
         self.directory = directory
         self.group = group
-        self.usesSidecars = usesSidecars
+        self.usesSegmentIndexes = usesSegmentIndexes
     }
 
     /// Damaged ranges, without those that end at or before entry `state.begin`: the log begins after that entry.
     var damage: [DamagedRange] { segments.flatMap { $0.scan.damage }.filter { $0.last > state.begin.index } }
     func path(_ name: String) -> String { directory + "/" + name }
 
-    mutating func note(_ file: String, _ what: String) {
+    mutating func report(_ file: String, _ what: String) {
         findings.append(RecoveryFinding(file: file, what: what))
     }
 
@@ -66,8 +66,8 @@ struct LogExamination {
         try checkIndexVersions(files)
         try findSegments(files)
         try scanSegments(files)
-        checkBeginning()
-        try checkEnd()
+        adjustBeginning()
+        try findLastEntry()
         for file in files {
             if FileNames.number(of: file.name, suffix: FileNames.spareSuffix) != nil { spares.append(file) }
             if file.name.hasSuffix(FileNames.temporarySuffix) { obsolete.append(file.name) }
@@ -96,12 +96,12 @@ struct LogExamination {
             let reason = failures.first.map { "; \($0)" } ?? ""
             throw .stateDamaged(path: path, what: "neither slot has a valid checksum" + reason)
         }
-        for failure in failures { note(path, failure.description) }
+        for failure in failures { report(path, failure.description) }
         if let group, newest.group != group {
             throw .inconsistent(path: path, what: "belongs to group \(newest.group), not \(group)")
         }
         for (number, slot) in slots.enumerated() where slot != newest {
-            note(path, "slot \(number) \(slot == nil ? "is damaged" : "is older"); the other one counts")
+            report(path, "slot \(number) \(slot == nil ? "is damaged" : "is older"); the other one counts")
         }
         state = newest
     }
@@ -127,10 +127,10 @@ struct LogExamination {
                 snapshots.append(ExaminedSnapshot(metadata: metadata, isReceived: received != nil))
             case .intact(let metadata, _):
                 damagedSnapshots.append(path)
-                note(path, "the file name does not fit this snapshot of entry \(metadata.index); not used")
+                report(path, "the file name does not fit this snapshot of entry \(metadata.index); not used")
             case .damaged(let what):
                 damagedSnapshots.append(path)
-                note(path, "snapshot is damaged (\(what)); not used")
+                report(path, "snapshot is damaged (\(what)); not used")
             }
         }
         snapshots.sort { $0.metadata.index < $1.metadata.index }

@@ -7,10 +7,10 @@ package struct LogReplay {
     private let directory: String
     private let segments: [Segment]
     private let last: UInt64
-    private var position = 0
+    private var segmentNumber = 0
     private var window: FileWindow?
-    /// Slots of the segment at `position`, if it is released.
-    private var loaded: [EntrySlot]?
+    /// Positions of the segment at `segmentNumber`, if it is released.
+    private var loadedPositions: [EntryPosition]?
     package private(set) var nextIndex: UInt64
 
     init(_ disk: any Disk, directory: String, segments: [Segment], from first: UInt64, through last: UInt64) {
@@ -24,53 +24,55 @@ package struct LogReplay {
     /// Reads the next entry; nil at the end. Throws `.damaged` at a damaged entry, and again on every further call.
     package mutating func next() throws(LogStoreError) -> LogEntry? {
         guard nextIndex <= last else { return nil }
-        while segments[position].last < nextIndex {
-            position += 1
+        while segments[segmentNumber].last < nextIndex {
+            segmentNumber += 1
             window = nil
-            loaded = nil
+            loadedPositions = nil
         }
-        let segment = segments[position]
+        let segment = segments[segmentNumber]
         let path = directory + "/" + segment.name
-        if loaded == nil, let released = segment.released {
-            loaded = try onDisk { [disk] () throws(DiskFailure) in try released.readSlots(disk).all }
+        if loadedPositions == nil, let released = segment.released {
+            loadedPositions = try onDisk { [disk] () throws(DiskFailure) in try released.readSlots(disk).all }
         }
-        let slot = (loaded ?? segment.slots)[Int(nextIndex - segment.first)]
-        guard slot.isPlaced else { throw .damaged(path: path, index: nextIndex) }
+        let position = (loadedPositions ?? segment.positions)[Int(nextIndex - segment.first)]
+        guard position.isKnown else { throw .damaged(path: path, index: nextIndex) }
         let index = nextIndex
         let entry = try onDisk { () throws(DiskFailure) in
-            try readEntry(slot, of: segment, index: index)
+            try readEntry(position, of: segment, index: index)
         }
         guard let entry else { throw .damaged(path: path, index: nextIndex) }
         nextIndex += 1
         return entry
     }
 
-    /// Like `next`, but returns what is left of a damaged entry. `term` guesses the term of an entry without a header.
+    /// Like `next`, but also returns the readable parts of a damaged entry. `term` guesses the term if the header is
+    /// lost.
     package mutating func find(term: (UInt64) -> UInt64) throws(LogStoreError) -> FoundEntry? {
         do {
             return try next().map { FoundEntry($0, isIntact: true) }
         } catch {
             guard case .damaged = error else { throw error }
         }
-        let (index, segment, disk) = (nextIndex, segments[position], disk)
-        let slots = (loaded ?? segment.slots).dropFirst(Int(index - segment.first)).prefix(2)
+        let (index, segment, disk) = (nextIndex, segments[segmentNumber], disk)
+        let positions = (loadedPositions ?? segment.positions).dropFirst(Int(index - segment.first)).prefix(2)
         nextIndex += 1
-        let guess = term(index)
+        let guessedTerm = term(index)
         return try onDisk { () throws(DiskFailure) in
             var window = try FileWindow(disk, segment.file, windowSize: EntryHeader.size)
-            return try Self.remains(of: index, term: guess, at: Array(slots), in: &window)
+            return try Self.salvageEntry(of: index, term: guessedTerm, at: Array(positions), in: &window)
         }
     }
 
-    /// `slots` are those of the entry and of the next one, whose header repeats length and checksum of the payload.
-    private static func remains(
-        of index: UInt64, term: UInt64, at slots: [EntrySlot], in window: inout FileWindow
+    /// Reads what is left of a damaged entry. `positions` has the position of this entry and of the next one, whose
+    /// header repeats length and checksum of this entry's payload.
+    private static func salvageEntry(
+        of index: UInt64, term: UInt64, at positions: [EntryPosition], in window: inout FileWindow
     ) throws(DiskFailure) -> FoundEntry {
-        for slot in slots where slot.isPlaced {
-            guard let bytes = try window.bytes(at: slot.headerOffset, count: EntryHeader.size),
-                let header = EntryHeader.decode(bytes), header.chain == slot.chain
+        for position in positions where position.isKnown {
+            guard let bytes = try window.bytes(at: position.headerOffset, count: EntryHeader.size),
+                let header = EntryHeader.decode(bytes), header.chain == position.chain
             else { continue }
-            let start = slot.headerOffset + UInt64(EntryHeader.size)
+            let start = position.headerOffset + UInt64(EntryHeader.size)
             if header.index == index {
                 let payload = try window.bytes(at: start, count: header.payloadLength) ?? .empty
                 return FoundEntry(LogEntry(header, payload: payload), isIntact: false)
@@ -85,16 +87,16 @@ package struct LogReplay {
     }
 
     private mutating func readEntry(
-        _ slot: EntrySlot, of segment: Segment, index: UInt64
+        _ position: EntryPosition, of segment: Segment, index: UInt64
     ) throws(DiskFailure) -> LogEntry? {
         var window: FileWindow
         if let open = self.window { window = open } else { window = try FileWindow(disk, segment.file) }
         self.window = nil
         defer { self.window = window }
-        let count = EntryHeader.size + Int(slot.payloadLength)
-        guard let bytes = try window.bytes(at: slot.headerOffset, count: count),
-            let header = EntryHeader.decode(bytes), header.index == index, header.chain == slot.chain,
-            header.payloadLength == Int(slot.payloadLength)
+        let count = EntryHeader.size + Int(position.payloadLength)
+        guard let bytes = try window.bytes(at: position.headerOffset, count: count),
+            let header = EntryHeader.decode(bytes), header.index == index, header.chain == position.chain,
+            header.payloadLength == Int(position.payloadLength)
         else { return nil }
         let payload = bytes.slice(EntryHeader.size, header.payloadLength)
         return CRC32C.checksum(payload) == header.payloadChecksum ? LogEntry(header, payload: payload) : nil

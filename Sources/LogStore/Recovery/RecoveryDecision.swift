@@ -1,15 +1,15 @@
-/// State of the header at the place where recovery expects an entry.
+/// State of the header at the offset where recovery expects an entry.
 enum HeaderEvidence: CaseIterable {
     /// Header of the expected entry: checksum, salt, epoch, index, term and chain checksum are right.
     case intact
-    /// No valid header, or one that does not count any more: from an earlier use of the file, or of a truncated entry.
+    /// No valid header, or a stale one: from an earlier use of the file, or of a truncated entry.
     case absent
     /// Valid header of this segment that belongs to another entry.
     case misplaced
 }
 
 /// State of the payload of the expected entry.
-enum BodyEvidence: CaseIterable {
+enum PayloadEvidence: CaseIterable {
     case intact
     /// The checksum is wrong, or the file ends too early.
     case damaged
@@ -33,7 +33,7 @@ enum RecoveryDecision: Equatable {
     case accept
     /// The log ends before this entry, of which there is no trace.
     case end
-    /// Interrupted write, never acknowledged. The log ends before this entry, and its remains do not count any more.
+    /// Interrupted write, never acknowledged. The log ends before this entry, and its remains become stale.
     case cut
     /// Keep the entry as damaged. Its header tells where the next entry is.
     case damagedPayload
@@ -43,8 +43,8 @@ enum RecoveryDecision: Equatable {
     case missing
 }
 
-/// Decision table for each place where recovery expects an entry. A durable entry is never removed, however damaged it
-/// is. An entry that was not durable is kept only if it is complete. Examples for entry 5, numbered as in `decide`:
+/// Decision table for each offset at which recovery expects an entry. A durable entry is never removed, however damaged
+/// it is. An entry that was not durable is kept only if it is complete. Examples for entry 5, numbered as in `decide`:
 /// 1. Entry 5 is complete. Accept it; `LogStore.open` makes it durable.
 /// 2. Entry 5 is synced, then 6 is written. Later the payload of 5 is damaged. Keep 5: header 6 proves it was durable.
 /// 3. The power fails during the write of entry 5. Its header is on the disk, but not all of its payload. Remove it.
@@ -56,9 +56,9 @@ enum RecoveryDecision: Equatable {
 enum RecoveryTable {
     /// Nil for impossible combinations: an intact header with unknown payload, or a known payload without header.
     static func decide(
-        header: HeaderEvidence, body: BodyEvidence, successor: SuccessorEvidence, mark: MarkEvidence
+        header: HeaderEvidence, payload: PayloadEvidence, successor: SuccessorEvidence, mark: MarkEvidence
     ) -> RecoveryDecision? {
-        return switch (header, body, successor, mark) {
+        return switch (header, payload, successor, mark) {
         case (.intact, .intact, _, _): .accept  // 1
         case (.intact, .damaged, _, .flushed): .damagedPayload  // 2
         case (.intact, .damaged, _, .none): .cut  // 3

@@ -9,15 +9,15 @@ struct SegmentScan {
     /// Offset for the next entry's header, in bytes.
     var end: UInt64 = SegmentHeader.regionSize
     /// Whether remains of an interrupted write follow at `end`. They must never count as entries.
-    var isCut = false
+    var hasTornTail = false
     /// Last index of the missing entries at the end of the segment; nil if none are missing.
     var missingThrough: UInt64?
     /// End of the last unreadable block, and the reason why it could not be read.
     var unreadable: (end: UInt64, failure: DiskFailure)?
     /// Error from reading the bytes after the last entry, which may hold more entries; nil if they were readable.
-    var lostEnd: DiskFailure?
+    var tailReadFailure: DiskFailure?
     /// Entries up to this index were certainly durable. If one cannot be found now, it is lost, and not just unwritten.
-    var mark: UInt64 = 0
+    var flushedMark: UInt64 = 0
     /// Chain checksum of the last entry found; nil if unknown.
     var lastChain: UInt64?
     var lastTerm: UInt64 = 0
@@ -27,28 +27,29 @@ struct SegmentScan {
     var count: Int { summary?.count ?? records.count }
 }
 
-/// Reads a segment header by header. At each place where an entry is expected, `RecoveryTable` decides.
+/// Reads a segment header by header. At each offset where an entry is expected, `RecoveryTable` decides.
 struct SegmentScanner {
     private let header: SegmentHeader
     private let name: String
     private let state: LogState
-    /// Last index that this segment must have, as the next one begins after it; nil for the last segment.
+    /// Index of this segment's last entry, known from the next segment's start; nil for the last segment.
     private let limit: UInt64?
     private let verifiesPayloads: Bool
     private var window: FileWindow
     private var scan = SegmentScan()
-    private var position = SegmentHeader.regionSize
+    private var offset = SegmentHeader.regionSize
     private var expected: UInt64
     private var epoch: UInt32
-    /// Headers found after the first damage: all, and those probably in their right places. Nil before any damage.
-    private var traces: (all: [HeaderTrace], series: [HeaderTrace])?
+    /// Headers found after the first damage: all of them, and those that are probably not misplaced. Nil before any
+    /// damage.
+    private var candidates: (all: [HeaderCandidate], series: [HeaderCandidate])?
     /// Highest index in the headers that the scan has skipped. All entries up to this index were written once. If the
     /// scan does not find one of them, that entry counts as missing, and the log does not end before it.
-    private var lastAstray: UInt64 = 0
+    private var highestSkippedIndex: UInt64 = 0
 
     init(
         _ disk: any Disk, _ file: DiskFile, header: SegmentHeader, chainBefore: UInt64?, state: LogState,
-        limit: UInt64?, mark: UInt64, verifiesPayloads: Bool = true
+        limit: UInt64?, flushedMark: UInt64, verifiesPayloads: Bool = true
     ) throws(DiskFailure) {
         self.verifiesPayloads = verifiesPayloads
         self.header = header
@@ -58,29 +59,29 @@ struct SegmentScanner {
         window = try FileWindow(disk, file, windowSize: verifiesPayloads ? 1 << 20 : 1 << 16)
         expected = header.first
         epoch = header.epoch
-        scan.mark = max(mark, limit ?? 0)
+        scan.flushedMark = max(flushedMark, limit ?? 0)
         scan.lastChain = chainBefore
         scan.lastTerm = header.previous.term
     }
 
     mutating func run() throws(DiskFailure) -> SegmentScan {
         while limit.map({ expected <= $0 }) ?? true {
-            let (evidence, found) = try probe()
-            var body = BodyEvidence.unknown
-            if let found { body = try isBodyIntact(found) ? .intact : .damaged }
-            var successor: HeaderTrace?
-            if evidence != .intact || body != .intact { successor = try successorTrace() }
+            let (evidence, found) = try examineHeader()
+            var payload = PayloadEvidence.unknown
+            if let found { payload = try isPayloadIntact(found) ? .intact : .damaged }
+            var successor: HeaderCandidate?
+            if evidence != .intact || payload != .intact { successor = try findSuccessor() }
             let decision = RecoveryTable.decide(
-                header: evidence, body: body, successor: successor == nil ? .none : .found,
-                mark: expected <= max(scan.mark, lastAstray) ? .flushed : .none)
-            guard let decision else { fatalError("SegmentScanner: \(evidence) with \(body)") }
+                header: evidence, payload: payload, successor: successor == nil ? .none : .found,
+                mark: expected <= max(scan.flushedMark, highestSkippedIndex) ? .flushed : .none)
+            guard let decision else { fatalError("SegmentScanner: \(evidence) with \(payload)") }
             switch (decision, found, successor) {
             case (.accept, .some(let found), _): accept(found)
-            case (.damagedPayload, .some(let found), _): keepDamagedPayload(found)
-            case (.damagedHeader, _, .some(let successor)): keepDamagedHeaders(until: successor)
-            case (.missing, _, _): return loseRest()
+            case (.damagedPayload, .some(let found), _): recordDamagedPayload(found)
+            case (.damagedHeader, _, .some(let successor)): recordDamagedHeaders(until: successor)
+            case (.missing, _, _): return recordMissingTail()
             case (.cut, _, _):
-                scan.isCut = true
+                scan.hasTornTail = true
                 return finish()
             case (.end, _, _): return finish()
             default: fatalError("SegmentScanner: \(decision) at \(expected)")
@@ -90,90 +91,91 @@ struct SegmentScanner {
     }
 
     private mutating func finish() -> SegmentScan {
-        scan.end = position
+        scan.end = offset
         scan.unreadable = window.unreadable
-        scan.lostEnd = window.unreadable.flatMap { $0.end > position ? $0.failure : nil }
+        scan.tailReadFailure = window.unreadable.flatMap { $0.end > offset ? $0.failure : nil }
         return scan
     }
 
-    private mutating func probe() throws(DiskFailure) -> (HeaderEvidence, EntryHeader?) {
-        guard let bytes = try window.bytes(at: position, count: EntryHeader.size),
-            let found = liveHeader(bytes)
+    private mutating func examineHeader() throws(DiskFailure) -> (HeaderEvidence, EntryHeader?) {
+        guard let bytes = try window.bytes(at: offset, count: EntryHeader.size),
+            let found = decodeCurrentHeader(bytes)
         else { return (.absent, nil) }
         let continues = scan.lastChain.map { found.continues($0) } ?? true
         if found.index == expected && continues && found.term >= scan.lastTerm { return (.intact, found) }
         return (.misplaced, nil)
     }
 
-    private mutating func liveHeader(_ bytes: ByteSlice) -> EntryHeader? {
-        guard let found = EntryHeader.decode(bytes, fallback: .noop), isLive(found) else { return nil }
+    private mutating func decodeCurrentHeader(_ bytes: ByteSlice) -> EntryHeader? {
+        guard let found = EntryHeader.decode(bytes, fallback: .noop), isCurrent(found) else { return nil }
         if found.kind.rawValue == bytes[EntryHeader.kindOffset] { return found }
         scan.unknownKind = UInt32(bytes[EntryHeader.kindOffset])
         return nil
     }
 
-    private func isLive(_ found: EntryHeader) -> Bool {
+    private func isCurrent(_ found: EntryHeader) -> Bool {
         found.salt == header.salt && found.group == header.group && found.epoch >= epoch
-            && !state.isVoid(epoch: found.epoch, index: found.index)
+            && !state.isStale(epoch: found.epoch, index: found.index)
     }
 
-    private mutating func isBodyIntact(_ found: EntryHeader) throws(DiskFailure) -> Bool {
+    private mutating func isPayloadIntact(_ found: EntryHeader) throws(DiskFailure) -> Bool {
         guard verifiesPayloads else { return true }
-        return try window.checksum(at: position + UInt64(EntryHeader.size), count: found.payloadLength)
+        return try window.checksum(at: offset + UInt64(EntryHeader.size), count: found.payloadLength)
             == found.payloadChecksum
     }
 
     private mutating func accept(_ found: EntryHeader) {
-        scan.records.append(EntryRecord(found, at: position))
+        scan.records.append(EntryRecord(found, at: offset))
         // A header can only prove that earlier entries were durable, so a higher `flushedMark` is not trusted.
-        scan.mark = max(scan.mark, min(found.flushedMark, max(found.index, 1) - 1))
+        scan.flushedMark = max(scan.flushedMark, min(found.flushedMark, max(found.index, 1) - 1))
         scan.lastChain = found.chain
         scan.lastTerm = found.term
         epoch = found.epoch
-        position += found.span
+        offset += found.span
         expected += 1
     }
 
-    private mutating func keepDamagedPayload(_ found: EntryHeader) {
+    private mutating func recordDamagedPayload(_ found: EntryHeader) {
         scan.damage.append(
             DamagedRange(
-                kind: .payload, first: expected, last: expected, segment: name, offset: position,
+                kind: .payload, first: expected, last: expected, segment: name, offset: offset,
                 byteCount: found.span, chainBefore: scan.lastChain, chainAfter: found.chain,
-                identity: EntryRecord(found, at: position).identity))
+                identity: EntryRecord(found, at: offset).identity))
         accept(found)
     }
 
-    /// Records the entries before header `successor` as damaged. It repeats term, length and checksum of the last one.
-    private mutating func keepDamagedHeaders(until successor: HeaderTrace) {
+    /// Records the entries before `successor` as damaged. That header repeats term, length and checksum of the last
+    /// one.
+    private mutating func recordDamagedHeaders(until successor: HeaderCandidate) {
         let last = successor.index - 1
         scan.damage.append(
             DamagedRange(
-                kind: .header, first: expected, last: last, segment: name, offset: position,
-                byteCount: successor.position - position, chainBefore: scan.lastChain, chainAfter: nil,
+                kind: .header, first: expected, last: last, segment: name, offset: offset,
+                byteCount: successor.offset - offset, chainBefore: scan.lastChain, chainAfter: nil,
                 identity: successor.previous))
-        while expected < last { addLost(term: scan.lastTerm) }
-        addLost(term: max(successor.previous.term, scan.lastTerm))
+        while expected < last { addLostEntry(term: scan.lastTerm) }
+        addLostEntry(term: max(successor.previous.term, scan.lastTerm))
         scan.lastChain = nil
-        position = successor.position
+        offset = successor.offset
     }
 
-    private mutating func loseRest() -> SegmentScan {
-        let last = limit ?? max(scan.mark, lastAstray)
+    private mutating func recordMissingTail() -> SegmentScan {
+        let last = limit ?? max(scan.flushedMark, highestSkippedIndex)
         scan.damage.append(
             DamagedRange(
-                kind: .missing, first: expected, last: last, segment: name, offset: position, byteCount: nil,
+                kind: .missing, first: expected, last: last, segment: name, offset: offset, byteCount: nil,
                 chainBefore: scan.lastChain, chainAfter: nil, identity: nil))
-        while expected <= last { addLost(term: scan.lastTerm) }
+        while expected <= last { addLostEntry(term: scan.lastTerm) }
         scan.lastChain = nil
         scan.missingThrough = last
         var scan = finish()
-        // New entries go after the end of the file, to leave room for copies of the missing ones, of unknown size.
+        // New entries go after the end of the file, to leave space for copies of the missing ones, of unknown size.
         let alignment = UInt64(EntryHeader.alignment)
-        scan.end = max(position, (window.size + alignment - 1) / alignment * alignment)
+        scan.end = max(offset, (window.size + alignment - 1) / alignment * alignment)
         return scan
     }
 
-    private mutating func addLost(term: UInt64) {
+    private mutating func addLostEntry(term: UInt64) {
         scan.records.append(EntryRecord(lostTerm: term))
         scan.lastTerm = term
         expected += 1
@@ -181,60 +183,62 @@ struct SegmentScanner {
 
     /// Finds the header with the next higher index, at which the scan can continue. The next header in the file could
     /// be a misplaced copy of a much later one, and all entries between would then count as lost.
-    private mutating func successorTrace() throws(DiskFailure) -> HeaderTrace? {
-        if traces == nil {
-            let all = try findTraces()
-            traces = (all, HeaderTrace.longestSeries(of: all))
+    private mutating func findSuccessor() throws(DiskFailure) -> HeaderCandidate? {
+        if candidates == nil {
+            let all = try findCandidates()
+            candidates = (all, HeaderCandidate.longestSeries(of: all))
         }
-        guard let traces else { return nil }
-        for trace in traces.all where isAhead(trace) { scan.mark = max(scan.mark, min(trace.mark, trace.index - 1)) }
-        for trace in traces.all where trace.position < position && trace.epoch >= epoch {
-            lastAstray = max(lastAstray, trace.index)
+        guard let candidates else { return nil }
+        for candidate in candidates.all where isAhead(candidate) {
+            scan.flushedMark = max(scan.flushedMark, min(candidate.flushedMark, candidate.index - 1))
         }
-        return nearest(of: traces.series) ?? nearest(of: traces.all)
+        for candidate in candidates.all where candidate.offset < offset && candidate.epoch >= epoch {
+            highestSkippedIndex = max(highestSkippedIndex, candidate.index)
+        }
+        return nearest(of: candidates.series) ?? nearest(of: candidates.all)
     }
 
     /// Header with the lowest index after the expected entry. If there are two copies, the one at the higher offset.
-    private func nearest(of traces: [HeaderTrace]) -> HeaderTrace? {
-        var nearest: HeaderTrace?
-        for trace in traces where isAhead(trace) && !isDisplaced(trace) {
-            if nearest.map({ trace.index <= $0.index }) ?? true { nearest = trace }
+    private func nearest(of candidates: [HeaderCandidate]) -> HeaderCandidate? {
+        var nearest: HeaderCandidate?
+        for candidate in candidates where isAhead(candidate) && !isMisplaced(candidate) {
+            if nearest.map({ candidate.index <= $0.index }) ?? true { nearest = candidate }
         }
         return nearest
     }
 
-    private func isAhead(_ trace: HeaderTrace) -> Bool {
-        guard trace.position > position, trace.index > expected, trace.epoch >= epoch,
-            limit.map({ trace.index <= $0 }) ?? true
+    private func isAhead(_ candidate: HeaderCandidate) -> Bool {
+        guard candidate.offset > offset, candidate.index > expected, candidate.epoch >= epoch,
+            limit.map({ candidate.index <= $0 }) ?? true
         else { return false }
-        // There must be room for the headers of all entries between the expected one and this one.
-        return trace.index - expected <= (trace.position - position) / UInt64(EntryHeader.size)
+        // There must be space for the headers of all entries between the expected one and this one.
+        return candidate.index - expected <= (candidate.offset - offset) / UInt64(EntryHeader.size)
     }
 
-    /// Whether `trace`, the header after the expected entry, is in a wrong place. This header repeats the length of the
-    /// expected entry, so its right place is known.
-    private func isDisplaced(_ trace: HeaderTrace) -> Bool {
-        guard trace.index == expected + 1, trace.previous.isKnown else { return false }
-        return trace.position != position + EntryHeader.span(payloadLength: Int(trace.previous.payloadLength))
+    /// Whether `candidate` is the header after the expected entry, but at a wrong offset. This header repeats the
+    /// length of the expected entry, so its right offset is known.
+    private func isMisplaced(_ candidate: HeaderCandidate) -> Bool {
+        guard candidate.index == expected + 1, candidate.previous.isKnown else { return false }
+        return candidate.offset != offset + EntryHeader.span(payloadLength: Int(candidate.previous.payloadLength))
     }
 
-    /// Finds all valid headers after `position`, in the order of their offsets.
-    private mutating func findTraces() throws(DiskFailure) -> [HeaderTrace] {
-        var found: [HeaderTrace] = []
+    /// Finds all valid headers after `offset`, in the order of their offsets.
+    private mutating func findCandidates() throws(DiskFailure) -> [HeaderCandidate] {
+        var found: [HeaderCandidate] = []
         let step = UInt64(EntryHeader.alignment)
         let chunk = 1 << 18
-        var start = position + step
+        var start = offset + step
         while start < window.size {
             let count = Int(min(UInt64(chunk), window.size - start))
             guard let bytes = try window.bytes(at: start, count: count) else { break }
-            for offset in SegmentScanner.magicOffsets(in: bytes) {
-                let place = start + UInt64(offset)
-                guard let candidate = try window.bytes(at: place, count: EntryHeader.size),
-                    let header = liveHeader(candidate)
+            for distance in SegmentScanner.magicOffsets(in: bytes) {
+                let headerOffset = start + UInt64(distance)
+                guard let headerBytes = try window.bytes(at: headerOffset, count: EntryHeader.size),
+                    let header = decodeCurrentHeader(headerBytes)
                 else { continue }
                 found.append(
-                    HeaderTrace(
-                        position: place, index: header.index, mark: header.flushedMark, epoch: header.epoch,
+                    HeaderCandidate(
+                        offset: headerOffset, index: header.index, flushedMark: header.flushedMark, epoch: header.epoch,
                         previous: header.previous))
             }
             start += UInt64(chunk)

@@ -4,10 +4,10 @@ import HoldfastPorts
 /// Repair of damaged entries with copies from peers. Chain checksums must prove that the copies are right.
 extension LogStore {
     package enum RepairOutcome {
-        /// Operations that write the copies; call `onRepaired` afterwards. `isAsKnown` is false if a copy has another
-        /// term than `open` reported, or is a configuration that `open` did not see. Raft must then start again.
+        /// Operations that write the copies; call `onRepaired` afterwards. `isAsKnown` is false if a copy has
+        /// a different term than `open` reported, or is a configuration that `open` missed. Raft must then restart.
         case inPlace([DiskOperation], isAsKnown: Bool)
-        /// The copies do not fill the damaged place exactly, so the whole segment must be written again. Nil while new
+        /// The copies do not fill the damaged byte range exactly, so the whole segment must be rewritten. Nil while new
         /// entries are still being written to the segment: try again later.
         case elsewhere(RebuildJob?)
     }
@@ -24,43 +24,45 @@ extension LogStore {
     /// A released segment must be restored first.
     package func noteDamage(_ index: UInt64) -> Bool {
         guard index <= flushedIndex, let segment = segment(of: index), !isDamaged(index) else { return false }
-        guard !segment.isReleased, let slot = slot(of: index, in: segment), slot.isPlaced else { return false }
+        guard !segment.isReleased, let position = position(of: index, in: segment), position.isKnown
+        else { return false }
         segment.isDamaged = true
         damage.insert(
             DamagedRange(
-                kind: .payload, first: index, last: index, segment: segment.name, offset: slot.headerOffset,
-                byteCount: EntryHeader.span(payloadLength: Int(slot.payloadLength)),
-                chainBefore: chain(at: index - 1), chainAfter: slot.chain, identity: nil),
+                kind: .payload, first: index, last: index, segment: segment.name, offset: position.headerOffset,
+                byteCount: EntryHeader.span(payloadLength: Int(position.payloadLength)),
+                chainBefore: chain(at: index - 1), chainAfter: position.chain, identity: nil),
             at: damage.lowerBound { $0.first < index })
         return true
     }
 
-    /// Place of a damaged payload, for another attempt to read it. Nil if the header is damaged too, or after a repair.
+    /// Location of an entry with a damaged payload, for another attempt to read it. Nil if the header is damaged too,
+    /// or after a repair.
     package func place(of range: DamagedRange) -> EntryLocation? {
         guard range.kind == .payload, damagedRange(at: range.first) == range,
             let segment = segment(of: range.first), let term = term(at: range.first)
         else { return nil }
-        let slot = segment.slots[Int(range.first - segment.first)]
-        guard slot.isPlaced else { return nil }
+        let position = segment.positions[Int(range.first - segment.first)]
+        guard position.isKnown else { return nil }
         return EntryLocation(
-            file: segment.file, headerOffset: slot.headerOffset, payloadLength: Int(slot.payloadLength),
-            index: range.first, term: term, chain: slot.chain)
+            file: segment.file, headerOffset: position.headerOffset, payloadLength: Int(position.payloadLength),
+            index: range.first, term: term, chain: position.chain)
     }
 
-    /// Bytes that the caller must read before it calls `repair`; nil if `range` is not damaged any more.
+    /// Bytes that the caller must read before it calls `repair`; nil if `range` is no longer damaged.
     package func repairSite(of range: DamagedRange) -> RepairSite? {
         guard damagedRange(at: range.first) == range, let segment = segment(of: range.first),
             range.last <= segment.last
         else { return nil }
-        let behind = range.offset + (room(for: range, in: segment) ?? 0)
-        return RepairSite(range: range, file: segment.file, offset: behind, byteCount: EntryHeader.size)
+        let nextOffset = range.offset + (gapSize(for: range, in: segment) ?? 0)
+        return RepairSite(range: range, file: segment.file, offset: nextOffset, byteCount: EntryHeader.size)
     }
 
     /// Distance from the start of `range` to the next entry, in bytes; nil if unknown.
-    private func room(for range: DamagedRange, in segment: Segment) -> UInt64? {
+    private func gapSize(for range: DamagedRange, in segment: Segment) -> UInt64? {
         if let known = range.byteCount { return known }
-        let next = segment.slots.dropFirst(Int(range.last + 1 - segment.first)).first
-        return next.flatMap { $0.isPlaced ? $0.headerOffset - range.offset : nil }
+        let next = segment.positions.dropFirst(Int(range.last + 1 - segment.first)).first
+        return next.flatMap { $0.isKnown ? $0.headerOffset - range.offset : nil }
     }
 
     /// Last entry whose copy is needed to prove that the copies of `range` are right. Usually, this is `range.last`:
@@ -79,8 +81,8 @@ extension LogStore {
         return !isAtEnd && known == range.last + 1 ? range.last : known ?? range.last
     }
 
-    /// Decides how to store copies of damaged entries. `entries` are the copies through `endOfProof(of:)`. `found` has
-    /// the bytes read at `site`. Nil unless chain checksums prove that the copies are right.
+    /// Decides how to store copies of damaged entries. `entries` are the copies through `endOfProof(of:)`.
+    /// `found` has the bytes read at `site`. Nil unless chain checksums prove that the copies are right.
     package func repair(_ site: RepairSite, found: ByteSlice, with entries: [LogEntry]) -> RepairOutcome? {
         let range = site.range
         guard repairSite(of: range)?.file == site.file, let segment = segment(of: range.first),
@@ -97,22 +99,23 @@ extension LogStore {
             isAsKnown = isAsKnown && term(at: index) == entry.term
             if range.kind != .payload { isAsKnown = isAsKnown && entry.kind != .configuration }
         }
-        let witness = entries.last.flatMap { $0.index > range.last ? $0 : nil }
+        let laterCopy = entries.last.flatMap { $0.index > range.last ? $0 : nil }
         let entries = Array(entries.prefix(Int(range.last - range.first + 1)))
         let successor = EntryHeader.decode(found).flatMap {
             $0.salt == segment.header.salt && $0.index == range.last + 1 ? $0 : nil
         }
-        let isWitnessed = witness.map { self.chain(at: $0.index) == $0.chain } ?? false
-        guard isWitnessed || isProven(entries[entries.count - 1], range, successor, in: segment) else { return nil }
-        var (batch, slots) = encode(
+        let isProvenByLaterCopy = laterCopy.map { self.chain(at: $0.index) == $0.chain } ?? false
+        guard isProvenByLaterCopy || isProven(entries[entries.count - 1], range, successor, in: segment)
+        else { return nil }
+        var (batch, positions) = encode(
             entries, in: segment, at: range.offset, epoch: epoch(after: range, successor, in: segment))
-        if let room = room(for: range, in: segment), room != UInt64(batch.length) {
-            return .elsewhere(rebuildJob(range, of: segment, with: batch.contents(), behind: range.offset + room))
+        if let size = gapSize(for: range, in: segment), size != UInt64(batch.length) {
+            return .elsewhere(rebuildJob(range, of: segment, with: batch.contents(), nextOffset: range.offset + size))
         }
-        let position = Int(range.first - segment.first)
-        segment.slots.replaceSubrange(position..<position + slots.count, with: slots)
-        let place = DiskOperation.reclaim(segment.file, range.offset..<batch.end)
-        return .inPlace([place] + batch.finish(isAtEnd: false), isAsKnown: isAsKnown)
+        let number = Int(range.first - segment.first)
+        segment.positions.replaceSubrange(number..<number + positions.count, with: positions)
+        let reclaim = DiskOperation.reclaim(segment.file, range.offset..<batch.end)
+        return .inPlace([reclaim] + batch.finish(isAtEnd: false), isAsKnown: isAsKnown)
     }
 
     /// Whether the damaged entry's header, the next entry or the next segment confirms the chain checksum of `last`.
@@ -125,68 +128,48 @@ extension LogStore {
         return next.header.previousChain == last.chain
     }
 
-    /// Epoch for the headers of the copies. If it is lower than in the entry before, recovery ignores the copies.
+    /// Epoch for the headers of the copies. It must not be lower than the previous entry's, or recovery ignores them.
     private func epoch(after range: DamagedRange, _ successor: EntryHeader?, in segment: Segment) -> UInt32 {
         if let successor { return successor.epoch }
         guard let next = self.segment(of: range.last + 1) else { return state.epoch }
         // If the next entry is in the same segment, its header is unreadable, too. The damaged entries were written
         // after the last truncation that removed their indexes. So their epoch is at least that of this truncation.
-        let cut = next === segment ? state.truncations.last { $0.after < range.first } : nil
-        return max(next.header.epoch, cut?.epoch ?? 0)
+        let truncation = next === segment ? state.truncations.last { $0.after < range.first } : nil
+        return max(next.header.epoch, truncation?.epoch ?? 0)
     }
 
     private func encode(
         _ entries: [LogEntry], in segment: Segment, at offset: UInt64, epoch: UInt32
-    ) -> (batch: WriteBatch, slots: [EntrySlot]) {
-        var previous = EntryIdentity(
-            term: term(at: entries[0].index - 1) ?? 0, payloadLength: 0, payloadChecksum: 0, isKnown: false)
+    ) -> (batch: WriteBatch, positions: [EntryPosition]) {
+        var previous = EntryIdentity(termOnly: term(at: entries[0].index - 1) ?? 0)
         var batch = WriteBatch(
             file: segment.file, start: offset, capacity: EntryHeader.size * entries.count,
             copyThreshold: settings.copyThreshold)
-        var slots: [EntrySlot] = []
+        var positions: [EntryPosition] = []
         for entry in entries {
             let header = EntryHeader(
                 salt: segment.header.salt, index: entry.index, term: entry.term, kind: entry.kind,
                 timestamp: entry.timestamp, flushedMark: entry.index - 1, chain: entry.chain,
                 payloadLength: entry.payloadLength, payloadChecksum: entry.payloadChecksum, previous: previous,
                 epoch: epoch, group: settings.group)
-            slots.append(
-                EntrySlot(
-                    place: EntrySlot.place(of: batch.end), payloadLength: UInt32(entry.payloadLength),
-                    chain: entry.chain))
+            positions.append(
+                EntryPosition(headerOffset: batch.end, payloadLength: entry.payloadLength, chain: entry.chain))
             batch.append(header, payload: entry.payload)
             previous = EntryIdentity(
                 term: entry.term, payloadLength: entry.payloadLength, payloadChecksum: entry.payloadChecksum,
                 isKnown: true)
         }
-        return (batch, slots)
+        return (batch, positions)
     }
 
     /// Removes `range` from the damaged ranges: its copies are durable, or the entry has become readable again.
     package func onRepaired(_ range: DamagedRange) {
         damage.removeAll { $0 == range }
-        if let segment = segment(of: range.first) { judgeDamage(of: segment) }
+        if let segment = segment(of: range.first) { updateDamageFlag(of: segment) }
     }
 
-    func judgeDamage(of segment: Segment) {
+    func updateDamageFlag(of segment: Segment) {
         segment.isDamaged = damage.contains { $0.segment == segment.name } || segment.first <= state.begin.index
-        maintenance.unindexable.remove(segment.first)
-    }
-
-    /// Creates a job that checks the durable entries `index ... end` of one segment, but only about `maximumBytes`.
-    package func scrubJob(from index: UInt64, through end: UInt64, maximumBytes: Int) -> ScrubJob? {
-        guard let segment = segment(of: max(index, firstIndex)) else { return nil }
-        let first = max(index, firstIndex)
-        var last = first
-        var byteCount = 0
-        var slots: [EntrySlot] = []
-        while last <= min(segment.last, flushedIndex, end), byteCount < maximumBytes,
-            let slot = slot(of: last, in: segment)
-        {
-            slots.append(slot)
-            byteCount += EntryHeader.size + Int(slot.payloadLength)
-            last += 1
-        }
-        return slots.isEmpty ? nil : ScrubJob(first: first, slots: slots[...], path: path(segment.name))
+        indexFiles.retry(segment)
     }
 }

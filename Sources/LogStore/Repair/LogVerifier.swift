@@ -20,9 +20,9 @@ package struct LogVerifier {
         package var what: String
 
         package var description: String {
-            let place = offset.map { " at byte \($0)" } ?? ""
+            let location = offset.map { " at byte \($0)" } ?? ""
             let entry = index.map { ", entry \($0)" } ?? ""
-            return "\(file)\(place)\(entry): \(what)"
+            return "\(file)\(location)\(entry): \(what)"
         }
     }
 
@@ -35,15 +35,15 @@ package struct LogVerifier {
 
     /// Checks the whole log, and reports its first problem. A disk error and an unusable directory are reported, too.
     package func verify(_ disk: any Disk, directory: String) -> Outcome {
-        var examination = LogExamination(disk, directory: directory, group: nil, usesSidecars: false)
+        var examination = LogExamination(disk, directory: directory, group: nil, usesSegmentIndexes: false)
         do throws(LogStoreError) {
             try examination.run()
         } catch {
             return .damaged(Problem(file: directory, offset: nil, index: nil, what: error.description))
         }
-        for segment in examination.segments where segment.isSidecarWrong {
-            let path = examination.path(FileNames.sidecar(segment.header.first))
-            examination.note(path, "sidecar does not match its segment")
+        for segment in examination.segments where segment.hasWrongIndex {
+            let path = examination.path(FileNames.segmentIndex(segment.header.first))
+            examination.report(path, "sidecar does not match its segment")
         }
         if let range = examination.damage.first {
             let file = directory + "/" + range.segment
@@ -52,7 +52,7 @@ package struct LogVerifier {
         if let finding = examination.findings.first {
             return .damaged(Problem(file: finding.file, offset: nil, index: nil, what: finding.what))
         }
-        let choice = examination.choice()
+        let choice = examination.chooseSnapshot()
         if let wrong = choice.contradicting {
             let what = "chain value of entry \(wrong.index) differs from the log's"
             return .damaged(Problem(file: wrong.path, offset: nil, index: wrong.index, what: what))

@@ -37,7 +37,7 @@ package struct OfflineLog {
     /// segment, so that all earlier entries get index files: the state may refer to those.
     package mutating func finish(timestamp: Int64, membership: ByteSlice, state: [ByteSlice]) throws(LogStoreError) {
         try flush()
-        store.segments.last?.isToBeLeft = true
+        store.segments.last?.mustRoll = true
         try append(.noop, term: store.term, timestamp: timestamp, payload: [])
         try flush()
         try maintain()
@@ -60,12 +60,5 @@ package struct OfflineLog {
             try onDisk { () throws(DiskFailure) in try job.work(store.disk) }
             try store.execute(store.onMaintenanceDone(job, failure: nil))
         }
-    }
-}
-
-extension LogStore {
-    /// Reads the entries from `first` on with blocking calls. `first` is at least `firstIndex`.
-    package func replay(from first: UInt64) -> LogReplay {
-        LogReplay(disk, directory: directory, segments: segments, from: first, through: last.index)
     }
 }

@@ -11,18 +11,18 @@ package struct ScrubJob: Sendable {
     /// Indexes of entries that look damaged. Check them again before a repair: they may have been truncated meanwhile.
     package var suspects: [UInt64] { result.value ?? [] }
 
-    init(first: UInt64, slots: ArraySlice<EntrySlot>, path: String) {
+    init(first: UInt64, positions: ArraySlice<EntryPosition>, path: String) {
         self.first = first
-        next = first + UInt64(slots.count)
+        next = first + UInt64(positions.count)
         let result = result
         work = { (disk: any Disk) throws(DiskFailure) in
             let file = try disk.open(path, .readOnly)
             defer { disk.close(file) }
             var window = try FileWindow(disk, file)
             var suspects: [UInt64] = []
-            for (number, slot) in slots.enumerated() where slot.isPlaced {
+            for (number, position) in positions.enumerated() where position.isKnown {
                 let index = first + UInt64(number)
-                if try !window.holds(slot, index: index) { suspects.append(index) }
+                if try !window.holds(position, index: index) { suspects.append(index) }
             }
             result.value = suspects
         }

@@ -3,7 +3,7 @@ import HoldfastPorts
 /// Looks for damage in log entries before parts of them are sent to consumers. Run `work` with `DiskQueue.lookUp`,
 /// which is for short jobs.
 package struct VerifyJob: Sendable {
-    /// Bytes per read. Few enough to stay in the processor's cache until their checksum is computed.
+    /// Bytes per read. Small enough to stay in the processor's cache until their checksum is computed.
     private static let windowSize = 128 << 10
 
     private let entries: ArraySlice<EntryLocation>
@@ -28,7 +28,7 @@ package struct VerifyJob: Sendable {
         }
     }
 
-    /// End of the entries that one read can fetch from position `first` on: they are adjacent in one file.
+    /// End of the entries that one read can fetch, starting at `entries[first]`: they are adjacent in one file.
     private static func endOfRun(from first: Int, in entries: ArraySlice<EntryLocation>) -> Int {
         var end = first + 1
         while end < entries.endIndex, entries[end].file == entries[first].file,
@@ -45,7 +45,7 @@ package struct VerifyJob: Sendable {
             disk, first.file, end: last.headerOffset + UInt64(last.byteCount), windowSize: windowSize)
         for entry in run {
             do throws(DiskFailure) {
-                if try !window.holds(entry.slot, index: entry.index) { suspects.append(entry.index) }
+                if try !window.holds(entry.position, index: entry.index) { suspects.append(entry.index) }
             } catch {
                 // Entries that look damaged are read again, one by one. That read reports the disk error.
                 suspects.append(entry.index)
@@ -56,7 +56,7 @@ package struct VerifyJob: Sendable {
 
 extension EntryLocation {
     fileprivate var nextOffset: UInt64 { headerOffset + EntryHeader.span(payloadLength: payloadLength) }
-    fileprivate var slot: EntrySlot {
-        EntrySlot(place: EntrySlot.place(of: headerOffset), payloadLength: UInt32(payloadLength), chain: chain)
+    fileprivate var position: EntryPosition {
+        EntryPosition(headerOffset: headerOffset, payloadLength: payloadLength, chain: chain)
     }
 }

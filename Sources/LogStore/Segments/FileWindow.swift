@@ -46,7 +46,7 @@ struct FileWindow {
         var sum: UInt32 = 0
         var done = 0
         while done < count {
-            let step = min(count - done, held(from: offset + UInt64(done)) ?? windowSize)
+            let step = min(count - done, bufferedCount(from: offset + UInt64(done)) ?? windowSize)
             guard let part = try bytes(at: offset + UInt64(done), count: step) else { return nil }
             sum = CRC32C.checksum(part, continuing: sum)
             done += step
@@ -54,18 +54,18 @@ struct FileWindow {
         return sum
     }
 
-    private func held(from offset: UInt64) -> Int? {
+    private func bufferedCount(from offset: UInt64) -> Int? {
         guard offset >= start, offset < start + UInt64(buffer.count) else { return nil }
         return buffer.count - Int(offset - start)
     }
 
-    /// Whether header and payload of entry `index` are intact at `slot`.
-    mutating func holds(_ slot: EntrySlot, index: UInt64) throws(DiskFailure) -> Bool {
-        guard let bytes = try bytes(at: slot.headerOffset, count: EntryHeader.size),
-            let header = EntryHeader.decode(bytes), header.index == index, header.chain == slot.chain,
-            header.payloadLength == Int(slot.payloadLength)
+    /// Whether header and payload of entry `index` are intact at `position`.
+    mutating func holds(_ position: EntryPosition, index: UInt64) throws(DiskFailure) -> Bool {
+        guard let bytes = try bytes(at: position.headerOffset, count: EntryHeader.size),
+            let header = EntryHeader.decode(bytes), header.index == index, header.chain == position.chain,
+            header.payloadLength == Int(position.payloadLength)
         else { return false }
-        return try checksum(at: slot.headerOffset + UInt64(EntryHeader.size), count: header.payloadLength)
+        return try checksum(at: position.headerOffset + UInt64(EntryHeader.size), count: header.payloadLength)
             == header.payloadChecksum
     }
 }

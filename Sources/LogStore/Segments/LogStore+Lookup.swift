@@ -1,13 +1,14 @@
 import HoldfastBytes
 
 extension LogStore {
-    /// Place of entry `index` on disk; nil if the entry is damaged or not in the log, or if it needs `slotLookUp`.
+    /// Location of entry `index` on disk; nil if the entry is damaged or not in the log, or if its position is not in
+    /// memory (see `slotLookUp`).
     package func location(of index: UInt64) -> EntryLocation? {
-        guard let segment = segment(of: index), let slot = slot(of: index, in: segment) else { return nil }
-        guard slot.isPlaced, !isDamaged(index), let term = term(at: index) else { return nil }
+        guard let segment = segment(of: index), let position = position(of: index, in: segment) else { return nil }
+        guard position.isKnown, !isDamaged(index), let term = term(at: index) else { return nil }
         return EntryLocation(
-            file: segment.file, headerOffset: slot.headerOffset, payloadLength: Int(slot.payloadLength), index: index,
-            term: term, chain: slot.chain)
+            file: segment.file, headerOffset: position.headerOffset, payloadLength: Int(position.payloadLength),
+            index: index, term: term, chain: position.chain)
     }
 
     /// Whether the log still has an undamaged entry at `location`.
@@ -21,40 +22,29 @@ extension LogStore {
     /// Term of entry `index`, which may be the one just before the log's first entry; nil if unknown.
     package func term(at index: UInt64) -> UInt64? {
         guard index + 1 >= firstIndex, index <= last.index else { return nil }
-        if index + 1 == firstIndex { return beginsAmidSegment ? state.begin.term : segments[0].header.previous.term }
-        var low = 0
-        var high = runs.count
-        while low < high {
-            let middle = (low + high) / 2
-            if runs[middle].first <= index { low = middle + 1 } else { high = middle }
-        }
-        return low == 0 ? nil : runs[low - 1].term
+        if index + 1 == firstIndex { return beginsInsideSegment ? state.begin.term : segments[0].header.previous.term }
+        let next = runs.lowerBound { $0.first <= index }
+        return next == 0 ? nil : runs[next - 1].term
     }
 
     /// Chain checksum of entry `index`, which may be the one just before the log's first entry; nil if unknown.
     package func chain(at index: UInt64) -> UInt64? {
-        if index + 1 == firstIndex { return beginsAmidSegment ? state.begin.chain : segments[0].header.previousChain }
+        if index + 1 == firstIndex { return beginsInsideSegment ? state.begin.chain : segments[0].header.previousChain }
         if index == last.index { return knownLastChain }
         guard let segment = segment(of: index) else { return nil }
-        if segment.isReleased, index == segment.last { return segment.released?.sidecar.lastChain }
-        return slot(of: index, in: segment).flatMap { $0.isPlaced ? $0.chain : nil }
+        if segment.isReleased, index == segment.last { return segment.released?.segmentIndex.lastChain }
+        return position(of: index, in: segment).flatMap { $0.isKnown ? $0.chain : nil }
     }
 
     /// Chain checksum of the last entry; nil if the header of that entry is damaged or missing.
     package var knownLastChain: UInt64? { last.chain == 0 && last.index > 0 ? nil : last.chain }
 
     /// Whether the log begins inside its first segment, after `state.begin`.
-    var beginsAmidSegment: Bool { state.begin.index >= segments[0].first }
+    var beginsInsideSegment: Bool { state.begin.index >= segments[0].first }
 
     /// Decodes the entry read from `location`, without copying its payload; nil if `bytes` do not hold that entry.
     package static func decodeStored(_ bytes: ByteSlice, at location: EntryLocation) -> LogEntry? {
-        guard bytes.count >= location.byteCount, let header = EntryHeader.decode(bytes),
-            header.index == location.index, header.term == location.term, header.chain == location.chain,
-            header.payloadLength == location.payloadLength
-        else { return nil }
-        let payload = bytes.slice(EntryHeader.size, header.payloadLength)
-        guard CRC32C.checksum(payload) == header.payloadChecksum else { return nil }
-        return LogEntry(header, payload: payload)
+        LogEntry.decodeStored(bytes, at: location)
     }
 
     /// Finds consecutive entries in one file for a single read: from `first`, at most through `last`, and at most
@@ -67,9 +57,9 @@ extension LogStore {
         var byteCount = start.byteCount
         let limit = min(last, segment.last)
         while first + UInt64(count) <= limit {
-            guard let slot = slot(of: first + UInt64(count), in: segment) else { break }
-            guard slot.isPlaced, !isDamaged(first + UInt64(count)) else { break }
-            let end = Int(slot.headerOffset - start.headerOffset) + EntryHeader.size + Int(slot.payloadLength)
+            guard let position = position(of: first + UInt64(count), in: segment) else { break }
+            guard position.isKnown, !isDamaged(first + UInt64(count)) else { break }
+            let end = Int(position.headerOffset - start.headerOffset) + EntryHeader.size + Int(position.payloadLength)
             if end > maximumBytes { break }
             byteCount = end
             count += 1
@@ -79,25 +69,7 @@ extension LogStore {
 
     /// Decodes `count` entries found by `readableRun`; nil unless all are intact and follow each other.
     package static func decodeStoredRun(_ bytes: ByteSlice, from start: EntryLocation, count: Int) -> [LogEntry]? {
-        var entries: [LogEntry] = []
-        entries.reserveCapacity(count)
-        var offset = 0
-        while entries.count < count {
-            guard offset <= bytes.count, let header = EntryHeader.decode(bytes.dropFirst(offset)),
-                header.index == start.index + UInt64(entries.count),
-                header.payloadLength <= bytes.count - offset - EntryHeader.size
-            else { return nil }
-            let payload = bytes.slice(offset + EntryHeader.size, header.payloadLength)
-            guard CRC32C.checksum(payload) == header.payloadChecksum else { return nil }
-            if let previous = entries.last {
-                guard header.continues(previous.chain) else { return nil }
-            } else if header.chain != start.chain || header.term != start.term {
-                return nil
-            }
-            entries.append(LogEntry(header, payload: payload))
-            offset += Int(header.span)
-        }
-        return entries
+        LogEntry.decodeStoredRun(bytes, from: start, count: count)
     }
 
     /// Whether the log still has all entries of `run`. The last chain checksum is enough, because it covers the others.
@@ -112,34 +84,19 @@ extension LogStore {
 
     /// Damaged range with entry `index`; nil if there is none. Binary search, because there may be thousands of ranges.
     package func damagedRange(at index: UInt64) -> DamagedRange? {
-        let position = damage.lowerBound { $0.last < index }
-        return position < damage.count && damage[position].first <= index ? damage[position] : nil
+        let number = damage.lowerBound { $0.last < index }
+        return number < damage.count && damage[number].first <= index ? damage[number] : nil
     }
 
     func segment(of index: UInt64) -> Segment? {
         guard index >= firstIndex, index <= last.index else { return nil }
-        let segment = segments[segmentPosition(of: index)]
+        let segment = segments[segmentNumber(of: index)]
         return index <= segment.last ? segment : nil
     }
 
-    /// Position in `segments` of the last segment that starts at or below `index`; 0 if none does.
-    func segmentPosition(of index: UInt64) -> Int {
+    /// Array index in `segments` of the last segment that starts at or below entry `index`; 0 if none does.
+    func segmentNumber(of index: UInt64) -> Int {
         if segments[segments.count - 1].first <= index { return segments.count - 1 }
-        var low = 0
-        var high = segments.count
-        while low < high {
-            let middle = (low + high) / 2
-            if segments[middle].first <= index { low = middle + 1 } else { high = middle }
-        }
-        return max(low - 1, 0)
-    }
-}
-
-extension LogEntry {
-    init(_ header: EntryHeader, payload: ByteSlice) {
-        self.init(
-            index: header.index, term: header.term, kind: header.kind, timestamp: header.timestamp,
-            payload: payload.isEmpty ? [] : [payload], payloadLength: header.payloadLength,
-            payloadChecksum: header.payloadChecksum, chain: header.chain)
+        return max(segments.lowerBound { $0.first <= index } - 1, 0)
     }
 }

@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastPorts
 
-/// Reads and verifies the commands of a segment in order, to build an index file from them. All calls block.
+/// Reads and verifies the commands of a segment in order, to build the offset index from them. All calls block.
 package struct SegmentReader {
     package struct Command {
         package let index: UInt64
@@ -9,22 +9,22 @@ package struct SegmentReader {
         let payloadOffset: UInt64
     }
 
-    /// Bytes per read. More than most entries have, so that `prefix` finds the verified payload still in the buffer.
+    /// Bytes per read. Larger than most entries, so that `prefix` finds the verified payload still in the buffer.
     private static let windowSize = 4 << 20
 
     private let segment: StoredSegment
-    private let slots: ArraySlice<EntrySlot>
+    private let positions: ArraySlice<EntryPosition>
     private let file: DiskFile
     private var window: FileWindow
-    private var position = 0
+    private var readCount = 0
     /// Index of the entry read last; after a failure, index of the damaged entry.
-    package var index: UInt64 { segment.first + UInt64(max(position, 1)) - 1 }
+    package var index: UInt64 { segment.first + UInt64(max(readCount, 1)) - 1 }
 
     package init(_ disk: any Disk, _ segment: StoredSegment) throws(DiskFailure) {
         self.segment = segment
-        switch segment.slots {
-        case .resident(let resident): slots = resident
-        case .released(let released, let positions): slots = try released.readSlots(disk).all[positions]
+        switch segment.positions {
+        case .resident(let resident): positions = resident
+        case .released(let released, let numbers): positions = try released.readSlots(disk).all[numbers]
         }
         file = try disk.open(segment.path, .readOnly)
         do throws(DiskFailure) {
@@ -39,15 +39,15 @@ package struct SegmentReader {
 
     /// Reads the next command; nil at the end. Fails with `EBADMSG` at the first damaged entry.
     package mutating func next() throws(DiskFailure) -> Command? {
-        while position < slots.count {
-            let index = segment.first + UInt64(position)
-            let slot = slots[slots.startIndex + position]
-            position += 1
-            guard slot.isPlaced, let bytes = try window.bytes(at: slot.headerOffset, count: EntryHeader.size),
-                let header = EntryHeader.decode(bytes), header.index == index, header.chain == slot.chain,
-                header.payloadLength == Int(slot.payloadLength)
+        while readCount < positions.count {
+            let index = segment.first + UInt64(readCount)
+            let position = positions[positions.startIndex + readCount]
+            readCount += 1
+            guard position.isKnown, let bytes = try window.bytes(at: position.headerOffset, count: EntryHeader.size),
+                let header = EntryHeader.decode(bytes), header.index == index, header.chain == position.chain,
+                header.payloadLength == Int(position.payloadLength)
             else { throw .badContents(segment.path, "entry \(index) is damaged") }
-            let offset = slot.headerOffset + UInt64(EntryHeader.size)
+            let offset = position.headerOffset + UInt64(EntryHeader.size)
             // Verify all of the payload, not only its start: nobody would notice an index made from damaged bytes.
             guard try window.checksum(at: offset, count: header.payloadLength) == header.payloadChecksum else {
                 throw .badContents(segment.path, "payload of entry \(index) is damaged")

@@ -1,4 +1,4 @@
-/// Facts about a segment's entries that are enough to open the log. Their size does not grow with the entries.
+/// Summary of a segment's entries: enough to open the log without loading a record for each entry.
 struct SegmentSummary: Equatable {
     let count: Int
     let lastChain: UInt64
@@ -10,10 +10,10 @@ struct SegmentSummary: Equatable {
 extension SegmentSummary {
     init(_ records: [EntryRecord], first: UInt64) {
         var runs: [LogTermRun] = []
-        for (position, record) in records.enumerated() where runs.last?.term != record.term {
-            runs.append(LogTermRun(term: record.term, first: first + UInt64(position)))
+        for (number, record) in records.enumerated() where runs.last?.term != record.term {
+            runs.append(LogTermRun(term: record.term, first: first + UInt64(number)))
         }
-        let end = records.last.map { $0.slot.headerOffset + EntryHeader.span(payloadLength: Int($0.payloadLength)) }
+        let end = records.last.map { $0.position.headerOffset + EntryHeader.span(payloadLength: Int($0.payloadLength)) }
         self.init(
             count: records.count, lastChain: records.last?.chain ?? 0, end: end ?? SegmentHeader.regionSize, runs: runs)
     }

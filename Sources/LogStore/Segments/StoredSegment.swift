@@ -1,9 +1,9 @@
 /// Description of a segment for background jobs, which have no access to the log itself.
 package struct StoredSegment: Sendable {
-    /// Slots of the entries `first ... last`.
-    enum Slots {
-        case resident(ArraySlice<EntrySlot>)
-        /// The range has their positions in the segment.
+    /// Positions of the entries `first ... last`.
+    enum Positions {
+        case resident(ArraySlice<EntryPosition>)
+        /// The range has the numbers of the entries in the segment, from 0.
         case released(ReleasedSegment, Range<Int>)
     }
 
@@ -18,8 +18,8 @@ package struct StoredSegment: Sendable {
     package let hasSidecar: Bool
     package let path: String
     package let rowsPath: String
-    let sidecar: Sidecar
-    let slots: Slots
+    let segmentIndex: SegmentIndex
+    let positions: Positions
 
-    package var directory: String { sidecar.directory }
+    package var directory: String { segmentIndex.directory }
 }

@@ -1,7 +1,7 @@
 /// Result of the search for the snapshot to start from.
 struct SnapshotChoice {
     var chosen: SnapshotMetadata?
-    /// Newer snapshots that do not fit this log: received but never used, or written before `reset` replaced the log.
+    /// Newer snapshots that do not match this log: received but never used, or written before `reset` replaced the log.
     var dropped: [SnapshotMetadata] = []
     /// Snapshot of this log whose chain checksum differs from the log's. This is an error.
     var contradicting: SnapshotMetadata?

@@ -20,7 +20,7 @@ enum SnapshotFile {
         state: [ByteSlice]
     ) throws(DiskFailure) -> SnapshotMetadata {
         var length = 0
-        for piece in state { length += piece.count }
+        for slice in state { length += slice.count }
         let checksum = CRC32C.checksum(state)
         var metadata = SnapshotMetadata(
             index: point.index, term: point.term, chain: point.chain, baseEpoch: baseEpoch, membership: membership,
@@ -28,8 +28,8 @@ enum SnapshotFile {
         let header = encodeHeader(metadata, group: group)
         try disk.write(file, offset: 0, [header, membership])
         var offset = UInt64(headerSize + membership.count)
-        for piece in state {
-            var rest = piece
+        for slice in state {
+            var rest = slice
             while !rest.isEmpty {
                 let part = rest.slice(0, min(rest.count, chunkSize))
                 var prefix = ByteWriter(capacity: 8)

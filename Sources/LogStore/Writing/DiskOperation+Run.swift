@@ -3,7 +3,7 @@ import HoldfastPorts
 extension DiskOperation {
     package func run(on disk: any Disk) throws(DiskFailure) {
         switch self {
-        case .write(let file, let offset, let pieces): try disk.write(file, offset: offset, pieces)
+        case .write(let file, let offset, let slices): try disk.write(file, offset: offset, slices)
         case .reclaim(let file, let range): try disk.reclaim(file, range)
         case .sync(let file): try disk.sync(file)
         case .rename(let from, let to): try disk.rename(from, to: to)

@@ -7,21 +7,21 @@ extension LogStore {
     /// but waiting for a spare file would block the event loop.
     package func append(_ entries: [LogEntry]) -> [DiskOperation] {
         let operations = add(entries, isSynced: true).operations
-        isSyncDue = false
+        hasUnsyncedWrites = false
         return operations
     }
 
     /// Appends entries without a sync; a later `sync` or `append` makes them durable. The state file first records that
-    /// there may be such entries. If a new segment begins, everything is synced after all, and `isSynced` is true.
+    /// there may be such entries. If a new segment begins, everything is synced, and `isSynced` is true.
     package func write(_ entries: [LogEntry]) -> (operations: [DiskOperation], isSynced: Bool) {
-        let mark = markUnsynced()
+        let stateWrites = markUnsynced()
         let (operations, isSynced) = add(entries, isSynced: false)
-        isSyncDue = !isSynced
-        return (mark + operations, isSynced)
+        hasUnsyncedWrites = !isSynced
+        return (stateWrites + operations, isSynced)
     }
 
     package func sync() -> [DiskOperation] {
-        isSyncDue = false
+        hasUnsyncedWrites = false
         return [.sync(segments[segments.count - 1].file)]
     }
 
@@ -29,21 +29,21 @@ extension LogStore {
         var isSynced = isSynced
         var operations: [DiskOperation] = []
         var batch = beginBatch(capacity: copiedBytes(of: entries[...]))
-        for (position, entry) in entries.enumerated() {
+        for (number, entry) in entries.enumerated() {
             guard entry.index == last.index + 1 && entry.term >= last.term else {
                 fatalError("LogStore: entry (\(entry.index), \(entry.term)) after (\(last.index), \(last.term))")
             }
             let span = EntryHeader.span(payloadLength: entry.payloadLength)
-            if needsRoll(for: span), let spare = takeSpare() {
+            if needsRoll(for: span), let spare = spares.take() {
                 // Sync the old segment only if it has unsynced writes. If it has none, its file may be deleted or
                 // recycled before the sync runs.
                 if !batch.isEmpty {
                     operations += batch.finish()
-                } else if isSyncDue {
+                } else if hasUnsyncedWrites {
                     operations += sync()
                 }
                 isSynced = true
-                batch = roll(to: spare, capacity: copiedBytes(of: entries[position...]))
+                batch = roll(to: spare, capacity: copiedBytes(of: entries[number...]))
             }
             add(entry, to: &batch)
         }
@@ -61,30 +61,28 @@ extension LogStore {
         var total = 0
         for entry in entries {
             total += EntryHeader.size + EntryHeader.alignment
-            for piece in entry.payload where piece.count <= settings.copyThreshold { total += piece.count }
+            for slice in entry.payload where slice.count <= settings.copyThreshold { total += slice.count }
         }
         return min(total, 4 << 20)
     }
 
     private func needsRoll(for span: UInt64) -> Bool {
         let active = segments[segments.count - 1]
-        return !active.slots.isEmpty && (active.isToBeLeft || active.end + span > settings.segmentBytes)
+        return !active.positions.isEmpty && (active.mustRoll || active.end + span > settings.segmentBytes)
     }
 
-    private func takeSpare() -> SpareSegment? { spares.popLast() }
-
     /// Begins a new segment in `spare`. The file is renamed last, so that every segment file has a valid header.
-    private func roll(to spare: SpareSegment, capacity: Int) -> WriteBatch {
+    private func roll(to spare: SpareFile, capacity: Int) -> WriteBatch {
         let segment = Segment(file: spare.file, header: nextSegmentHeader())
         segments.append(segment)
         var batch = WriteBatch(
             file: spare.file, start: 0, capacity: capacity, copyThreshold: settings.copyThreshold,
-            naming: naming(spare, segment))
+            renameOperations: renameOperations(from: spare, to: segment))
         batch.append(segment.header.encode())
         return batch
     }
 
-    func naming(_ spare: SpareSegment, _ segment: Segment) -> [DiskOperation] {
+    func renameOperations(from spare: SpareFile, to segment: Segment) -> [DiskOperation] {
         [.rename(from: path(spare.name), to: path(segment.name)), .syncDirectory(directory)]
     }
 
@@ -101,9 +99,8 @@ extension LogStore {
             timestamp: entry.timestamp, flushedMark: flushedIndex, chain: entry.chain,
             payloadLength: entry.payloadLength, payloadChecksum: entry.payloadChecksum, previous: lastIdentity,
             epoch: state.epoch, group: settings.group)
-        active.slots.append(
-            EntrySlot(
-                place: EntrySlot.place(of: batch.end), payloadLength: UInt32(entry.payloadLength), chain: entry.chain))
+        active.positions.append(
+            EntryPosition(headerOffset: batch.end, payloadLength: entry.payloadLength, chain: entry.chain))
         batch.append(header, payload: entry.payload)
         active.end = batch.end
         if entry.term != last.term || runs.isEmpty {

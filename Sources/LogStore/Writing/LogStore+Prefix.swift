@@ -5,22 +5,22 @@ extension LogStore {
     /// ensures that a durable snapshot covers these entries, and that nobody needs their records. The new start of the
     /// log is saved first, so that `open` can distinguish a deleted segment from a lost one.
     package func deletePrefix(before index: UInt64) -> [DiskOperation] {
-        if firstAfterCut != nil { return [] }
+        if firstTruncatedIndex != nil { return [] }
         var count = 0
         while count < segments.count - 1, segments[count].last < index, segments[count].last <= flushedIndex {
             count += 1
         }
         if count == 0 { return [] }
         let start = segments[count].first
-        guard start <= (snapshot?.index ?? 0) + 1 else {
-            fatalError("LogStore: deleting entries below \(start), snapshot is at \(snapshot?.index ?? 0)")
+        guard start <= (newestSnapshot?.index ?? 0) + 1 else {
+            fatalError("LogStore: deleting entries below \(start), snapshot is at \(newestSnapshot?.index ?? 0)")
         }
         let dropped = Array(segments[..<count])
         segments.removeSubrange(..<count)
         state.logStart = start
-        if !beginsAmidSegment { state.begin = .zero }
+        if !beginsInsideSegment { state.begin = .zero }
         trim(from: firstIndex)
-        return saveState() + retire(dropped, .shared)
+        return saveState() + spares.recycleOrRemove(dropped, .shared)
     }
 
     /// Last index of the segment with entry `index`; nil if the log lacks the entry or may still write to the segment.
@@ -31,43 +31,43 @@ extension LogStore {
         return segment.last
     }
 
-    /// Deletes all entries through `end`, the last one of a segment, and takes a peer's snapshot into use instead. The
-    /// snapshot is durable and covers `end`. Changes nothing, and returns no operations, while writes are unfinished.
+    /// Deletes all entries through `end`, the last one of a segment, and switches to a peer's snapshot. The snapshot
+    /// must be durable and cover `end`. Changes nothing, and returns no operations, while writes are unfinished.
     package func begin(after end: UInt64, with snapshot: SnapshotMetadata) -> [DiskOperation] {
-        let older = self.snapshot
+        let older = snapshots.current
         let adopted = state.adoptedSnapshot
-        self.snapshot = snapshot
+        snapshots.current = snapshot
         state.adoptedSnapshot = snapshot.index
         let operations = deletePrefix(before: end + 1)
         if operations.isEmpty {
-            self.snapshot = older
+            snapshots.current = older
             state.adoptedSnapshot = adopted
             return []
         }
-        return operations + removeSnapshots([older?.path])
+        return operations + snapshots.removeUnused([older?.path])
     }
 
-    /// Returns the entry after which the log can begin, to leave out the damaged `range`. The header of this entry must
-    /// be intact, so it may be an entry after `range`. Nil if no entry would be left. The caller checks that nobody
-    /// needs the entries that are left out.
+    /// Entry after which the log can begin, so that it excludes the damaged `range`. This entry needs an intact header,
+    /// so it may come after `range`. Nil if no entry would remain. The caller checks that nobody needs the excluded
+    /// entries.
     package func pointAfter(_ range: DamagedRange) -> LogPoint? {
-        guard let position = damage.firstIndex(of: range) else { return nil }
+        guard let number = damage.firstIndex(of: range) else { return nil }
         var index = range.kind == .payload ? range.last : range.last + 1
-        for next in damage[(position + 1)...] where next.first == index && next.kind != .payload {
+        for next in damage[(number + 1)...] where next.first == index && next.kind != .payload {
             index = next.last + 1
         }
         guard index < last.index, let term = term(at: index), let chain = chain(at: index) else { return nil }
         return LogPoint(index: index, term: term, chain: chain)
     }
 
-    /// Makes the log begin after `point`, inside a segment. Takes `snapshot` into use, which covers `point`.
+    /// Makes the log begin after `point`, inside a segment. Switches to `snapshot`, which covers `point`.
     package func begin(amid point: LogPoint, with snapshot: SnapshotMetadata) -> [DiskOperation] {
         guard point.index <= snapshot.index && point.index < last.index else {
             fatalError("LogStore: to begin after \(point) of \(last) with a snapshot at \(snapshot.index)")
         }
-        let older = self.snapshot
+        let older = snapshots.current
         if older?.path != snapshot.path {
-            self.snapshot = snapshot
+            snapshots.current = snapshot
             state.adoptedSnapshot = snapshot.index
         }
         state.begin = point
@@ -76,31 +76,30 @@ extension LogStore {
             trim(from: firstIndex)
             operations = saveState()
         }
-        return operations + removeSnapshots([older?.path])
+        return operations + snapshots.removeUnused([older?.path])
     }
 
+    /// Drops the term runs and damaged ranges that end before index `start`.
     func trim(from start: UInt64) {
         while runs.count > 1, runs[1].first <= start { runs.removeFirst() }
         if let run = runs.first, run.first < start { runs[0] = LogTermRun(term: run.term, first: start) }
-        damage = damage.compactMap { range in
-            guard range.last >= start else { return nil }
-            return range
-        }
+        damage.removeAll { $0.last < start }
     }
 
     /// Replaces the whole log of a follower by an empty one that begins after `base`. The snapshot is durable and
     /// covers `base`. If it ends later, the leader still sends the entries after `base`: consumers need their records.
     ///
-    /// All earlier operations must be finished. Changes nothing, and returns nil, if there is no file for the new log:
-    /// no spare one, and every segment is damaged or was partly sent to consumers. Try again after `onMaintenanceDone`.
+    /// All earlier operations must be finished. Changes nothing, and returns nil, if the new log cannot get a file:
+    /// there is no spare file, and every segment is damaged or was partly sent to consumers. Try again after
+    /// `onMaintenanceDone`.
     package func reset(to snapshot: SnapshotMetadata, base: LogPoint) -> [DiskOperation]? {
         guard base.index <= snapshot.index else {
             fatalError("LogStore: log restarted after \(base), snapshot is at \(snapshot.index)")
         }
         var operations: [DiskOperation] = []
         guard let file = takeFileForReset(&operations) else { return nil }
-        let older = self.snapshot
-        self.snapshot = snapshot
+        let older = snapshots.current
+        snapshots.current = snapshot
         state.epoch += 1
         state.baseEpoch = state.epoch
         state.truncations = []
@@ -109,41 +108,41 @@ extension LogStore {
         state.logStart = base.index + 1
         state.begin = .zero
         // Damaged entries up to `base` are not lost: they are committed, and the snapshot covers them.
-        if !damage.isEmpty, last.index > base.index { state.noteLoss() }
+        if !damage.isEmpty, last.index > base.index { state.recordLoss() }
         damage = []
         last = base
         flushedIndex = last.index
-        firstAfterCut = nil
-        lastIdentity = EntryIdentity(term: last.term, payloadLength: 0, payloadChecksum: 0, isKnown: false)
+        firstTruncatedIndex = nil
+        lastIdentity = EntryIdentity(termOnly: last.term)
         runs = []
         operations = saveState() + operations
-        operations += startAfresh(in: file)
+        operations += replaceSegments(in: file)
         state.isResetting = false
-        return operations + saveState() + removeSnapshots([older?.path])
+        return operations + saveState() + snapshots.removeUnused([older?.path])
     }
 
     /// Takes a file for the new log's first segment: a spare one or, if there is none, a segment of the old log.
-    private func takeFileForReset(_ operations: inout [DiskOperation]) -> SpareSegment? {
-        if let ready = spares.popLast() { return ready }
-        for position in segments.indices.reversed() {
-            let segment = segments[position]
-            guard let spare = makeSpare(of: segment, .shared, &operations) else { continue }
-            operations += indexRemovals(of: segment)
-            segments.remove(at: position)
+    private func takeFileForReset(_ operations: inout [DiskOperation]) -> SpareFile? {
+        if let ready = spares.take() { return ready }
+        for number in segments.indices.reversed() {
+            let segment = segments[number]
+            guard let spare = spares.recycle(segment, .shared, &operations) else { continue }
+            operations += indexFiles.removals(of: segment)
+            segments.remove(at: number)
             return spare
         }
         return nil
     }
 
-    /// Creates the new log's first segment. First removes the old files durably, because one may have the same name.
-    private func startAfresh(in spare: SpareSegment) -> [DiskOperation] {
-        var operations = retire(segments, .shared)
+    /// Replaces all segments by an empty one. Removes the old files durably first, because one may have the same name.
+    private func replaceSegments(in spare: SpareFile) -> [DiskOperation] {
+        var operations = spares.recycleOrRemove(segments, .shared)
         operations.append(.syncDirectory(directory))
         segments = []
         let segment = Segment(file: spare.file, header: nextSegmentHeader())
         segments = [segment]
         operations.append(.write(spare.file, offset: 0, [segment.header.encode()]))
         operations.append(.sync(spare.file))
-        return operations + naming(spare, segment)
+        return operations + renameOperations(from: spare, to: segment)
     }
 }

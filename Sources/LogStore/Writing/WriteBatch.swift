@@ -5,10 +5,10 @@ import HoldfastPorts
 struct WriteBatch {
     let file: DiskFile
     let start: UInt64
-    /// Operations that give a new segment its name, after its contents are durable.
-    let naming: [DiskOperation]
+    /// Operations that rename a spare file to the new segment's name, after its contents are durable.
+    let renameOperations: [DiskOperation]
     private(set) var length = 0
-    private var pieces: [ByteSlice] = []
+    private var slices: [ByteSlice] = []
     private var writer: ByteWriter
     private let copyThreshold: Int
 
@@ -16,8 +16,8 @@ struct WriteBatch {
     private static let page: UInt64 = 4096
     private static let zeroPage = ByteSlice([UInt8](repeating: 0, count: Int(page)))
 
-    init(file: DiskFile, start: UInt64, capacity: Int, copyThreshold: Int, naming: [DiskOperation] = []) {
-        self.naming = naming
+    init(file: DiskFile, start: UInt64, capacity: Int, copyThreshold: Int, renameOperations: [DiskOperation] = []) {
+        self.renameOperations = renameOperations
         self.file = file
         self.start = start
         self.copyThreshold = copyThreshold
@@ -27,22 +27,22 @@ struct WriteBatch {
     var end: UInt64 { start + UInt64(length) }
     var isEmpty: Bool { length == 0 }
 
-    mutating func append(_ piece: ByteSlice) {
+    mutating func append(_ slice: ByteSlice) {
         flushCopied()
-        pieces.append(piece)
-        length += piece.count
+        slices.append(slice)
+        length += slice.count
     }
 
     mutating func append(_ header: EntryHeader, payload: [ByteSlice]) {
         header.encode(into: &writer)
-        // The event loop would stand still while it copies the thousands of small pieces of a very large entry.
+        // The event loop would stall while it copies the thousands of small slices of a very large entry.
         let threshold = header.payloadLength > 2 << 20 ? min(copyThreshold, 256) : copyThreshold
-        for piece in payload {
-            if piece.count <= threshold {
-                writer.bytes(piece)
+        for slice in payload {
+            if slice.count <= threshold {
+                writer.bytes(slice)
             } else {
                 flushCopied()
-                pieces.append(piece)
+                slices.append(slice)
             }
         }
         let span = Int(header.span)
@@ -50,26 +50,26 @@ struct WriteBatch {
         length += span
     }
 
-    /// Returns the write and, if `isSynced`, its sync and the operations in `naming`. `isAtEnd` means that only unused
-    /// space follows in the file. The rest of the last page is then filled with zeros.
+    /// Returns the write and, if `isSynced`, its sync and the operations in `renameOperations`. `isAtEnd` means that
+    /// only unused space follows in the file. The rest of the last page is then filled with zeros.
     mutating func finish(isAtEnd: Bool = true, isSynced: Bool = true) -> [DiskOperation] {
         if isEmpty { return [] }
         flushCopied()
         let rest = (Self.page - end % Self.page) % Self.page
-        if rest > 0, isAtEnd { pieces.append(Self.zeroPage.slice(0, Int(rest))) }
-        let write = DiskOperation.write(file, offset: start, pieces)
-        return isSynced ? [write, .sync(file)] + naming : [write]
+        if rest > 0, isAtEnd { slices.append(Self.zeroPage.slice(0, Int(rest))) }
+        let write = DiskOperation.write(file, offset: start, slices)
+        return isSynced ? [write, .sync(file)] + renameOperations : [write]
     }
 
     /// Collected bytes, for a write to another file.
     mutating func contents() -> [ByteSlice] {
         flushCopied()
-        return pieces
+        return slices
     }
 
     private mutating func flushCopied() {
         if writer.count > 0 {
-            pieces.append(writer.finish())
+            slices.append(writer.finish())
         }
     }
 }

@@ -12,8 +12,8 @@ package final class JobResult<Value: Sendable>: @unchecked Sendable {
 package struct MaintenanceJob: Sendable {
     enum Kind: Sendable {
         case spare(name: String, JobResult<DiskFile>)
-        /// Writes the index file (sidecar) of the segment `first ... last`. The result is damage found in the segment.
-        case sidecar(first: UInt64, last: UInt64, JobResult<DamagedRange>)
+        /// Writes the segment index of the segment `first ... last`. The result is damage found in the segment.
+        case segmentIndex(first: UInt64, last: UInt64, JobResult<DamagedRange>)
         /// Removes index files whose segments changed while the files were being written.
         case removal([String])
     }
@@ -23,35 +23,15 @@ package struct MaintenanceJob: Sendable {
 
     /// Indexes of entries that the job found damaged. Check them again before a repair: the log may have changed.
     package var suspects: [UInt64] {
-        guard case .sidecar(_, _, let result) = kind, let damage = result.value else { return [] }
+        guard case .segmentIndex(_, _, let result) = kind, let damage = result.value else { return [] }
         return Array(damage.first...damage.last)
     }
 
     package var description: String {
         switch kind {
         case .spare(let name, _): "prepare segment \(name)"
-        case .sidecar(let first, _, _): "index segment \(FileNames.segment(first))"
+        case .segmentIndex(let first, _, _): "index segment \(FileNames.segment(first))"
         case .removal(let names): "remove \(names.joined(separator: ", "))"
         }
-    }
-}
-
-struct MaintenanceState {
-    var isPreparingSpare = false
-    var isIndexing = false
-    var isRemoving = false
-    /// Paths of index files to remove: their segments changed while the files were being written.
-    var late: [String] = []
-    /// True after preparing a spare file has failed, probably on a full disk, until `retryMaintenance` is called.
-    var isSparePaused = false
-    /// First entries of the segments whose index file could not be written. `retryMaintenance` permits another attempt.
-    var unindexable: Set<UInt64> = []
-    private var nextSpareNumber: UInt64 = 1
-
-    init(after highestSpareNumber: UInt64 = 0) { nextSpareNumber = highestSpareNumber + 1 }
-
-    mutating func takeSpareNumber() -> UInt64 {
-        defer { nextSpareNumber += 1 }
-        return nextSpareNumber
     }
 }

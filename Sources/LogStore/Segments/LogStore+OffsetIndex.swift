@@ -1,6 +1,6 @@
 import HoldfastPorts
 
-/// Index files (`.rows`) of sealed segments. The log's owner builds and reads them; the log removes them.
+/// Offset indexes (`.rows`) of sealed segments. The log's owner builds and reads these files; the log removes them.
 extension LogStore {
     /// Segment with entry `index`, up to its last durable and applied entry. Nil if `index` is above that entry.
     package func storedSegment(of index: UInt64, applied: UInt64) -> StoredSegment? {
@@ -8,14 +8,14 @@ extension LogStore {
         return stored(segment, applied: applied)
     }
 
-    /// Oldest sealed segment that needs an index file (`.rows`) and has only durable and applied entries; nil if there
-    /// is none. Segments whose first index is in `failed` are skipped.
+    /// Oldest sealed segment that needs an offset index and has only durable and applied entries; nil if there is none.
+    /// Segments whose first index is in `failed` are skipped.
     package func segmentToIndex(applied: UInt64, except failed: Set<UInt64>) -> StoredSegment? {
         if !mayWriteIndexes { return nil }
         let limit = min(applied, flushedIndex)
         for segment in segments.dropLast() {
             if segment.last > limit { return nil }
-            if !segment.hasRows && !segment.isDamaged && segment.count > 0 && !failed.contains(segment.first) {
+            if !segment.hasOffsetIndex && !segment.isDamaged && segment.count > 0 && !failed.contains(segment.first) {
                 return stored(segment, applied: applied)
             }
         }
@@ -23,34 +23,34 @@ extension LogStore {
     }
 
     /// Last index of the segment with entry `index + 1`, or of the first segment if the log begins later. Nil unless
-    /// the segment is sealed and has an index file (`.rows`).
+    /// the segment is sealed and has an offset index.
     package func indexedEnd(after index: UInt64) -> UInt64? {
-        guard let segment = segment(of: max(index + 1, firstIndex)), segment.hasRows,
+        guard let segment = segment(of: max(index + 1, firstIndex)), segment.hasOffsetIndex,
             segment.first != segments[segments.count - 1].first
         else { return nil }
         return segment.last
     }
 
-    /// Records that `segment` has its index file (`.rows`). If the segment has changed since, a job removes the file.
+    /// Records that `segment` has its offset index. If the segment has changed since, a job removes the file.
     package func onRowsWritten(_ segment: StoredSegment) {
-        if let current = segments.dropLast().first(where: { $0.first == segment.first && $0.last == segment.last }) {
-            current.hasRows = true
+        if let current = sealedSegment(first: segment.first, last: segment.last) {
+            current.hasOffsetIndex = true
         } else {
-            maintenance.late.append(segment.rowsPath)
+            indexFiles.scheduleRemoval(of: segment.rowsPath)
         }
     }
 
-    /// Marks an index file (`.rows`) as missing, so that it is written again. `first`: first index of its segment.
+    /// Marks an offset index as missing, so that it is written again. `first`: first index of its segment.
     package func onRowsDamaged(first: UInt64) {
-        segment(of: first)?.hasRows = false
+        segment(of: first)?.hasOffsetIndex = false
     }
 
-    /// Marks an index file (sidecar) as missing, so that it is written again. `first`: first index of its segment.
+    /// Marks a segment index as missing, so that it is written again. `first`: first index of its segment.
     package func onSidecarDamaged(first: UInt64) {
         guard let segment = segment(of: first) else { return }
-        segment.hasSidecar = false
+        segment.hasSegmentIndex = false
         // A damaged segment gets no new file that would replace this one.
-        maintenance.late.append(path(FileNames.sidecar(segment.first)))
+        indexFiles.scheduleRemoval(of: path(FileNames.segmentIndex(segment.first)))
     }
 
     /// Last index, and size in bytes, of each sealed segment whose entries are all durable and applied; oldest first.
@@ -63,12 +63,14 @@ extension LogStore {
         let first = max(segment.first, firstIndex)
         let last = min(segment.last, flushedIndex, applied)
         guard first <= last, let chain = chain(at: last) else { return nil }
-        let positions = Int(first - segment.first)..<Int(last - segment.first + 1)
-        let sidecar = Sidecar(directory: directory, header: segment.header, count: positions.endIndex, lastChain: chain)
+        let numbers = Int(first - segment.first)..<Int(last - segment.first + 1)
+        let segmentIndex = SegmentIndex(
+            directory: directory, header: segment.header, count: numbers.endIndex, lastChain: chain)
         return StoredSegment(
             first: first, last: last, chain: chain, isSealed: isSealed && last == segment.last,
-            hasRows: segment.hasRows, hasSidecar: segment.hasSidecar,
-            path: path(segment.name), rowsPath: path(FileNames.rows(segment.first)), sidecar: sidecar,
-            slots: segment.released.map { .released($0, positions) } ?? .resident(segment.slots[positions]))
+            hasRows: segment.hasOffsetIndex, hasSidecar: segment.hasSegmentIndex,
+            path: path(segment.name), rowsPath: path(FileNames.offsetIndex(segment.first)),
+            segmentIndex: segmentIndex,
+            positions: segment.released.map { .released($0, numbers) } ?? .resident(segment.positions[numbers]))
     }
 }

@@ -1,20 +1,20 @@
 import HoldfastBytes
 import HoldfastPorts
 
-/// Index file of a sealed segment: place, term and checksums of each entry. Each part has a checksum of its own, so
-/// that it can be read alone.
+/// Index file (`.idx`) of a sealed segment: offset, term and checksums of each entry. Each part has a checksum of its
+/// own, so that it can be read alone.
 ///
 ///      0 magic u32 | 4 CRC-32C of bytes 8 ..< 64 | 8 version u32 | 12 highest entry kind u32 | 16 first index u64
 ///     24 salt u64 | 32 last chain u64 | 40 end of the last entry u64 | 48 entry count u32 | 52 run count u32
 ///     56 CRC-32C of the runs u32 | 60 four zero bytes
 ///     64 pages: up to 32 records (`EntryRecord`), then a CRC-32C
 ///     then runs: term u64, first index u64
-struct Sidecar: Sendable {
+struct SegmentIndex: Sendable {
     static let magic: UInt32 = 0x4846_7831
     static let version: UInt32 = 1
     static let headerSize = 64
-    static let pageEntries = 32
-    private static let pageSize = pageEntries * EntryRecord.size + 4
+    static let entriesPerPage = 32
+    private static let pageSize = entriesPerPage * EntryRecord.size + 4
     private static let runSize = 16
 
     let directory: String
@@ -24,15 +24,15 @@ struct Sidecar: Sendable {
     /// Chain checksum of the segment's last entry.
     let lastChain: UInt64
 
-    var path: String { directory + "/" + FileNames.sidecar(header.first) }
-    var pages: Range<Int> { 0..<(count + Self.pageEntries - 1) / Self.pageEntries }
+    var path: String { directory + "/" + FileNames.segmentIndex(header.first) }
+    var pages: Range<Int> { 0..<(count + Self.entriesPerPage - 1) / Self.entriesPerPage }
 
     /// Offset of a page in the file; for the page after the last one, offset of the runs.
     private func offset(ofPage page: Int) -> Int {
-        Self.headerSize + min(page * Self.pageEntries, count) * EntryRecord.size + page * 4
+        Self.headerSize + min(page * Self.entriesPerPage, count) * EntryRecord.size + page * 4
     }
 
-    /// Checksum of a page's records. It does not fit a page in a wrong place, or from the file of other entries.
+    /// Checksum of a page's records. Its seed depends on segment and page number, so a misplaced page fails the check.
     private func checksum(_ records: ByteSlice, page: Int) -> UInt32 {
         CRC32C.checksum(records, continuing: UInt32(truncatingIfNeeded: (header.salt ^ lastChain) &+ UInt64(page)))
     }
@@ -44,8 +44,8 @@ struct Sidecar: Sendable {
         var body = ByteWriter(capacity: pages.count * Self.pageSize)
         for page in pages {
             var writer = ByteWriter(capacity: Self.pageSize)
-            let start = page * Self.pageEntries
-            for record in records[start...].prefix(Self.pageEntries) { record.encode(into: &writer) }
+            let start = page * Self.entriesPerPage
+            for record in records[start...].prefix(Self.entriesPerPage) { record.encode(into: &writer) }
             let bytes = writer.finish()
             body.bytes(bytes)
             body.uint32(checksum(bytes, page: page))
@@ -71,12 +71,12 @@ struct Sidecar: Sendable {
     ) throws(DiskFailure) -> SegmentScan {
         let chainBefore = header.previousChain == 0 && header.first > 1 ? nil : header.previousChain
         var scanner = try SegmentScanner(
-            disk, file, header: header, chainBefore: chainBefore, state: state, limit: last, mark: last,
+            disk, file, header: header, chainBefore: chainBefore, state: state, limit: last, flushedMark: last,
             verifiesPayloads: false)
         return try scanner.run()
     }
 
-    /// Writes the sidecar of a sealed segment, or returns the segment's first damage.
+    /// Writes the segment index of a sealed segment, or returns the segment's first damage.
     static func build(
         _ disk: any Disk, directory: String, header: SegmentHeader, last: UInt64, state: LogState
     ) throws(DiskFailure) -> DamagedRange? {
@@ -84,8 +84,9 @@ struct Sidecar: Sendable {
         defer { disk.close(file) }
         let scan = try scan(disk, file, header: header, last: last, state: state)
         if let damage = scan.damage.first { return damage }
-        let sidecar = Sidecar(directory: directory, header: header, count: scan.count, lastChain: scan.lastChain ?? 0)
-        try disk.replace(sidecar.path, with: sidecar.encode(scan.records), directory: directory)
+        let segmentIndex = SegmentIndex(
+            directory: directory, header: header, count: scan.count, lastChain: scan.lastChain ?? 0)
+        try disk.replace(segmentIndex.path, with: segmentIndex.encode(scan.records), directory: directory)
         return nil
     }
 
@@ -112,8 +113,8 @@ struct Sidecar: Sendable {
 
     /// Records of each page in `wanted`, in the same order.
     func readPages(_ wanted: [Range<Int>], _ disk: any Disk) throws(DiskFailure) -> [[EntryRecord]]? {
-        let places = wanted.map { offset(ofPage: $0.lowerBound)..<offset(ofPage: $0.upperBound) }
-        guard let parts = try read(places, disk) else { return nil }
+        let ranges = wanted.map { offset(ofPage: $0.lowerBound)..<offset(ofPage: $0.upperBound) }
+        guard let parts = try read(ranges, disk) else { return nil }
         var found: [[EntryRecord]] = []
         for (pages, bytes) in zip(wanted, parts) {
             for page in pages {
@@ -140,7 +141,7 @@ struct Sidecar: Sendable {
         guard checksum(body, page: page) == bytes.uint32(at: body.count) else { return nil }
         var reader = ByteReader(body)
         var records: [EntryRecord] = []
-        records.reserveCapacity(Self.pageEntries)
+        records.reserveCapacity(Self.entriesPerPage)
         do {
             while !reader.isAtEnd { records.append(try EntryRecord(from: &reader)) }
         } catch {
@@ -149,14 +150,14 @@ struct Sidecar: Sendable {
         return records
     }
 
-    private func read(_ places: [Range<Int>], _ disk: any Disk) throws(DiskFailure) -> [ByteSlice]? {
+    private func read(_ ranges: [Range<Int>], _ disk: any Disk) throws(DiskFailure) -> [ByteSlice]? {
         try disk.reading(path) { (file: DiskFile) throws(DiskFailure) in
             let size = try disk.size(file)
             var parts: [ByteSlice] = []
-            for place in places {
-                guard place.upperBound <= size else { return nil }
-                let bytes = try disk.salvage(file, offset: UInt64(place.lowerBound), count: place.count).bytes
-                guard bytes.count == place.count else { return nil }
+            for range in ranges {
+                guard range.upperBound <= size else { return nil }
+                let bytes = try disk.salvage(file, offset: UInt64(range.lowerBound), count: range.count).bytes
+                guard bytes.count == range.count else { return nil }
                 parts.append(bytes)
             }
             return parts
@@ -181,11 +182,11 @@ extension Disk {
     }
 
     /// Replaces a file durably: writes and syncs a temporary file, then renames it.
-    package func replace(_ path: String, with pieces: [ByteSlice], directory: String) throws(DiskFailure) {
+    package func replace(_ path: String, with slices: [ByteSlice], directory: String) throws(DiskFailure) {
         let temporary = path + FileNames.temporarySuffix
-        let file = try createAnew(temporary)
+        let file = try createOrReplace(temporary)
         do {
-            try write(file, offset: 0, pieces)
+            try write(file, offset: 0, slices)
             try sync(file)
         } catch {
             close(file)

@@ -1,0 +1,81 @@
+import HoldfastPorts
+
+/// Old segments are *released*: their entry positions leave memory, and are read from the segment index on demand. Only
+/// committed, undamaged segments are released, so truncation and repair always find the positions in memory.
+extension LogStore {
+    package enum RestoreOutcome {
+        /// The positions are in memory again, or the segment was deleted meanwhile.
+        case done
+        /// Like `done`, but the segment index turned out to be damaged or gone. It will be written again.
+        case sidecarDamaged
+        /// The segment index and entry headers are both damaged. Run the operations, then open the log again.
+        case needsRecovery([DiskOperation])
+    }
+
+    /// Number of positions in memory.
+    package var residentSlots: Int {
+        segments.reduce(positionCache.count) { $0 + $1.positions.count }
+    }
+
+    /// Releases old segments that end below `index`. Entry `index` must be committed and applied.
+    package func releaseSlots(before index: UInt64) {
+        let limit = min(index, settings.firstResident(activeFrom: segments[segments.count - 1].first))
+        var followsDamage = false
+        for segment in segments {
+            if segment.last >= limit { return }
+            defer { followsDamage = segment.isDamaged }
+            // The first entries after a damaged segment may be needed to verify the copies that repair it.
+            guard let lastPosition = segment.positions.last, segment.hasSegmentIndex, !segment.isDamaged,
+                !followsDamage, segment.first > state.begin.index
+            else { continue }
+            release(segment, count: segment.positions.count, lastChain: lastPosition.chain)
+        }
+    }
+
+    func release(_ segment: Segment, count: Int, lastChain: UInt64) {
+        let indexFile = SegmentIndex(directory: directory, header: segment.header, count: count, lastChain: lastChain)
+        segment.released = ReleasedSegment(file: segment.file, segmentIndex: indexFile, state: state)
+        segment.positions = []
+    }
+
+    /// Segment with entry `index`, if it is released. The entry is then committed.
+    package func releasedSegment(of index: UInt64) -> ReleasedSegment? { segment(of: index)?.released }
+
+    /// Position of entry `index`; nil if it must be looked up first.
+    func position(of index: UInt64, in segment: Segment) -> EntryPosition? {
+        let number = Int(index - segment.first)
+        return segment.isReleased ? positionCache[number, in: segment.file] : segment.positions[number]
+    }
+
+    // MARK: Reading some positions
+
+    /// Creates a job that reads the positions of the entries `indexes`; nil if all are in memory. After each of these
+    /// entries, it includes about `followingBytes` of the same segment.
+    package func slotLookUp(of indexes: [UInt64], followingBytes: Int = 0) -> EntryPositionLookup? {
+        positionCache.lookup(of: indexes, followingBytes: followingBytes) { segment(of: $0) }
+    }
+
+    /// Caches the positions that a lookup has read, at least until the next call.
+    package func onSlotsRead(_ found: EntryPositionLookup.Found) {
+        positionCache.insert(found)
+    }
+
+    // MARK: Restoring all positions
+
+    /// Loads all positions of a released segment back into memory, for a repair or because its segment index is
+    /// damaged.
+    package func restore(_ positions: ReleasedSegment.Slots, of released: ReleasedSegment) -> RestoreOutcome {
+        guard let segment = segments.first(where: { $0.file == released.file }), segment.isReleased else {
+            return .done
+        }
+        guard positions.all.allSatisfy({ $0.isKnown }), positions.all.last?.chain == released.segmentIndex.lastChain
+        else {
+            return .needsRecovery([.remove(released.segmentIndex.path), .syncDirectory(directory)])
+        }
+        segment.positions = positions.all
+        segment.released = nil
+        if positions.isFromSegmentIndex || !segment.hasSegmentIndex { return .done }
+        onSidecarDamaged(first: segment.first)
+        return .sidecarDamaged
+    }
+}
