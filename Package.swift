@@ -45,7 +45,7 @@ let package = Package(
         .target(name: "CLICore", dependencies: ["HoldfastClient", "KafkaWire", "SystemIO", "Ports", "Bytes"]),
         .target(name: "CLI", dependencies: ["CLICore", "Server", "Spool", "HoldfastClient", "Node", "Raft", "Broker", "LogStore", "SystemIO", "Bytes", "Ports"]),
         .executableTarget(name: "holdfast", dependencies: ["CLI"]),
-        .executableTarget(name: "holdfast-devtools", dependencies: ["CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO"]),
+        .executableTarget(name: "holdfast-devtools", dependencies: ["Bytes", "CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO"]),
         .target(name: "TestSupport", dependencies: ["Bytes", "Records"], path: "Tests/TestSupport"),
         .testTarget(name: "BytesTests", dependencies: ["Bytes", "CSystem", "TestSupport"]),
         .testTarget(name: "RaftTests", dependencies: ["Raft", "TestSupport"], exclude: ["Scripts"]),

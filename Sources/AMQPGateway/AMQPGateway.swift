@@ -8,13 +8,13 @@ import HoldfastPorts
 /// Serves AMQP 0-9-1 on one node. Has the state that all AMQP sessions share. Only the event loop uses it.
 package final class AMQPGateway: Gateway {
     /// Interval at which sessions check their heartbeats and deadlines.
-    private static let sweepNanoseconds: UInt64 = 200_000_000
+    private static let sweepInterval = Duration.milliseconds(200)
     /// Time for which all clients together may hold more than `AMQPSettings.maximumHeldBytes`.
     private static let excessMilliseconds = 5000
     /// Number of sessions, channels and consumers after which a turn of the event loop checks no more rights.
     private static let checksPerTurn = 200
     /// Time that all sessions together get in a turn of the event loop. It bounds work that the desk does not count.
-    private static let sliceNanoseconds: UInt64 = 20_000_000
+    private static let timeSlice = Duration.milliseconds(20)
 
     package unowned let hub: GatewayHub
     package let settings: AMQPSettings
@@ -30,7 +30,7 @@ package final class AMQPGateway: Gateway {
     /// Sessions whose next frame waits for the budget of a later turn, in the order in which they go on.
     private var awaitingBudget = Deque<AMQPSession>()
     private var isResuming = false
-    private var spentNanoseconds: UInt64 = 0
+    private var spentTime = Duration.zero
     /// Sessions and channels whose consumers are not checked against changed rules yet.
     private var uncheckedSessions = Deque<AMQPSession>()
     private var uncheckedChannels = Deque<Channel>()
@@ -40,7 +40,7 @@ package final class AMQPGateway: Gateway {
     private var desk: QueueDesk?
     /// Consumers of direct replies, by the routing key that reaches them.
     var replyConsumers: [ByteString: Consumer] = [:]
-    private var lastSweep: UInt64
+    private var lastSweep: Instant
     /// Time for which clients have held too much memory, in milliseconds.
     private var excessAge = 0
 
@@ -73,7 +73,7 @@ package final class AMQPGateway: Gateway {
     package func endTurn() {
         dismissIfDeposed()
         checkConsumers()
-        (isResuming, spentNanoseconds) = (true, 0)
+        (isResuming, spentTime) = (true, .zero)
         while hasBudget, let session = awaitingBudget.popFirst() { session.retry() }
         isResuming = false
         if !awaitingBudget.isEmpty { hub.requestTurn?() }
@@ -85,10 +85,10 @@ package final class AMQPGateway: Gateway {
 
     package func tick() {
         let elapsed = hub.now - lastSweep
-        guard elapsed >= Self.sweepNanoseconds else { return }
+        guard elapsed >= Self.sweepInterval else { return }
         lastSweep = hub.now
         // Time in which this process stood still does not count against clients: their bytes may wait in the socket.
-        let milliseconds = Int(min(elapsed, 2 * Self.sweepNanoseconds) / 1_000_000)
+        let milliseconds = Int(min(elapsed, Self.sweepInterval * 2).wholeMilliseconds)
         sessions.removeAll { $0.link.isClosed }
         for session in sessions { session.pass(milliseconds: milliseconds) }
         excessAge = holdsTooMuch ? excessAge + milliseconds : 0
@@ -118,13 +118,13 @@ package final class AMQPGateway: Gateway {
 
     /// Whether a session may handle a frame in this turn. It must not overtake sessions that wait for the budget.
     var hasBudget: Bool {
-        desk?.isBusy != true && spentNanoseconds < Self.sliceNanoseconds && (isResuming || awaitingBudget.isEmpty)
+        desk?.isBusy != true && spentTime < Self.timeSlice && (isResuming || awaitingBudget.isEmpty)
     }
 
     /// Charges the time since `reading` of the stopwatch, and renews that reading.
-    func chargeTime(since reading: inout UInt64?) {
+    func chargeTime(since reading: inout Instant?) {
         guard let start = reading, let now = hub.stopwatch?() else { return }
-        (spentNanoseconds, reading) = (spentNanoseconds + (now - start), now)
+        (spentTime, reading) = (spentTime + (now - start), now)
     }
 
     func markAwaitingBudget(_ session: AMQPSession) {

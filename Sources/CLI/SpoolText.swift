@@ -13,7 +13,8 @@ enum SpoolText {
         rows.append(["acknowledged by", acknowledgement(spool)])
         rows.append(["waiting", "\(count(waiting["records"])) records, \(size(waiting["bytes"]))"])
         if waiting["records"]?.int != 0 {
-            rows.append(["oldest", duration((waiting["oldestMs"]?.int ?? 0) / 1000)])
+            let seconds = (waiting["oldestMs"]?.int ?? 0).converted(from: .milliseconds, to: .seconds)
+            rows.append(["oldest", duration(seconds)])
             let estimate = spool["secondsUntilEmpty"]?.int.map(duration)
             rows.append(["empty in", estimate ?? "unknown: the backlog does not shrink"])
         }
@@ -44,6 +45,9 @@ enum SpoolText {
 
     private static func duration(_ seconds: Int64) -> String {
         if seconds < 120 { return "\(seconds) s" }
-        return seconds < 7200 ? "\(seconds / 60) min" : "\(seconds / 3600) h \(seconds % 3600 / 60) min"
+        let minutes = seconds.converted(from: .seconds, to: .minutes)
+        let hours = minutes.converted(from: .minutes, to: .hours)
+        if hours < 2 { return "\(minutes) min" }
+        return "\(hours) h \(minutes - hours.converted(from: .hours, to: .minutes)) min"
     }
 }

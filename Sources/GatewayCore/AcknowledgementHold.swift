@@ -6,16 +6,18 @@ import HoldfastBytes
 package final class AcknowledgementHold {
     /// Whether new acknowledgements wait. While it is false, none are held.
     package private(set) var isOn = true
-    private var held = Deque<(index: UInt64, since: UInt64, send: () -> Void)>()
+    private var held = Deque<(index: UInt64, since: Instant, send: () -> Void)>()
     /// For each partition, the last log entry with records whose Kafka producer waits for their delivery.
     package var awaited: [PartitionKey: UInt64] = [:]
 
     package init() {}
 
-    /// Time since which the oldest acknowledgement waits, in monotonic nanoseconds; nil if none waits.
-    package var oldestSince: UInt64? { held.first?.since }
+    /// Time since which the oldest acknowledgement waits; nil if none waits.
+    package var oldestSince: Instant? { held.first?.since }
 
-    fileprivate func add(_ index: UInt64, now: UInt64, _ send: @escaping () -> Void) { held.append((index, now, send)) }
+    fileprivate func add(_ index: UInt64, now: Instant, _ send: @escaping () -> Void) {
+        held.append((index, now, send))
+    }
 
     /// Sends the acknowledgements of the log entries up to `index`.
     package func release(through index: UInt64) {

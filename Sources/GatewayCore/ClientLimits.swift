@@ -1,12 +1,14 @@
-/// Signs of life of one client. Requests only set flags; `ClientLimits` turns them into monotonic nanoseconds.
+import HoldfastBytes
+
+/// Signs of life of one client. Requests only set flags; `ClientLimits` turns them into times.
 struct ClientActivity {
-    var lastSeen: UInt64
+    var lastSeen: Instant
     /// Whether a request or a response has passed since the last check.
     var isRecent = false
     /// Whether the client has ever sent a complete request.
     var hasAsked = false
     /// Time since which the client has had more than `ClientLimits.smallBytes` to read; nil if it has less.
-    var behindSince: UInt64?
+    var behindSince: Instant?
 }
 
 /// Closes silent connections, and keeps the unread answers of all clients near `GatewaySettings.maximumUnreadBytes`.
@@ -17,24 +19,24 @@ struct ClientLimits {
     /// Size of the unread answers that every client may have, whatever the others hold.
     static let smallBytes = 64 << 10
     /// Interval between checks, and time that a client has to catch up.
-    private static let intervalNanoseconds: UInt64 = 500_000_000
+    private static let interval = Duration.milliseconds(500)
     /// Most silent connections that one tick closes, so that the tick stays short.
     private static let closedAtOnce = 64
 
-    private var nextCheck: UInt64 = 0
+    private var nextCheck = Instant.zero
 
-    mutating func tick(_ hub: GatewayHub, now: UInt64) {
+    mutating func tick(_ hub: GatewayHub, now: Instant) {
         guard now >= nextCheck else { return }
         let silent = hub.clients { link in
             link.observe(now: now)
-            return (now - link.activity.lastSeen) / 1_000_000 >= Self.patience(with: link)
+            return now - link.activity.lastSeen >= .milliseconds(Self.patience(with: link))
         }
         for link in silent.prefix(Self.closedAtOnce) {
             hub.metrics.closedSilent += 1
             let what = link.activity.hasAsked ? "was silent" : "sent no first request"
             link.abort(reason: "the client \(what) for \(Self.patience(with: link)) ms")
         }
-        if silent.count <= Self.closedAtOnce { nextCheck = now + Self.intervalNanoseconds }
+        if silent.count <= Self.closedAtOnce { nextCheck = now + Self.interval }
         if hub.roomForAnswers < 0 { makeRoom(hub, now: now) }
     }
 
@@ -44,8 +46,8 @@ struct ClientLimits {
         return link.activity.hasAsked ? idle : min(idle, link.hub.settings.firstRequestMilliseconds)
     }
 
-    private func makeRoom(_ hub: GatewayHub, now: UInt64) {
-        let behind = hub.clients { now - ($0.activity.behindSince ?? now) >= Self.intervalNanoseconds }
+    private func makeRoom(_ hub: GatewayHub, now: Instant) {
+        let behind = hub.clients { now - ($0.activity.behindSince ?? now) >= Self.interval }
         for link in behind.sorted(by: { $0.unreadBytes > $1.unreadBytes }) where hub.roomForAnswers < 0 {
             hub.metrics.closedUnread += 1
             link.abort(

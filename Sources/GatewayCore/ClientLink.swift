@@ -17,8 +17,8 @@ package final class ClientLink {
     /// State of the login; nil if the client has logged in or need not log in.
     var login: Login?
     var usage = QuotaUsage()
-    /// Time, in monotonic nanoseconds, until which a quota keeps the link from reading; 0 if none does.
-    var mutedUntil: UInt64 = 0
+    /// Time until which a quota keeps the link from reading; `zero` if none does.
+    var mutedUntil = Instant.zero
     package private(set) var isClosed = false
     var activity: ClientActivity
     package var summary: ClientSummary
@@ -65,7 +65,7 @@ package final class ClientLink {
     package var replica: Replica { hub.node.replica }
     package var isOpen: Bool { !isClosed && !isClosing }
     package var mustLogIn: Bool { login != nil }
-    package var isMuted: Bool { mutedUntil > 0 }
+    package var isMuted: Bool { mutedUntil > .zero }
     package var queuedBytes: Int { connection?.queuedBytes ?? 0 }
 
     func begin(_ session: any ClientSession) { self.session = session }
@@ -215,7 +215,7 @@ package final class ClientLink {
     }
 
     /// Updates `activity`. A client that reads slowly, or that waits for this node, is not silent.
-    func observe(now: UInt64) {
+    func observe(now: Instant) {
         let before = unreadBytes
         recount()
         if unreadBytes > ClientLimits.smallBytes, activity.behindSince == nil { activity.behindSince = now }

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastNode
 
 /// Commands that are proposed together and answered together, usually those of one request.
@@ -11,14 +12,14 @@ package final class CommandBatch: ProposalWaiter {
         case timedOut
     }
 
-    /// Time when the wait for outcomes ends, in monotonic nanoseconds.
-    let deadline: UInt64
+    /// Time when the wait for outcomes ends.
+    let deadline: Instant
     private var outcomes: [Outcome?]
     private var missing: Int
     private var completion: (([Outcome]) -> Void)?
 
     /// `completion` is called once, with the outcomes in the order of the commands.
-    init(count: Int, deadline: UInt64, completion: @escaping ([Outcome]) -> Void) {
+    init(count: Int, deadline: Instant, completion: @escaping ([Outcome]) -> Void) {
         self.deadline = deadline
         self.completion = completion
         outcomes = Array(repeating: nil, count: count)

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastNode
 
 /// Condition for acknowledging a produce request: enough nodes have its records on disk. Usually that is a majority. A
@@ -11,8 +12,8 @@ package struct DurabilityGate {
     package var copies = 0
     /// Whether it is enough that the leader has the records on its own disk, even if they are not committed yet.
     package var isLeaderEnough = false
-    /// Time when the wait ends, in monotonic nanoseconds.
-    package var deadline: UInt64 = 0
+    /// Time when the wait ends.
+    package var deadline = Instant.zero
 
     package init() {}
 

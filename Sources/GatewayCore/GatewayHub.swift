@@ -29,16 +29,16 @@ package final class GatewayHub {
     private var batches: [CommandBatch] = []
     /// Changes by applied entries that `endTurn` has not passed to the gateways yet.
     private var changes = BrokerChanges()
-    /// Time since which this node has known no leader (monotonic nanoseconds); nil while it knows one.
-    private var leaderlessSince: UInt64?
+    /// Time since which this node has known no leader; nil while it knows one.
+    private var leaderlessSince: Instant?
     /// Requests that wait for a leader.
     var parked: [any LeaderRequest] = []
     /// Requests that wait until a majority has confirmed that this node leads.
     var confirming: [any LeaderRequest] = []
 
-    /// Clock in nanoseconds that keeps running while a request is handled, for the quota on request time. The node's
+    /// Clock that keeps running while a request is handled, for the quota on request time. The node's
     /// own clock stands still during a turn of the event loop. If nil, that quota has no effect.
-    package var stopwatch: (() -> UInt64)?
+    package var stopwatch: (() -> Instant)?
     /// Makes the event loop take another turn soon, for work that no event would start. If nil, the next tick does it.
     package var requestTurn: (() -> Void)?
     /// Set only by a spool that acknowledges records when the cluster has them.
@@ -63,7 +63,7 @@ package final class GatewayHub {
 
     package var replica: Replica { node.replica }
     package var broker: Broker { node.replica.broker }
-    package var now: UInt64 { node.clock.monotonicNanoseconds }
+    package var now: Instant { node.clock.now }
     package var connectionCount: Int { links.count }
     /// Bytes that `unreadBytes` may still grow by; negative above the limit. Gateways keep answers small if it is low.
     package var roomForAnswers: Int { settings.maximumUnreadBytes - unreadBytes }
@@ -91,7 +91,7 @@ package final class GatewayHub {
             host: connection.clientHost, listener: listener)
         let link = open(connection, client, of: gateway, isForwarded: false)
         if listener.needsLogin {
-            awaitLogin(of: link, Login(deadline: now + UInt64(settings.access.loginMilliseconds) * 1_000_000))
+            awaitLogin(of: link, Login(deadline: now + .milliseconds(settings.access.loginMilliseconds)))
         }
         return link
     }
@@ -211,16 +211,16 @@ package final class GatewayHub {
     package var isElecting: Bool {
         guard replica.leader == nil else { return false }
         guard let since = leaderlessSince else { return true }
-        return now - since < UInt64(settings.leaderPatienceMilliseconds) * 1_000_000
+        return now - since < .milliseconds(settings.leaderPatienceMilliseconds)
     }
 
-    private func dismissStrangers(now: UInt64) {
-        for link in awaitingLogin.items(where: { $0.isOpen && $0.login?.deadline ?? .max <= now }) {
+    private func dismissStrangers(now: Instant) {
+        for link in awaitingLogin.items(where: { $0.isOpen && $0.login?.deadline ?? .distantFuture <= now }) {
             if let login = link.login { link.close(reason: login.reason) }
         }
     }
 
-    private func unmute(now: UInt64) {
+    private func unmute(now: Instant) {
         let due = muted.filter { $0.mutedUntil <= now }
         muted.removeAll { $0.mutedUntil <= now }
         // A link that reads again may exceed its quota and join `muted` at once. So all due links leave `muted` first.
@@ -252,9 +252,9 @@ package final class GatewayHub {
 
     // MARK: Commands
 
-    /// `completion` gets one outcome per command, in order. `deadline` is in monotonic nanoseconds; nil: the usual one.
+    /// `completion` gets one outcome per command, in order. Without `deadline`, the usual one applies.
     package func propose(
-        _ commands: [Command], deadline: UInt64? = nil, completion: @escaping ([CommandBatch.Outcome]) -> Void
+        _ commands: [Command], deadline: Instant? = nil, completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
         let batch = CommandBatch(count: commands.count, deadline: deadline ?? usualDeadline, completion: completion)
         batch.propose(commands, to: replica)
@@ -267,5 +267,5 @@ package final class GatewayHub {
         if !batch.isComplete { batches.append(batch) }
     }
 
-    private var usualDeadline: UInt64 { now + UInt64(settings.commandTimeoutMilliseconds) * 1_000_000 }
+    private var usualDeadline: Instant { now + .milliseconds(settings.commandTimeoutMilliseconds) }
 }

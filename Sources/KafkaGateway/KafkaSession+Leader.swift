@@ -23,8 +23,8 @@ extension KafkaSession {
         let now = gateway.hub.now
         gateway.hub.dispatch(LeaderCall(
             session: self, header: header, frame: frame, ticket: reserve(holding: frame.count + bytes),
-            deadline: now + UInt64(timeout) * 1_000_000,
-            leaderDeadline: now + UInt64(min(settings.leaderPatienceMilliseconds, timeout)) * 1_000_000,
+            deadline: now + .milliseconds(timeout),
+            leaderDeadline: now + .milliseconds(min(settings.leaderPatienceMilliseconds, timeout)),
             execute: execute, refusal: refusal))
     }
 

@@ -10,10 +10,10 @@ final class LeaderCall: LeaderRequest {
     /// Request frame as received, for forwarding.
     let frame: ByteSlice
     let ticket: ResponseQueue.Ticket
-    /// Time by which the client expects an answer, in monotonic nanoseconds.
-    let deadline: UInt64
-    /// Time at which the wait for a leader ends, in monotonic nanoseconds.
-    let leaderDeadline: UInt64
+    /// Time by which the client expects an answer.
+    let deadline: Instant
+    /// Time at which the wait for a leader ends.
+    let leaderDeadline: Instant
     /// Error for the client if the request is refused: either no leader has executed it, or its result is unknown.
     private(set) var reason = Refusal.notController
     private let execute: (LeaderCall) -> Void
@@ -22,7 +22,7 @@ final class LeaderCall: LeaderRequest {
     /// `execute` runs on the leader, and answers at once or later. `refusal` answers with a retriable error.
     init(
         session: KafkaSession, header: KafkaRequestHeader, frame: ByteSlice, ticket: ResponseQueue.Ticket,
-        deadline: UInt64, leaderDeadline: UInt64, execute: @escaping (LeaderCall) -> Void,
+        deadline: Instant, leaderDeadline: Instant, execute: @escaping (LeaderCall) -> Void,
         refusal: @escaping (LeaderCall) -> Void
     ) {
         self.session = session

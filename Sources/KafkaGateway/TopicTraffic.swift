@@ -22,8 +22,9 @@ package final class TopicTraffic {
     func countIn(_ batches: ByteSlice, topic: UInt32) {
         var (position, count) = (0, UInt64(0))
         while position < batches.count {
-            count &+= UInt64(batches.int32(at: position + 57))
-            position += RecordBatchHeader.lengthOverhead + Int(batches.int32(at: position + 8))
+            let batch = RecordBatchFields(batches, at: position)
+            count &+= UInt64(batch.recordCount)
+            position += batch.totalLength
         }
         change(topic) {
             $0.recordsIn &+= count

@@ -6,7 +6,7 @@ struct Forwards {
     private struct Pending {
         let id: UInt64
         let peer: NodeID
-        let deadline: UInt64
+        let deadline: Instant
         let answer: (ByteSlice?) -> Void
     }
 
@@ -16,7 +16,7 @@ struct Forwards {
     /// The first id should differ each time the process starts. Otherwise a late answer could match a new request.
     init(first: UInt64) { nextID = first }
 
-    mutating func add(peer: NodeID, deadline: UInt64, _ answer: @escaping (ByteSlice?) -> Void) -> UInt64 {
+    mutating func add(peer: NodeID, deadline: Instant, _ answer: @escaping (ByteSlice?) -> Void) -> UInt64 {
         defer { nextID &+= 1 }
         pending.append(Pending(id: nextID, peer: peer, deadline: deadline, answer: answer))
         return nextID
@@ -30,7 +30,7 @@ struct Forwards {
 
     mutating func takeAll(of peer: NodeID) -> [(ByteSlice?) -> Void] { take { $0.peer == peer } }
 
-    mutating func takeExpired(now: UInt64) -> [(ByteSlice?) -> Void] { take { $0.deadline <= now } }
+    mutating func takeExpired(now: Instant) -> [(ByteSlice?) -> Void] { take { $0.deadline <= now } }
 
     private mutating func take(_ isOver: (Pending) -> Bool) -> [(ByteSlice?) -> Void] {
         let ended = pending.filter(isOver)

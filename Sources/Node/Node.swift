@@ -41,15 +41,15 @@ package final class Node {
 
     /// Drops all requests and waiters without answering them. Called when a simulated process has ended.
     package func abandon() {
-        _ = forwards.takeExpired(now: .max)
+        _ = forwards.takeExpired(now: .distantFuture)
         replica.abandon()
     }
 
     package func tick() {
         replica.tick()
         ticks += 1
-        if ticks % Self.ticksPerDuty == 0 { duties.tick(replica, now: clock.monotonicNanoseconds) }
-        for answer in forwards.takeExpired(now: clock.monotonicNanoseconds) { answer(nil) }
+        if ticks % Self.ticksPerDuty == 0 { duties.tick(replica, now: clock.now) }
+        for answer in forwards.takeExpired(now: clock.now) { answer(nil) }
     }
 
     private static let ticksPerDuty = 5
@@ -138,18 +138,18 @@ package final class Node {
         }
     }
 
-    /// `answer` gets the reply. It gets nil if the link breaks, or if `deadline` (monotonic nanoseconds) passes first.
+    /// `answer` gets the reply. It gets nil if the link breaks, or if `deadline` passes first.
     /// The leader may then still have carried the request out.
     /// - Returns: false if no leader is connected, or if too many bytes are on their way to it.
     package func forwardToLeader(
-        _ request: ByteSlice, on channel: ForwardChannel, deadline: UInt64, _ answer: @escaping (ByteSlice?) -> Void
+        _ request: ByteSlice, on channel: ForwardChannel, deadline: Instant, _ answer: @escaping (ByteSlice?) -> Void
     ) -> Bool {
         replica.leader.map { forward(request, to: $0, on: channel, deadline: deadline, answer) } ?? false
     }
 
     /// Like `forwardToLeader`, for any other node.
     package func forward(
-        _ request: ByteSlice, to peer: NodeID, on channel: ForwardChannel, deadline: UInt64,
+        _ request: ByteSlice, to peer: NodeID, on channel: ForwardChannel, deadline: Instant,
         _ answer: @escaping (ByteSlice?) -> Void
     ) -> Bool {
         guard peer != identity.node, connectedPeers.contains(peer), transport.hasRoom(for: request.count, to: peer)

@@ -1,7 +1,9 @@
+import HoldfastBytes
+
 /// Clocks for a node. The modules `Raft` and `Broker` read no clock: their callers pass the time to them.
 package protocol Clock: AnyObject {
-    /// Nanoseconds since an arbitrary point in time; never goes back.
-    var monotonicNanoseconds: UInt64 { get }
+    /// Monotonic time: it never goes back.
+    var now: Instant { get }
     /// Milliseconds since 1970-01-01T00:00Z. This clock may jump forwards and back.
     var wallMilliseconds: Int64 { get }
 }

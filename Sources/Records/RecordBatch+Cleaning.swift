@@ -10,7 +10,7 @@ extension RecordBatch {
         var writer = ByteWriter(capacity: RecordBatchHeader.size + body.count)
         writer.bytes(batch.slice(0, RecordBatchHeader.size))
         writer.bytes(body)
-        writer.patch(batch.int16(at: 21) & ~7 | Int16(codec.rawValue), at: 21)
+        writer.patch(RecordBatchFields(batch).attributes & ~7 | Int16(codec.rawValue), at: FieldPosition.attributes)
         return finish(&writer, recordCount: recordCount, maxTimestamp: maxTimestamp)
     }
 
@@ -19,7 +19,7 @@ extension RecordBatch {
         var writer = ByteWriter(capacity: RecordBatchHeader.size)
         writer.bytes(batch.slice(0, RecordBatchHeader.size))
         // Clears the bits for compression, transaction and control: without records, they have no meaning.
-        writer.patch(batch.int16(at: 21) & logAppendTimeBit, at: 21)
+        writer.patch(RecordBatchFields(batch).attributes & logAppendTimeBit, at: FieldPosition.attributes)
         return finish(&writer, recordCount: 0, maxTimestamp: -1)
     }
 
@@ -33,12 +33,12 @@ extension RecordBatch {
     }
 
     private static func finish(_ writer: inout ByteWriter, recordCount: Int32, maxTimestamp: Int64) -> ByteSlice {
-        writer.patch(Int32(writer.count - RecordBatchHeader.lengthOverhead), at: 8)
-        writer.patch(maxTimestamp, at: 35)
-        writer.patch(recordCount, at: 57)
+        writer.patch(Int32(writer.count - RecordBatchHeader.lengthOverhead), at: FieldPosition.batchLength)
+        writer.patch(maxTimestamp, at: FieldPosition.maxTimestamp)
+        writer.patch(recordCount, at: FieldPosition.recordCount)
         let from = RecordBatchHeader.checksummedFrom
         let sum = writer.withWrittenBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[from...])) }
-        writer.patch(sum, at: 17)
+        writer.patch(sum, at: FieldPosition.crc)
         return writer.finish()
     }
 }

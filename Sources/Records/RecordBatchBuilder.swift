@@ -61,20 +61,20 @@ package struct RecordBatchBuilder {
             fatalError("RecordBatchBuilder: \(recordCount) records")
         }
         guard writer.count <= Int(Int32.max) else { fatalError("RecordBatchBuilder: \(writer.count) bytes") }
-        writer.patch(Int32(writer.count - RecordBatchHeader.lengthOverhead), at: 8)
-        writer.patch(Int32(-1), at: 12)
-        writer.patch(Int8(2), at: 16)
-        writer.patch(attributes, at: 21)
-        writer.patch(Int32(recordCount - 1), at: 23)
-        writer.patch(baseTimestamp, at: 27)
-        writer.patch(maxTimestamp, at: 35)
-        writer.patch(producerId, at: 43)
-        writer.patch(producerEpoch, at: 51)
-        writer.patch(baseSequence, at: 53)
-        writer.patch(Int32(recordCount), at: 57)
+        writer.patch(Int32(writer.count - RecordBatchHeader.lengthOverhead), at: FieldPosition.batchLength)
+        writer.patch(Int32(-1), at: FieldPosition.partitionLeaderEpoch)
+        writer.patch(Int8(2), at: FieldPosition.magic)
+        writer.patch(attributes, at: FieldPosition.attributes)
+        writer.patch(Int32(recordCount - 1), at: FieldPosition.lastOffsetDelta)
+        writer.patch(baseTimestamp, at: FieldPosition.baseTimestamp)
+        writer.patch(maxTimestamp, at: FieldPosition.maxTimestamp)
+        writer.patch(producerId, at: FieldPosition.producerId)
+        writer.patch(producerEpoch, at: FieldPosition.producerEpoch)
+        writer.patch(baseSequence, at: FieldPosition.baseSequence)
+        writer.patch(Int32(recordCount), at: FieldPosition.recordCount)
         let from = RecordBatchHeader.checksummedFrom
         let sum = writer.withWrittenBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[from...])) }
-        writer.patch(sum, at: 17)
+        writer.patch(sum, at: FieldPosition.crc)
         return writer.finish()
     }
 

@@ -29,19 +29,19 @@ package struct RecordBatchHeader: Equatable, Sendable {
     /// Reads the first 61 bytes of `slice`. The values are not checked.
     package init(_ slice: ByteSlice) throws(RecordError) {
         guard slice.count >= Self.size else { throw .truncated(needed: Self.size, available: slice.count) }
-        baseOffset = slice.int64(at: 0)
-        batchLength = slice.int32(at: 8)
-        partitionLeaderEpoch = slice.int32(at: 12)
-        magic = slice.int8(at: 16)
-        crc = slice.uint32(at: 17)
-        attributes = slice.int16(at: 21)
-        lastOffsetDelta = slice.int32(at: 23)
-        baseTimestamp = slice.int64(at: 27)
-        maxTimestamp = slice.int64(at: 35)
-        producerId = slice.int64(at: 43)
-        producerEpoch = slice.int16(at: 51)
-        baseSequence = slice.int32(at: 53)
-        recordCount = slice.int32(at: 57)
+        baseOffset = slice.int64(at: FieldPosition.baseOffset)
+        batchLength = slice.int32(at: FieldPosition.batchLength)
+        partitionLeaderEpoch = slice.int32(at: FieldPosition.partitionLeaderEpoch)
+        magic = slice.int8(at: FieldPosition.magic)
+        crc = slice.uint32(at: FieldPosition.crc)
+        attributes = slice.int16(at: FieldPosition.attributes)
+        lastOffsetDelta = slice.int32(at: FieldPosition.lastOffsetDelta)
+        baseTimestamp = slice.int64(at: FieldPosition.baseTimestamp)
+        maxTimestamp = slice.int64(at: FieldPosition.maxTimestamp)
+        producerId = slice.int64(at: FieldPosition.producerId)
+        producerEpoch = slice.int16(at: FieldPosition.producerEpoch)
+        baseSequence = slice.int32(at: FieldPosition.baseSequence)
+        recordCount = slice.int32(at: FieldPosition.recordCount)
     }
 
     package var totalLength: Int { Int(batchLength) + Self.lengthOverhead }

@@ -109,7 +109,7 @@ extension HoldfastServer {
         guard let problem = adminGuard.problem(with: request, isLocal: reply.isLocal) else {
             return answerWithinShare(request, reply)
         }
-        if adminRefusals.shouldLog("\(reply.clientHost) \(problem.code)", now: loop.monotonicNanoseconds) {
+        if adminRefusals.shouldLog("\(reply.clientHost) \(problem.code)", now: loop.now) {
             logger.warning("refused an admin request", ["address": reply.clientHost, "reason": problem.words])
         }
         var response = problem.response

@@ -116,9 +116,10 @@ final class ClientListeners {
 
     /// Decimal digits of a positive number in groups of three, for example "10,000".
     private static func grouped(_ number: Int) -> String {
-        if number < 1000 { return "\(number)" }
-        let last = String(1000 + number % 1000).dropFirst()
-        return "\(grouped(number / 1000)),\(last)"
+        let thousand = 1000
+        if number < thousand { return "\(number)" }
+        let last = String(thousand + number % thousand).dropFirst()
+        return "\(grouped(number / thousand)),\(last)"
     }
 
     /// Number of open sockets of the gateway's clients.

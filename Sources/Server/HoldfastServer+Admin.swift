@@ -96,7 +96,7 @@ extension HoldfastServer {
             "flushed": status.flushedIndex, "commit": status.commitIndex, "applied": status.appliedIndex,
             "amqp": clientListeners?.address(of: amqp)?.description, "kafka": "\(configuration.doors[0].listen)",
             "connections": gateways.connectionCount, "resident": ProcessMetrics.residentBytes ?? 0,
-            "uptimeMilliseconds": (loop.monotonicNanoseconds - api.started.monotonic) / 1_000_000,
+            "uptimeMilliseconds": (loop.now - api.started.monotonic).wholeMilliseconds,
         ]
     }
 

@@ -29,7 +29,8 @@ struct GroupMetrics: Sendable {
         }
         for (labels, lag) in sums {
             guard let age = lag.milliseconds else { continue }
-            page.gauge("holdfast_group_topic_lag_seconds", "age of the oldest unread batch", age / 1000, labels: labels)
+            let seconds = age.converted(from: .milliseconds, to: .seconds)
+            page.gauge("holdfast_group_topic_lag_seconds", "age of the oldest unread batch", seconds, labels: labels)
         }
     }
 }

@@ -9,7 +9,7 @@ import HoldfastSystemIO
 // Peers of this node, and the requests of the admin port that change the membership.
 
 extension HoldfastServer {
-    private static let answerNanoseconds: UInt64 = 10_000_000_000
+    private static let answerTimeout = Duration.seconds(10)
 
     /// Updates the links to all members with a known address. A node that has not joined yet uses the configured peers.
     func refreshPeers() {
@@ -89,7 +89,7 @@ extension HoldfastServer {
     }
 
     func passOn(path: String, _ body: ByteSlice, _ answer: @escaping (HTTPResponse) -> Void) {
-        let isPassedOn = ask(node.replica.leader, path, body, on: .admin, within: Self.answerNanoseconds) {
+        let isPassedOn = ask(node.replica.leader, path, body, on: .admin, within: Self.answerTimeout) {
             answer($0 ?? AdminProblem.noAnswer.response)
         }
         if !isPassedOn { answer(AdminProblem.noLeader("\(configuration.node)").response) }
@@ -98,7 +98,7 @@ extension HoldfastServer {
     /// Sends a request of the admin port to another node. Returns false if that node is not connected. `answer` gets
     /// nil if the node does not answer in time, or if its build does not know the channel.
     func ask(
-        _ peer: NodeID?, _ path: String, _ body: ByteSlice, on channel: ForwardChannel, within nanoseconds: UInt64,
+        _ peer: NodeID?, _ path: String, _ body: ByteSlice, on channel: ForwardChannel, within timeout: Duration,
         _ answer: @escaping (HTTPResponse?) -> Void
     ) -> Bool {
         guard let peer else { return false }
@@ -106,7 +106,7 @@ extension HoldfastServer {
         writer.uint16(UInt16(path.utf8.count))
         writer.text(path)
         writer.bytes(body)
-        return node.forward(writer.finish(), to: peer, on: channel, deadline: loop.monotonicNanoseconds + nanoseconds) {
+        return node.forward(writer.finish(), to: peer, on: channel, deadline: loop.now + timeout) {
             answer($0.flatMap(Self.decode))
         }
     }

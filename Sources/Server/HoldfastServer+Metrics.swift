@@ -62,12 +62,14 @@ extension HoldfastServer {
         queueMetrics(queues, into: &page)
         spool?.addMetrics(to: &page)
         page.histogram(
-            "holdfast_loop_turn_seconds", "duration of one turn of the event loop", loop.turnNanoseconds.snapshot(),
+            "holdfast_loop_turn_seconds", "duration of one turn of the event loop", loop.turnTimes.snapshot(),
             .seconds)
         page.gauge(
             "holdfast_loop_longest_turn_microseconds", "longest turn of the event loop since the start",
-            loop.turnNanoseconds.snapshot().quantile(perMille: 1000) / 1000)
-        page.gauge("holdfast_start_time_seconds", "start of the process, since 1970", api.started.wall / 1000)
+            loop.turnTimes.snapshot().quantile(perMille: 1000).converted(from: .nanoseconds, to: .microseconds))
+        page.gauge(
+            "holdfast_start_time_seconds", "start of the process, since 1970",
+            api.started.wall.converted(from: .milliseconds, to: .seconds))
         page.gauge("holdfast_resident_bytes", "resident memory", ProcessMetrics.residentBytes ?? 0)
         page.gauge("holdfast_open_descriptors", "open file descriptors", ProcessMetrics.openDescriptors ?? 0)
         return page
@@ -76,7 +78,7 @@ extension HoldfastServer {
     private func diskMetrics(into page: inout MetricsPage) {
         let disk = queue.metrics
         page.gauge("holdfast_unflushed_bytes", "memory for entries that wait for the disk", node.replica.unflushedBytes)
-        page.histogram("holdfast_fsync_seconds", "duration of fdatasync", disk.syncNanoseconds.snapshot(), .seconds)
+        page.histogram("holdfast_fsync_seconds", "duration of fdatasync", disk.syncTimes.snapshot(), .seconds)
         page.histogram("holdfast_write_bytes", "bytes of one gathered write", disk.writeBytes.snapshot(), .bytes)
         page.counter(
             "holdfast_direct_writes_total", "writes that went past the page cache",
@@ -86,7 +88,7 @@ extension HoldfastServer {
             .counts)
         page.histogram(
             "holdfast_commit_seconds", "from an entry's proposal to its application on the leader",
-            commitNanoseconds.snapshot(), .seconds)
+            commitTimes.snapshot(), .seconds)
     }
 
     private func spaceMetrics(_ status: NodeStatus, into page: inout MetricsPage) {
@@ -260,7 +262,7 @@ enum HistogramScale {
     }
 
     /// Divisor that converts recorded values into the unit of the metric.
-    var unit: Double { self == .seconds ? 1e9 : 1 }
+    var unit: Double { self == .seconds ? Double(Duration.seconds(1).wholeNanoseconds) : 1 }
 }
 
 /// Builds the metrics page for Prometheus. The lines HELP and TYPE appear once for each metric, before its values.

@@ -183,7 +183,7 @@ extension MetricsPage {
         gauges("dead_letters_waiting", "messages that wait to become dead letters") { $0.deadLettersWaiting }
         gauges("consumers", "subscribed consumers") { $0.consumers }
         gauges("oldest_unacked_seconds", "age of the oldest message that is not acked") {
-            Int(clamping: ($0.oldestMilliseconds ?? 0) / 1000)
+            Int(clamping: ($0.oldestMilliseconds ?? 0).converted(from: .milliseconds, to: .seconds))
         }
         counters("published", "messages stored under this leader") { $0.published }
         counters("delivered", "deliveries by this leader") { $0.delivered }

@@ -21,7 +21,7 @@ package final class HoldfastServer {
     package let gateways: GatewayHub
     package let kafka: KafkaGateway
     let amqp: AMQPGateway
-    let commitNanoseconds = LogLinearHistogram()
+    let commitTimes = LogLinearHistogram()
     private(set) var clientListeners: ClientListeners?
     /// Set if this node is the store of a spool.
     package var spool: (any SpoolReporter)?
@@ -39,13 +39,13 @@ package final class HoldfastServer {
     ]
     /// Number of each host's requests to the admin port that are not answered yet.
     var openAdminRequests: [String: Int] = [:]
-    /// Time of the request to stop, in monotonic nanoseconds; nil while the node serves.
-    private var stoppingSince: UInt64?
+    /// Time of the request to stop; nil while the node serves.
+    private var stoppingSince: Instant?
     private var hadLeadership = false
-    /// Time until which a stopping leader keeps its clients connected, in monotonic nanoseconds; 0 if not set.
-    private var farewellEnd: UInt64 = 0
-    /// Time until which AMQP clients may read that the node stops, in monotonic nanoseconds; nil until they are told.
-    private var dismissalEnd: UInt64?
+    /// Time until which a stopping leader keeps its clients connected; `zero` if not set.
+    private var farewellEnd = Instant.zero
+    /// Time until which AMQP clients may read that the node stops; nil until they are told.
+    private var dismissalEnd: Instant?
     /// Whether clients and peers are disconnected, so that the log receives nothing more.
     private var isSealed = false
     var loggedMembership: Membership?
@@ -90,7 +90,7 @@ package final class HoldfastServer {
         var clients = configuration.gatewaySettings
         if let key { clients.access.decoySecret = key.decoySecret }
         gateways = GatewayHub(node: node, settings: clients)
-        gateways.stopwatch = { SystemClock.monotonicNanoseconds }
+        gateways.stopwatch = { SystemClock.now }
         kafka = KafkaGateway(gateways, settings: configuration.kafkaSettings)
         amqp = AMQPGateway(gateways, settings: configuration.amqpSettings)
         observe()
@@ -125,8 +125,8 @@ package final class HoldfastServer {
     }
 
     private func scheduleTick() {
-        let interval = UInt64(node.settings.tickMilliseconds) * 1_000_000
-        loop.schedule(afterNanoseconds: interval) { [unowned self] in
+        let interval = Duration.milliseconds(node.settings.tickMilliseconds)
+        loop.schedule(after: interval) { [unowned self] in
             self.node.tick()
             self.continueStopping()
             self.scheduleTick()
@@ -134,7 +134,7 @@ package final class HoldfastServer {
     }
 
     private func scheduleGatewayTick() {
-        loop.schedule(afterNanoseconds: 50_000_000) { [unowned self] in
+        loop.schedule(after: .milliseconds(50)) { [unowned self] in
             self.gateways.tick()
             self.logger.reportLeftOut()
             self.scheduleGatewayTick()
@@ -159,16 +159,16 @@ package final class HoldfastServer {
 extension HoldfastServer {
     /// SIGTERM and SIGINT.
     private static let stopSignals: [Int32] = [15, 2]
-    /// Longest wait for another node to take over leadership, in nanoseconds.
-    private static let handOverNanoseconds: UInt64 = 3_000_000_000
-    /// Time to keep connections open after leadership has moved, in nanoseconds. A producer sends its next request
+    /// Longest wait for another node to take over leadership.
+    private static let handOverTimeout = Duration.seconds(3)
+    /// Time to keep connections open after leadership has moved. A producer sends its next request
     /// within this time, and the answer names the new leader. Otherwise, librdkafka may pause for one or two seconds.
-    private static let farewellNanoseconds: UInt64 = 300_000_000
+    private static let farewellTime = Duration.milliseconds(300)
 
     /// Begins an orderly stop: no new connections, leadership handed over, the log flushed, exit code 0.
     func beginStopping() {
         guard stoppingSince == nil else { return }
-        stoppingSince = loop.monotonicNanoseconds
+        stoppingSince = loop.now
         logger.info("stopping", ["leader": node.replica.isLeader ? "yes" : "no"])
         clientListeners?.close()
         hadLeadership = node.replica.isLeader
@@ -178,24 +178,24 @@ extension HoldfastServer {
     /// Whether another node leads, and clients have had time to learn of it.
     private var isHandedOver: Bool {
         if node.replica.isLeader || node.replica.isHandingOver { return false }
-        if farewellEnd == 0, hadLeadership, clientListeners?.connectionCount(of: kafka) ?? 0 > 0 {
-            farewellEnd = loop.monotonicNanoseconds + Self.farewellNanoseconds
+        if farewellEnd == .zero, hadLeadership, clientListeners?.connectionCount(of: kafka) ?? 0 > 0 {
+            farewellEnd = loop.now + Self.farewellTime
         }
-        return loop.monotonicNanoseconds >= farewellEnd
+        return loop.now >= farewellEnd
     }
 
     /// Has the sessions of this node's AMQP clients closed with code 320. Returns whether that is done.
     private func dismissAMQPClients() -> Bool {
         if dismissalEnd == nil {
-            dismissalEnd = loop.monotonicNanoseconds + Self.farewellNanoseconds
+            dismissalEnd = loop.now + Self.farewellTime
             gateways.dismissClients(of: amqp)
         }
-        return clientListeners?.connectionCount(of: amqp) == 0 || loop.monotonicNanoseconds >= dismissalEnd ?? 0
+        return clientListeners?.connectionCount(of: amqp) == 0 || loop.now >= dismissalEnd ?? .zero
     }
 
     private func continueStopping() {
         guard let since = stoppingSince else { return }
-        let patienceIsOver = loop.monotonicNanoseconds - since > Self.handOverNanoseconds
+        let patienceIsOver = loop.now - since > Self.handOverTimeout
         node.replica.tickSync()
         guard isHandedOver || patienceIsOver || node.replica.raft.membership.voters.count == 1 else { return }
         guard queue.pendingBatches == 0 || patienceIsOver else { return }
@@ -320,7 +320,7 @@ extension HoldfastServer {
             self.gateways.onRoleChange()
             self.api.onRoleChange()
         }
-        replica.onOwnCommit = { [unowned self] in self.commitNanoseconds.record($0) }
+        replica.onOwnCommit = { [unowned self] in self.commitTimes.record($0) }
         replica.onEvent = { [unowned self] in self.log($0) }
         replica.onConfiguration = { [unowned self] in self.membershipChanged() }
         replica.onRemoved = { [unowned self] in self.leaveCluster($0) }

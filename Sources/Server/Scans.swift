@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastSystemIO
 
 /// Long loops of the admin port. They run in short steps, one step in a turn of the event loop, so that clients are
@@ -12,16 +13,16 @@ final class Scans {
     }
 
     /// A request takes several turns, and waits for one step in each of them.
-    static let shortestStepNanoseconds: UInt64 = 25_000
-    private static let longestStepNanoseconds: UInt64 = 2_500_000
+    static let shortestStep = Duration.microseconds(25)
+    private static let longestStep = Duration.microseconds(2_500)
 
     private unowned let loop: EventLoop
-    private let now: () -> UInt64
+    private let now: () -> Instant
     /// The first scan takes the next step.
     private var waiting: [Scan] = []
 
-    /// `now` reads a monotonic clock, in nanoseconds.
-    init(_ loop: EventLoop, now: @escaping () -> UInt64 = { SystemClock.monotonicNanoseconds }) {
+    /// `now` reads a monotonic clock.
+    init(_ loop: EventLoop, now: @escaping () -> Instant = { SystemClock.now }) {
         self.loop = loop
         self.now = now
     }
@@ -41,9 +42,9 @@ final class Scans {
     private func scheduleStep() { loop.soon { [self, since = now()] in takeStep(waitingSince: since) } }
 
     /// A step lasts a quarter of the time that it has waited. So scans also end soon on a busy loop with long turns.
-    private func takeStep(waitingSince since: UInt64) {
+    private func takeStep(waitingSince since: Instant) {
         let (scan, start) = (waiting[0], now())
-        let end = start + min(max((start - since) / 4, Self.shortestStepNanoseconds), Self.longestStepNanoseconds)
+        let end = start + min(max((start - since) / 4, Self.shortestStep), Self.longestStep)
         var hasMore = scan.advance()
         while hasMore, now() < end { hasMore = scan.advance() }
         if hasMore { waiting.append(scan) } else { scan.done() }

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastClient
 import HoldfastServer
 import HoldfastSystemIO
@@ -5,8 +6,8 @@ import Synchronization
 
 /// Running spool: a node without peers, and a forwarder thread for each route to the cluster.
 package final class Spool {
-    /// Longest time that a stopping spool waits for the end of its open transactions, in nanoseconds.
-    private static let stopNanoseconds: UInt64 = 3_000_000_000
+    /// Longest time that a stopping spool waits for the end of its open transactions.
+    private static let stopTimeout = Duration.seconds(3)
 
     private let server: HoldfastServer
     private let backlog: Backlog
@@ -38,9 +39,9 @@ package final class Spool {
     /// Serves until the spool is stopped, and returns the exit code.
     package func run() -> Int32 {
         let code = server.run()
-        let deadline = SystemClock.monotonicNanoseconds + Self.stopNanoseconds
-        while !transactions.stop(), SystemClock.monotonicNanoseconds < deadline {
-            SystemClock.sleep(nanoseconds: 1_000_000)
+        let deadline = SystemClock.now + Self.stopTimeout
+        while !transactions.stop(), SystemClock.now < deadline {
+            SystemClock.sleep(for: .milliseconds(1))
         }
         return code
     }

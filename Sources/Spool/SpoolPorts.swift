@@ -5,9 +5,9 @@ import HoldfastSystemIO
 /// Clock, connections and event loop, as one forwarder reaches them. `SystemHost` has the real ones, and the simulator
 /// has its own. Calls block.
 package protocol ForwarderHost: AnyObject {
-    var monotonicNanoseconds: UInt64 { get }
+    var now: Instant { get }
     func random() -> UInt64
-    func pause(nanoseconds: UInt64)
+    func pause(for duration: Duration)
     /// Kafka connections to the cluster and to the spool's own node. They are not open yet.
     func clusterConnection() throws -> LeaderConnection
     func localConnection() throws -> LeaderConnection
@@ -28,7 +28,7 @@ package protocol ByteStream: AnyObject {
 
 /// Event loop of a spool's node.
 package protocol SpoolLoop: AnyObject {
-    func after(nanoseconds: UInt64, _ action: @escaping () -> Void)
+    func after(_ delay: Duration, _ action: @escaping () -> Void)
     /// Runs `work` in the next turn.
     func soon(_ work: @escaping () -> Void)
     func onTurnEnd(_ hook: @escaping () -> Void)
@@ -48,7 +48,7 @@ extension SpoolLog {
 extension LineLogger: SpoolLog {}
 
 extension EventLoop: SpoolLoop {
-    package func after(nanoseconds: UInt64, _ action: @escaping () -> Void) {
-        schedule(afterNanoseconds: nanoseconds, action)
+    package func after(_ delay: Duration, _ action: @escaping () -> Void) {
+        schedule(after: delay, action)
     }
 }

@@ -29,17 +29,18 @@ final class SimulatedHost: ForwarderHost, ClientNetwork {
         (self.process, self.run, self.isLocal) = (process, run, isLocal)
     }
 
-    var monotonicNanoseconds: UInt64 { (1_000_000 + run.simulation.now) * 1000 }
+    var now: Instant { Instant(sinceStart: .seconds(1) + .microseconds(run.simulation.now)) }
     var wallMilliseconds: Int64 { process.kafka.hub.node.clock.wallMilliseconds }
     func random() -> UInt64 { run.random.next() }
 
-    func pause(nanoseconds: UInt64) {
-        _ = run.simulation.wait(microseconds: nanoseconds / 1000) { !process.isRunning }
+    func pause(for duration: Duration) {
+        _ = run.simulation.wait(microseconds: UInt64(duration.wholeMicroseconds)) { !process.isRunning }
     }
 
     /// Returns false if the time is over first. Throws if the spool has crashed, or after a violation.
     fileprivate func wait(milliseconds: Int, until isDone: () -> Bool) throws(ConnectionLost) -> Bool {
-        let isInTime = run.simulation.wait(microseconds: UInt64(milliseconds) * 1000) { isDone() || !process.isRunning }
+        let limit = UInt64(milliseconds).converted(from: .milliseconds, to: .microseconds)
+        let isInTime = run.simulation.wait(microseconds: limit) { isDone() || !process.isRunning }
         if process.isRunning { run.perhapsCrash() }
         guard process.isRunning, run.simulation.violation == nil else { throw ConnectionLost("the spool has ended") }
         return isInTime

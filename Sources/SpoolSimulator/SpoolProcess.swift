@@ -56,15 +56,15 @@ final class SpoolProcess: SpoolLoop {
         (backlog, forwarders, hooks) = (nil, [], [])
     }
 
-    func after(nanoseconds: UInt64, _ action: @escaping () -> Void) {
-        simulation.after(nanoseconds / 1000) { [weak self] in
+    func after(_ delay: Duration, _ action: @escaping () -> Void) {
+        simulation.after(UInt64(delay.wholeMicroseconds)) { [weak self] in
             guard let self, isRunning else { return }
             action()
             turn()
         }
     }
 
-    func soon(_ work: @escaping () -> Void) { after(nanoseconds: 0, work) }
+    func soon(_ work: @escaping () -> Void) { after(.zero, work) }
     func onTurnEnd(_ hook: @escaping () -> Void) { hooks.append(hook) }
 
     /// Ends a turn of the event loop. Disk work follows later, piece by piece, so that a crash can come in between.

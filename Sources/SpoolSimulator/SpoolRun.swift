@@ -167,7 +167,7 @@ package final class SpoolRun: Guest {
             do {
                 return try body(host)
             } catch where simulation.now < end && simulation.violation == nil {
-                host.pause(nanoseconds: 50_000_000)
+                host.pause(for: .milliseconds(50))
             }
         }
     }

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import Synchronization
 
 /// Histogram with eight buckets per power of two: quantiles are at most 12.5 % too high. Callable from any thread.
@@ -5,6 +6,9 @@ package final class LogLinearHistogram: Sendable {
     private let state: Mutex<HistogramSnapshot>
 
     package init() { state = Mutex(HistogramSnapshot()) }
+
+    /// Records the duration in nanoseconds.
+    package func record(_ duration: Duration) { record(UInt64(clamping: duration.wholeNanoseconds)) }
 
     package func record(_ value: UInt64) {
         state.withLock { $0.record(value) }
@@ -67,7 +71,8 @@ package struct HistogramSnapshot: Sendable, Equatable {
 
     /// Quantile, such as the median for `perMille` 500, rounded up to the end of its bucket; 0 if nothing is recorded.
     package func quantile(perMille: UInt64) -> UInt64 {
-        let wanted = (count * min(perMille, 1000) + 999) / 1000
+        let whole: UInt64 = 1000
+        let wanted = (count * min(perMille, whole) + whole - 1) / whole
         var seen: UInt64 = 0
         for (index, bucket) in buckets.enumerated() {
             seen += bucket

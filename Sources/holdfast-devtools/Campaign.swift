@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastCLICore
 import HoldfastSimulator
 import HoldfastSpoolSimulator
@@ -23,8 +24,8 @@ struct Campaign: Sendable {
     }
 
     func run() throws(CommandFailure) -> Int32 {
-        let start = SystemClock.monotonicNanoseconds
-        func seconds() -> Double { Double(SystemClock.monotonicNanoseconds - start) / 1e9 }
+        let start = SystemClock.now
+        func seconds() -> Double { (SystemClock.now - start).fractional(.seconds) }
         let shared = Shared(first: seeds.lowerBound)
         let campaign = self
         var threads: [WorkerThread] = []
@@ -38,7 +39,7 @@ struct Campaign: Sendable {
         }
         var shown = 0.0
         while !isDone(shared) {
-            SystemClock.sleep(nanoseconds: 100_000_000)
+            SystemClock.sleep(for: .milliseconds(100))
             guard seconds() - shown >= 5 else { continue }
             shown = seconds()
             let line = shared.state.withLock { $0.report.progress(of: total, seconds: shown) }

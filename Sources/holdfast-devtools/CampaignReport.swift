@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastCLICore
 import HoldfastSimulator
 
@@ -36,10 +37,15 @@ struct CampaignReport {
         }
     }
 
+    /// Simulated seconds per second of real time.
+    private func speed(in seconds: Double) -> Double {
+        Duration.microseconds(simulated).fractional(.seconds) / max(seconds, 0.001)
+    }
+
     func progress(of total: UInt64, seconds: Double) -> String {
         let failed = failures.isEmpty ? "" : ":" + failures.map { " \($0.seed)" }.joined()
         return "\(runs) of \(total) seeds, \(Figures.fixed(Double(runs) / max(seconds, 0.001), 1)) per second, "
-            + "\(Figures.fixed(Double(simulated) / 1e6 / max(seconds, 0.001), 0)) simulated seconds per second, "
+            + "\(Figures.fixed(speed(in: seconds), 0)) simulated seconds per second, "
             + "\(failures.count) failed" + failed
     }
 
@@ -47,13 +53,13 @@ struct CampaignReport {
         var rows = FaultClass.allCases.map { ["  \($0.rawValue)", "\(coverage[$0])"] }
         rows.insert(["fault", "fired"], at: 0)
         let sorted = recoveries.sorted()
-        let rate = Double(simulated) / 1e6 / max(seconds, 0.001)
+        let rate = speed(in: seconds)
         return TextTable(rows: rows).text + "\n" + TextTable(rows: [
             ["seeds", Figures.grouped(runs)],
             ["seeds with queues", Figures.grouped(queueRuns)],
             ["events", Figures.grouped(events)],
             ["event hash", String(eventHash, radix: 16)],
-            ["simulated seconds", Figures.grouped(Int(simulated / 1_000_000))],
+            ["simulated seconds", Figures.grouped(Int(Duration.microseconds(simulated).wholeSeconds))],
             ["simulated seconds per second and job", Figures.fixed(rate / Double(jobs), 0)],
             ["elections", Figures.grouped(elections)],
             ["acknowledged values", Figures.grouped(acknowledged)],
@@ -65,13 +71,15 @@ struct CampaignReport {
     }
 
     private static func milliseconds(_ sorted: [UInt64], _ percent: Int) -> String {
-        sorted.isEmpty ? "-" : "\(sorted[(sorted.count - 1) * percent / 100] / 1000) ms"
+        if sorted.isEmpty { return "-" }
+        return "\(Duration.microseconds(sorted[(sorted.count - 1) * percent / 100]).wholeMilliseconds) ms"
     }
 
     static func describe(_ result: SimulationResult) -> String {
         let hash = String(result.eventHash, radix: 16)
         let verdict = result.violation.map { "FAILED: \($0)" } ?? "passed"
-        return "seed \(result.seed): \(verdict); \(result.events) events, \(result.simulated / 1_000_000) s simulated, "
+        let seconds = Duration.microseconds(result.simulated).wholeSeconds
+        return "seed \(result.seed): \(verdict); \(result.events) events, \(seconds) s simulated, "
             + "\(result.acknowledged) values acknowledged, event hash \(hash)\n"
     }
 }

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastCLICore
 import HoldfastSimulator
 import HoldfastSpoolSimulator
@@ -97,9 +98,10 @@ private final class Transcript {
 
     func add(_ time: UInt64, _ who: String, _ what: String, _ detail: String) {
         guard failure == nil else { return }
-        let microseconds = "\(time % 1_000_000)"
+        let seconds = time.converted(from: .microseconds, to: .seconds)
+        let microseconds = "\(time - seconds.converted(from: .seconds, to: .microseconds))"
         let fraction = String(repeating: "0", count: 6 - microseconds.count) + microseconds
-        let clock = "\(time / 1_000_000).\(fraction)"
+        let clock = "\(seconds).\(fraction)"
         let columns = [(clock, 11, true), (who, 24, false), (what, 26, false)].map { text, width, isRight in
             let padding = String(repeating: " ", count: max(0, width - text.count))
             return isRight ? padding + text : text + padding

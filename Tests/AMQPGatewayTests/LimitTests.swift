@@ -101,9 +101,9 @@ struct LimitTests {
     @Test func aConnectionWhoseFramesTakeLongGoesOnInALaterTurn() throws {
         let cluster = try AMQPCluster()
         let client = try cluster.connect(declaring: "q")
-        var time: UInt64 = 0
+        var time = Instant.zero
         cluster.gateway.hub.stopwatch = {
-            time += 15_000_000
+            time += .milliseconds(15)
             return time
         }
         client.send(.joined(Array(repeating: .publish("a"), count: 200)))

@@ -183,7 +183,7 @@ struct QueueTests {
             flags.append(dispatch.give(.init(offset: offset, size: 0, priority: 0)).isRedelivered)
         }
         #expect(flags == [true, true, true, false, false], "offsets 0, 2 and 3 are older than the term")
-        #expect(dispatch.next == 6 && dispatch.raise(now: 0) == 22 && dispatch.raise(now: 0) == nil)
+        #expect(dispatch.next == 6 && dispatch.raise(now: .zero) == 22 && dispatch.raise(now: .zero) == nil)
     }
 
     @Test func theOldestMessageGoesFirstWhileTheGapsTakeTooMuchMemory() {

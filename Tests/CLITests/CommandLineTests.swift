@@ -153,7 +153,7 @@ struct CommandLineTests {
         #expect(Figures.fixed(3, 0) == "3")
         #expect(Figures.grouped(1_234_567) == "1,234,567")
         #expect(Figures.grouped(-999) == "-999")
-        #expect(Figures.milliseconds(1_500_000) == "1.500 ms")
+        #expect(Figures.milliseconds(.nanoseconds(1_500_000)) == "1.500 ms")
     }
 
     @Test func tableColumnsAreAligned() {

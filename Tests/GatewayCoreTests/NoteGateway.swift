@@ -58,8 +58,8 @@ private final class NoteSession: ClientSession {
 private final class NoteCreation: LeaderRequest {
     let link: ClientLink
     let frame: ByteSlice
-    let deadline: UInt64
-    let leaderDeadline: UInt64
+    let deadline: Instant
+    let leaderDeadline: Instant
     private let topic: String
     private let session: NoteSession
 
@@ -68,8 +68,8 @@ private final class NoteCreation: LeaderRequest {
         self.frame = frame
         self.topic = topic
         self.session = session
-        deadline = link.hub.now + 5_000_000_000
-        leaderDeadline = link.hub.now + 1_000_000_000
+        deadline = link.hub.now + .seconds(5)
+        leaderDeadline = link.hub.now + .seconds(1)
     }
 
     func run() {

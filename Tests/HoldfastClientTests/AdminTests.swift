@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 import Testing
 
@@ -79,7 +80,7 @@ struct AdminTests {
                 false
             }
         }
-        #expect(cluster.now < 7_000_000_000)
+        #expect(cluster.now.sinceStart < .seconds(7))
     }
 
     /// For some of these times, the last attempt begins so late that it ends before any node has refused.

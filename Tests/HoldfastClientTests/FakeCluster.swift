@@ -63,8 +63,8 @@ final class FakeCluster {
     /// Leader that metadata names instead of the real one.
     var staleLeader: (node: Int32, epoch: Int32)?
     var down: Set<Int32> = []
-    /// Time of `FakeNetwork`, in nanoseconds.
-    var now: UInt64 = 0
+    /// Time of `FakeNetwork`.
+    var now = Instant.zero
     /// Faults for the next produce requests, one for each.
     var faults: [Fault] = []
     /// Faults for the next requests that change topics or their settings, one for each.
@@ -78,8 +78,8 @@ final class FakeCluster {
     /// Changed settings of each topic.
     private(set) var settings: [String: [String: String]] = [:]
 
-    /// Delay of the last answer in nanoseconds. A fetch request without new records waits like this.
-    private(set) var heldBack: UInt64 = 0
+    /// Delay of the last answer. A fetch request without new records waits like this.
+    private(set) var heldBack = Duration.zero
 
     static let nodes: [Int32] = [1, 2, 3]
     static func address(_ node: Int32) -> BrokerAddress { BrokerAddress(host: "node\(node)", port: 9092) }
@@ -111,7 +111,7 @@ final class FakeCluster {
             return .hangUp
         }
         requests.append(request.header.apiKey)
-        heldBack = 0
+        heldBack = .zero
         switch request.body {
         case .saslHandshake(let body):
             let code: KafkaErrorCode = body.mechanism == "PLAIN" ? .none : .unsupportedSaslMechanism
@@ -264,7 +264,7 @@ final class FakeCluster {
         var response = FetchResponse()
         defer {
             let isEmpty = response.partitions.allSatisfy { $0.errorCode == .none && $0.records == .empty }
-            if isEmpty { heldBack = UInt64(request.maxWaitMs) * 1_000_000 }
+            if isEmpty { heldBack = .milliseconds(request.maxWaitMs) }
         }
         let fault = fetchFaults.isEmpty ? KafkaErrorCode.none : fetchFaults.removeFirst()
         for topic in request.topics {

@@ -6,7 +6,7 @@ import HoldfastTestSupport
 
 /// A simulated network to a `FakeCluster`. Its clock moves only when the client waits or a test moves it.
 final class FakeNetwork: ClientNetwork {
-    private(set) var monotonicNanoseconds: UInt64 = 1_000_000_000
+    private(set) var now = Instant(sinceStart: .seconds(1))
     let wallMilliseconds: Int64 = 1_700_000_000_000
     private var generator = SplitMix64(seed: 7)
     let cluster: FakeCluster
@@ -19,11 +19,11 @@ final class FakeNetwork: ClientNetwork {
     init(_ cluster: FakeCluster) { self.cluster = cluster }
 
     func random() -> UInt64 { generator.next() }
-    func pause(nanoseconds: UInt64) { advance(nanoseconds) }
+    func pause(for duration: Duration) { advance(duration) }
 
-    func advance(_ nanoseconds: UInt64) {
-        monotonicNanoseconds += nanoseconds
-        cluster.now = monotonicNanoseconds
+    func advance(_ duration: Duration) {
+        now += duration
+        cluster.now = now
     }
 
     func connect(
@@ -33,10 +33,10 @@ final class FakeNetwork: ClientNetwork {
         cluster.onConnect(address)
         guard let node = cluster.node(at: address), !cluster.down.contains(node) else {
             if let refusalMilliseconds, refusalMilliseconds > timeoutMilliseconds {
-                advance(UInt64(timeoutMilliseconds) * 1_000_000)
+                advance(.milliseconds(timeoutMilliseconds))
                 throw ConnectionLost("connecting to \(address) took too long")
             }
-            advance(UInt64(refusalMilliseconds.map { $0 * 1_000 } ?? timeoutMilliseconds) * 1_000)
+            advance(.microseconds(refusalMilliseconds.map { $0 * 1_000 } ?? timeoutMilliseconds))
             throw ConnectionLost("connection refused by \(address)")
         }
         return FakeStream(node: node, network: self)
@@ -83,7 +83,7 @@ private final class FakeStream: ClientStream {
         if network.cluster.down.contains(node) { isLost = true }
         if let next = inbox.first, !(next.isProduce && network.holdsAnswers) { return inbox.removeFirst().frame }
         try checkAlive()
-        network.advance(UInt64(timeoutMilliseconds) * 1_000_000)
+        network.advance(.milliseconds(timeoutMilliseconds))
         return nil
     }
 

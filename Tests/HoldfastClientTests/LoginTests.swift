@@ -83,6 +83,6 @@ struct LoginTests {
         let error = #expect(throws: HoldfastError.self) { try topics(cluster, password: nil) }
         guard case .unreachable(let reason)? = error else { return #expect(Bool(false), "\(error as Any)") }
         #expect(reason.contains("may want a login"))
-        #expect(cluster.now < 8_000_000_000)
+        #expect(cluster.now.sinceStart < .seconds(8))
     }
 }

@@ -294,7 +294,7 @@ struct ProducerRetryTests {
             cluster.down = cluster.down.isEmpty ? [node] : []
             if node == cluster.leader { cluster.moveLeader(to: node % 3 + 1) }
         case 10: harness.producer.poll(timeoutMilliseconds: 5)
-        case 11: harness.network.advance(UInt64.random(in: 0...300_000_000, using: &random))
+        case 11: harness.network.advance(.nanoseconds(UInt64.random(in: 0...300_000_000, using: &random)))
         default: break
         }
     }

@@ -45,10 +45,10 @@ struct ProducerTests {
     @Test func aBatchIsSentAfterTheLingerTime() throws {
         let harness = try ProducerHarness { $0.lingerMilliseconds = 50 }
         try harness.send("first")
-        harness.network.advance(20_000_000)
+        harness.network.advance(.milliseconds(20))
         try harness.send("second")
         #expect(harness.cluster.seen.isEmpty)
-        harness.network.advance(31_000_000)
+        harness.network.advance(.milliseconds(31))
         harness.producer.poll()
         #expect(harness.cluster.seen.map(\.count) == [2])
     }
@@ -58,7 +58,7 @@ struct ProducerTests {
         harness.network.holdsAnswers = true
         for number in 0..<20 {
             try harness.send("v\(number)")
-            harness.network.advance(1_000_000)
+            harness.network.advance(.milliseconds(1))
         }
         #expect(harness.cluster.seen.map(\.count) == [1, 1, 1, 1, 1])
         harness.network.holdsAnswers = false

@@ -13,12 +13,12 @@ struct ForwardsTests {
     @Test func anAnswerGoesToTheRequestItBelongsTo() {
         var forwards = Forwards(first: .max)
         var answers: [Int] = []
-        let first = forwards.add(peer: leader, deadline: 5) { _ in answers.append(1) }
-        let second = forwards.add(peer: leader, deadline: 9) { _ in answers.append(2) }
+        let first = forwards.add(peer: leader, deadline: .zero + .nanoseconds(5)) { _ in answers.append(1) }
+        let second = forwards.add(peer: leader, deadline: .zero + .nanoseconds(9)) { _ in answers.append(2) }
         #expect(forwards.take(id: second, from: NodeID(2)) == nil, "not the one that was asked")
         forwards.take(id: second, from: leader)?(.empty)
         forwards.take(id: second, from: leader)?(.empty)
-        for answer in forwards.takeExpired(now: 5) { answer(nil) }
+        for answer in forwards.takeExpired(now: .zero + .nanoseconds(5)) { answer(nil) }
         #expect(answers == [2, 1] && forwards.take(id: first, from: leader) == nil)
     }
 
@@ -32,7 +32,8 @@ struct ForwardsTests {
         let transports = try [leading, follower].map { try #require($0.transport as? SimulatedTransport) }
         var answers: [Int?] = []
         let ask = { (bytes: Int) in
-            follower.forwardToLeader(ByteSlice([UInt8](repeating: 1, count: bytes)), on: .kafka, deadline: .max) {
+            let request = ByteSlice([UInt8](repeating: 1, count: bytes))
+            return follower.forwardToLeader(request, on: .kafka, deadline: .distantFuture) {
                 answers.append($0?.count)
             }
         }
@@ -50,7 +51,7 @@ struct ForwardsTests {
         let cluster = try SimulatedCluster(count: 3, seed: 5, settings: settings)
         #expect(cluster.run(until: { cluster.leader != nil }))
         let follower = try #require(cluster.members.first { $0.id != cluster.leader?.id })
-        let deadline = try #require(follower.node?.clock.monotonicNanoseconds) + 1_000_000_000
+        let deadline = try #require(follower.node?.clock.now) + .seconds(1)
         let before = try #require(follower.node?.forwards.add(peer: leader, deadline: deadline) { _ in })
         try cluster.restart(follower)
         let after = follower.node?.forwards.add(peer: leader, deadline: deadline) { _ in }

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastSystemIO
 import Testing
 
@@ -5,17 +6,17 @@ import Testing
 
 @Suite final class ScansTests {
     private let loop: EventLoop
-    private var time: UInt64 = 0
+    private var time = Instant.zero
     private lazy var scans = Scans(loop) { [unowned self] in time }
     private var events: [String] = []
 
     init() throws { loop = try EventLoop() }
 
     /// Begins a scan in which `perStep` items fill the shortest step.
-    private func begin(_ name: String, items: Int, perStep: UInt64, then done: @escaping () -> Void = {}) {
+    private func begin(_ name: String, items: Int, perStep: Int, then done: @escaping () -> Void = {}) {
         scans.run(0..<items) { [self] item in
             events.append("\(name)\(item)")
-            time += Scans.shortestStepNanoseconds / perStep
+            time += Scans.shortestStep / perStep
         } then: { [self] in
             events.append("\(name) done")
             done()
@@ -24,7 +25,7 @@ import Testing
 
     private func turn() -> [String] {
         events = []
-        loop.turn(maximumWait: 0)
+        loop.turn(maximumWait: .zero)
         return events
     }
 
@@ -39,10 +40,10 @@ import Testing
 
     @Test func aStepIsLongerAfterALongTurnButNotWithoutLimit() {
         begin("a", items: 1000, perStep: 1)
-        time += 40 * Scans.shortestStepNanoseconds
+        time += Scans.shortestStep * 40
         #expect(turn().count == 10)
         #expect(turn().count == 1)
-        time += 60_000_000_000
+        time += .seconds(60)
         #expect(turn().count == 100)
     }
 
@@ -51,7 +52,7 @@ import Testing
         scans.run(0..<100) { [self] _ in
             var local = 0
             depths.insert(withUnsafeMutablePointer(to: &local) { Int(bitPattern: $0) })
-            time += Scans.shortestStepNanoseconds
+            time += Scans.shortestStep
         } then: {}
         while scans.count > 0 { _ = turn() }
         #expect(depths.count == 1)

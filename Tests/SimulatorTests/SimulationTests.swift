@@ -126,13 +126,13 @@ struct SimulatedTimeTests {
     @Test func aDriftingClockNeverGoesBack() {
         let time = VirtualClock()
         let clock = MachineClock(time)
-        var before = clock.monotonicNanoseconds
+        var before = clock.now
         for drift in [100_000, -100_000, 0, 50_000] as [Int64] {
             clock.setDrift(drift)
             for _ in 0..<10 {
-                time.now += 1000
-                #expect(clock.monotonicNanoseconds > before)
-                before = clock.monotonicNanoseconds
+                time.microseconds += 1000
+                #expect(clock.now > before)
+                before = clock.now
             }
         }
         #expect(clock.real(1_000_000) < 1_000_000)

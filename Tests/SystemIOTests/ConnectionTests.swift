@@ -60,7 +60,7 @@ import Testing
         #expect(Set(served.prefix(3).map(\.connection)).count == 2, "\(served)")
         // A turn serves at most one client with new input and one from the queue.
         #expect(Set(served.map(\.turn)).count >= 5)
-        #expect(loop.turnNanoseconds.snapshot().count == loop.turns)
+        #expect(loop.turnTimes.snapshot().count == loop.turns)
     }
 
     @Test func connectionsUseKeepalive() throws {
@@ -138,7 +138,7 @@ import Testing
         let client = try RawClient(port: server.port)
         client.send((1...5).flatMap { framed([UInt8($0)]) }, loop)
         #expect(turn(loop) { server.recorders.first?.frames.count == 1 })
-        for _ in 0..<5 { loop.turn(maximumWait: 1_000_000) }
+        for _ in 0..<5 { loop.turn(maximumWait: .milliseconds(1)) }
         let recorder = server.recorders[0]
         #expect(recorder.frames == [[1]])
         for expected in 2...5 {
@@ -219,7 +219,7 @@ import Testing
         let loop = try EventLoop()
         let server = try TestServer(loop: loop, frames(64)) { connection, _ in
             connection.send(ByteSlice([UInt8](repeating: 7, count: 32 << 20)))
-            connection.closeAfterFlush(within: 1_000_000)
+            connection.closeAfterFlush(within: .milliseconds(1))
         }
         defer { server.close() }
         let client = try RawClient(port: server.port)
@@ -298,7 +298,7 @@ import Testing
         #expect(turn(loop) { !failures.isEmpty })
         #expect(failures.first?.errno == EMFILE)
         let turnsBefore = loop.turns
-        loop.turn(maximumWait: 50_000_000)
+        loop.turn(maximumWait: .milliseconds(50))
         // The loop sleeps instead of reporting the failure in every turn.
         #expect(loop.turns == turnsBefore + 1 && failures.count == 1)
         for descriptor in taken { Glibc.close(descriptor) }

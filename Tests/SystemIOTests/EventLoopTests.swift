@@ -1,4 +1,5 @@
 import Glibc
+import HoldfastBytes
 import HoldfastCSystem
 import HoldfastTestSupport
 import Synchronization
@@ -10,15 +11,15 @@ import Testing
     @Test func timersFireInOrderAndNotAfterCancellation() throws {
         let loop = try EventLoop()
         var fired: [Int] = []
-        loop.schedule(afterNanoseconds: 3_000_000) { fired.append(3) }
-        loop.schedule(afterNanoseconds: 1_000_000) { fired.append(1) }
-        let cancelled = loop.schedule(afterNanoseconds: 2_000_000) { fired.append(2) }
-        loop.schedule(afterNanoseconds: 1_000_000) { fired.append(11) }
+        loop.schedule(after: .milliseconds(3)) { fired.append(3) }
+        loop.schedule(after: .milliseconds(1)) { fired.append(1) }
+        let cancelled = loop.schedule(after: .milliseconds(2)) { fired.append(2) }
+        loop.schedule(after: .milliseconds(1)) { fired.append(11) }
         loop.cancel(cancelled)
-        let start = holdfast_monotonic_nanoseconds()
+        let start = SystemClock.now
         #expect(turn(loop) { fired.count == 3 })
         #expect(fired == [1, 11, 3])
-        #expect(holdfast_monotonic_nanoseconds() - start >= 2_900_000)
+        #expect(SystemClock.now - start >= .microseconds(2_900))
         #expect(loop.pendingTimers == 0)
     }
 
@@ -26,13 +27,13 @@ import Testing
         let loop = try EventLoop()
         var fired: [Int] = []
         var second: TimerID?
-        loop.schedule(afterNanoseconds: 0) {
+        loop.schedule(after: .zero) {
             fired.append(1)
             if let second { loop.cancel(second) }
         }
-        second = loop.schedule(afterNanoseconds: 0) { fired.append(2) }
-        loop.turn(maximumWait: 0)
-        loop.turn(maximumWait: 0)
+        second = loop.schedule(after: .zero) { fired.append(2) }
+        loop.turn(maximumWait: .zero)
+        loop.turn(maximumWait: .zero)
         #expect(fired == [1])
     }
 
@@ -41,10 +42,10 @@ import Testing
         var fired = 0
         func again() {
             fired += 1
-            if fired < 5 { loop.schedule(afterNanoseconds: 0, again) }
+            if fired < 5 { loop.schedule(after: .zero, again) }
         }
-        loop.schedule(afterNanoseconds: 0, again)
-        loop.turn(maximumWait: 0)
+        loop.schedule(after: .zero, again)
+        loop.turn(maximumWait: .zero)
         #expect(fired == 1)
         #expect(turn(loop) { fired == 5 })
     }
@@ -53,16 +54,16 @@ import Testing
         var generator = SplitMix64(seed: 7)
         for _ in 0..<200 {
             var heap = TimerHeap()
-            var twin: [(deadline: UInt64, order: Int, id: TimerID)] = []
+            var twin: [(deadline: Instant, order: Int, id: TimerID)] = []
             for order in 0..<Int.random(in: 1...150, using: &generator) {
-                let deadline = UInt64.random(in: 0...40, using: &generator)
+                let deadline = Instant(sinceStart: .nanoseconds(UInt64.random(in: 0...40, using: &generator)))
                 twin.append((deadline, order, heap.schedule(at: deadline) {}))
                 if Int.random(in: 0..<3, using: &generator) == 0, !twin.isEmpty {
                     let gone = twin.remove(at: Int.random(in: 0..<twin.count, using: &generator))
                     heap.cancel(gone.id)
                 }
             }
-            let now = UInt64.random(in: 0...40, using: &generator)
+            let now = Instant(sinceStart: .nanoseconds(UInt64.random(in: 0...40, using: &generator)))
             twin.sort { ($0.deadline, $0.order) < ($1.deadline, $1.order) }
             #expect(heap.nextDeadline() == twin.first?.deadline)
             #expect(heap.due(at: now) == twin.filter { $0.deadline <= now }.map(\.id))
@@ -77,11 +78,11 @@ import Testing
         loop.onTurnEnd { log.append("end") }
         mailbox.post(1)
         mailbox.post(2)
-        loop.schedule(afterNanoseconds: 0) {
+        loop.schedule(after: .zero) {
             log.append("timer")
             loop.soon { log.append("soon") }
         }
-        loop.turn(maximumWait: 0)
+        loop.turn(maximumWait: .zero)
         #expect(log == ["mail [1, 2]", "timer", "soon", "end"])
     }
 
@@ -93,7 +94,7 @@ import Testing
             if !asked { loop.soon { done = true } }
             asked = true
         }
-        loop.turn(maximumWait: 0)
+        loop.turn(maximumWait: .zero)
         #expect(!done)
         loop.turn()
         #expect(done)
@@ -141,7 +142,7 @@ import Testing
         var turnsThatTimedOut = 0
         while seen < rounds {
             let before = seen
-            loop.turn(maximumWait: 5_000_000_000)
+            loop.turn(maximumWait: .seconds(5))
             if seen == before { turnsThatTimedOut += 1 }
             if turnsThatTimedOut > 1000 { break }
         }
@@ -169,17 +170,17 @@ import Testing
 
     @Test func clocksStandStillWithinATurn() throws {
         let loop = try EventLoop()
-        var readings: [UInt64] = []
-        loop.schedule(afterNanoseconds: 0) {
-            readings.append(loop.monotonicNanoseconds)
-            let start = holdfast_monotonic_nanoseconds()
-            while holdfast_monotonic_nanoseconds() - start < 1_000_000 {}
-            readings.append(loop.monotonicNanoseconds)
+        var readings: [Instant] = []
+        loop.schedule(after: .zero) {
+            readings.append(loop.now)
+            let start = SystemClock.now
+            while SystemClock.now - start < .milliseconds(1) {}
+            readings.append(loop.now)
         }
-        loop.turn(maximumWait: 0)
+        loop.turn(maximumWait: .zero)
         #expect(readings.count == 2 && readings[0] == readings[1])
-        loop.turn(maximumWait: 0)
-        #expect(loop.monotonicNanoseconds > readings[0])
+        loop.turn(maximumWait: .zero)
+        #expect(loop.now > readings[0])
         #expect(loop.wallMilliseconds > 1_600_000_000_000)
     }
 }

@@ -15,8 +15,7 @@ struct FillAheadTests {
     private let file: DiskFile
     private let open: OpenFile
     private var ahead = FillAhead()
-    /// Time in monotonic nanoseconds.
-    private var now: UInt64 = 1 << 40
+    private var now = Instant(sinceStart: .nanoseconds(1 << 40))
 
     init() throws {
         disk = try SystemDisk(root: directory.path + "/d")
@@ -34,7 +33,7 @@ struct FillAheadTests {
             let piece = ByteSlice([UInt8](repeating: 7, count: pages * Int(Self.page)))
             let next = end + UInt64(piece.count)
             try open.write(offset: end, [piece])
-            now += microseconds * 1000
+            now += .microseconds(microseconds)
             try ahead.onWrite(from: end, to: next, of: file, open, at: now)
             try open.flush()
             end = next

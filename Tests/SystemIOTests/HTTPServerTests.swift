@@ -32,7 +32,7 @@ import Testing
             return client.isAtEnd
         })
         server.close()
-        loop.turn(maximumWait: 0)
+        loop.turn(maximumWait: .zero)
         return String(decoding: client.received, as: UTF8.self)
     }
 
@@ -71,7 +71,7 @@ import Testing
         }
         let client = try RawClient(port: server.port)
         client.send(Array(String(repeating: "GET / HTTP/1.1\r\n\r\n", count: 60).utf8), loop)
-        for _ in 0..<200 { loop.turn(maximumWait: 0) }
+        for _ in 0..<200 { loop.turn(maximumWait: .zero) }
         // The kernel buffers less than 20 MiB for a connection on loopback.
         #expect(served > 0 && served < 20)
         #expect(turn(loop) {
@@ -138,9 +138,9 @@ import Testing
     }
 
     @Test func aSlowRequestIsCutOff() throws {
-        #expect(try exchange("GET / HT") { $0.requestNanoseconds = 30_000_000 } == "")
-        #expect(try exchange("") { $0.requestNanoseconds = 30_000_000 } == "")
-        let idle = try exchange("GET / HTTP/1.1\r\n\r\n") { $0.idleNanoseconds = 30_000_000 }
+        #expect(try exchange("GET / HT") { $0.requestTimeout = .milliseconds(30) } == "")
+        #expect(try exchange("") { $0.requestTimeout = .milliseconds(30) } == "")
+        let idle = try exchange("GET / HTTP/1.1\r\n\r\n") { $0.idleTimeout = .milliseconds(30) }
         #expect(idle.hasPrefix("HTTP/1.1 200 "))
     }
 
@@ -151,7 +151,7 @@ import Testing
         let client = try RawClient(port: server.port)
         for byte in text {
             client.send([byte], loop)
-            loop.turn(maximumWait: 1_000_000)
+            loop.turn(maximumWait: .milliseconds(1))
         }
         #expect(turn(loop) {
             client.poll()
@@ -169,7 +169,7 @@ import Testing
         let client = try RawClient(port: server.port)
         client.send(Array("GET /later HTTP/1.1\r\n\r\nGET /forgotten HTTP/1.0\r\n\r\n".utf8), loop)
         #expect(turn(loop) { waiting.count == 1 })
-        loop.turn(maximumWait: 1_000_000)
+        loop.turn(maximumWait: .milliseconds(1))
         client.poll()
         #expect(client.received.isEmpty)
         waiting[0].send(.json("{}", status: 202))

@@ -1,4 +1,5 @@
 import Glibc
+import HoldfastBytes
 import HoldfastCSystem
 import HoldfastTestSupport
 import Testing
@@ -87,11 +88,11 @@ import Testing
 
     @Test func eventsWithEverNewTextsShareOneBudget() {
         var budget = LogBudget()
-        #expect(budget.advance(to: 0).isEmpty)
+        #expect(budget.advance(to: .zero).isEmpty)
         let admitted = (0..<10_000).count { budget.admit("event \($0)", about: "") }
         #expect(admitted == 256 + 20)
-        #expect(budget.advance(to: LogBudget.periodNanoseconds - 1).isEmpty)
-        #expect(budget.advance(to: LogBudget.periodNanoseconds).map(\.leftOut) == [10_000 - admitted])
+        #expect(budget.advance(to: .zero + LogBudget.period + .nanoseconds(-1)).isEmpty)
+        #expect(budget.advance(to: .zero + LogBudget.period).map(\.leftOut) == [10_000 - admitted])
     }
 
     @Test func droppedLinesAreCounted() {

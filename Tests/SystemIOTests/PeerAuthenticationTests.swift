@@ -81,9 +81,8 @@ import Testing
 
     @Test func repeatedRefusalsAreLoggedOnce() {
         var filter = RefusalFilter()
-        let second: UInt64 = 1_000_000_000
-        let retries = (Array<UInt64>(0..<300) + [400]).filter { filter.shouldLog("same", now: $0 * second) }
+        let retries = (Array<UInt64>(0..<300) + [400]).filter { filter.shouldLog("same", now: .zero + .seconds($0)) }
         #expect(retries == [0, 400])
-        #expect(filter.shouldLog("other", now: 401 * second) && filter.count == 302)
+        #expect(filter.shouldLog("other", now: .zero + .seconds(401)) && filter.count == 302)
     }
 }

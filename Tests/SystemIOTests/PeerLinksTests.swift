@@ -28,8 +28,8 @@ import Testing
             self.id = NodeID(id)
             var settings = PeerLinksSettings(
                 localID: NodeID(id), clusterID: cluster, key: key, listenHost: "127.0.0.1", listenPort: port)
-            settings.minimumBackoffNanoseconds = 2_000_000
-            settings.maximumBackoffNanoseconds = 20_000_000
+            settings.minimumBackoff = .milliseconds(2)
+            settings.maximumBackoff = .milliseconds(20)
             change(&settings)
             links = try PeerLinks(loop: loop, settings: settings, logger: logger)
             links.deliver = { [unowned self] event in
@@ -64,7 +64,7 @@ import Testing
 
     private func shutDown(_ loop: EventLoop, _ peers: Peer...) {
         for peer in peers { peer.links.shutDown() }
-        for _ in 0..<3 { loop.turn(maximumWait: 0) }
+        for _ in 0..<3 { loop.turn(maximumWait: .zero) }
     }
 
     @Test func threeNodesGetOneLinkPerPairAndExchangeFrames() throws {
@@ -82,7 +82,7 @@ import Testing
         for peer in peers { #expect(peer.events.filter { $0.hasPrefix("up") }.count == 2) }
         #expect(!peers[0].links.send([ByteSlice([1])], to: NodeID(9)))
         for peer in peers { peer.links.shutDown() }
-        for _ in 0..<3 { loop.turn(maximumWait: 0) }
+        for _ in 0..<3 { loop.turn(maximumWait: .zero) }
         for peer in peers { #expect(peer.events.filter { $0.hasPrefix("down") }.count == 2) }
     }
 
@@ -206,7 +206,7 @@ import Testing
     @Test func aNodeThatIsNotCalledDialsPeersWithLowerIds() throws {
         let loop = try EventLoop()
         let one = try Peer(loop, 1)
-        let two = try Peer(loop, 2) { $0.reverseDialNanoseconds = 20_000_000 }
+        let two = try Peer(loop, 2) { $0.reverseDialDelay = .milliseconds(20) }
         two.links.setPeers([one.address])
         #expect(turn(loop) { one.links.connectedPeers == [two.id] && two.links.connectedPeers == [one.id] })
         shutDown(loop, one, two)
@@ -218,7 +218,7 @@ import Testing
         let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
         #expect(connected(loop, one, two))
         let log = try LogCapture(.debug)
-        let second = try Peer(loop, 2, logger: log.logger) { $0.reverseDialNanoseconds = 2_000_000 }
+        let second = try Peer(loop, 2, logger: log.logger) { $0.reverseDialDelay = .milliseconds(2) }
         second.links.setPeers([one.address])
         #expect(turn(loop) { !second.reports.isEmpty })
         let duplicate = "duplicate connection closed; node 1 opens this link"
@@ -234,7 +234,7 @@ import Testing
     @Test func aPeerThatCannotBeReachedMayCall() throws {
         let loop = try EventLoop()
         let one = try Peer(loop, 1)
-        let two = try Peer(loop, 2) { $0.reverseDialNanoseconds = 20_000_000 }
+        let two = try Peer(loop, 2) { $0.reverseDialDelay = .milliseconds(20) }
         one.links.setPeers([PeerAddress(id: two.id, host: "127.0.0.1", port: 1)])
         two.links.setPeers([one.address])
         #expect(turn(loop) { one.links.connectedPeers == [two.id] && two.links.connectedPeers == [one.id] })
@@ -244,7 +244,7 @@ import Testing
     @Test func outsidersAreBounded() throws {
         let loop = try EventLoop()
         let one = try Peer(loop, 1) { $0.maximumOutsiders = 1 }
-        let others = try (2...3).map { try Peer(loop, $0) { $0.reverseDialNanoseconds = 2_000_000 } }
+        let others = try (2...3).map { try Peer(loop, $0) { $0.reverseDialDelay = .milliseconds(2) } }
         for other in others { other.links.setPeers([one.address]) }
         #expect(turn(loop) { one.links.connectedPeers.count == 1 && others.contains { !$0.refusals.isEmpty } })
         #expect(others.flatMap(\.refusals) == ["too many nodes that are not peers of this one"])
@@ -323,7 +323,7 @@ import Testing
 
     @Test func aSilentStrangerIsCutOff() throws {
         let loop = try EventLoop()
-        let two = try Peer(loop, 2) { $0.handshakeNanoseconds = 30_000_000 }
+        let two = try Peer(loop, 2) { $0.handshakeTimeout = .milliseconds(30) }
         #expect(try answer(loop, two, []).raw.isEmpty)
         #expect(two.refusals == ["no handshake in time"])
         shutDown(loop, two)
@@ -332,7 +332,7 @@ import Testing
     @Test func aServerThatSaysNothingIsGivenUpOn() throws {
         let loop = try EventLoop()
         let server = try TestServer(loop: loop, ConnectionSettings(receive: .raw))
-        let one = try Peer(loop, 1) { $0.handshakeNanoseconds = 20_000_000 }
+        let one = try Peer(loop, 1) { $0.handshakeTimeout = .milliseconds(20) }
         one.links.setPeers([PeerAddress(id: NodeID(2), host: "127.0.0.1", port: server.port)])
         #expect(turn(loop) { server.recorders.count >= 3 })
         #expect(one.reports == [.dialFailed(NodeID(2), reason: "no handshake in time")])
@@ -382,7 +382,7 @@ import Testing
     @Test func silentStrangersAreBoundedAndLockNoPeerOut() throws {
         let loop = try EventLoop()
         let one = try Peer(loop, 1)
-        let two = try Peer(loop, 2) { ($0.maximumUnproven, $0.handshakeNanoseconds) = (4, 600_000_000_000) }
+        let two = try Peer(loop, 2) { ($0.maximumUnproven, $0.handshakeTimeout) = (4, .seconds(600)) }
         var strangers: [RawClient] = []
         for _ in 1...2 {
             strangers += try (1...20).map { _ in try RawClient(port: two.links.port) }
@@ -421,7 +421,7 @@ import Testing
             older.poll()
             return older.isAtEnd
         })
-        for _ in 0..<3 { loop.turn(maximumWait: 0) }
+        for _ in 0..<3 { loop.turn(maximumWait: .zero) }
         #expect(two.events.count == 4)
         shutDown(loop, two)
     }

@@ -15,10 +15,10 @@ import Testing
 
     /// The memory is enough for two of these frames.
     init() throws {
-        (loop, memory, server) = try Self.serve(limit: 70_000, patience: 60_000_000_000)
+        (loop, memory, server) = try Self.serve(limit: 70_000, patience: .seconds(60))
     }
 
-    private static func serve(limit: Int, patience: UInt64) throws -> (EventLoop, ReceiveMemory, TestServer) {
+    private static func serve(limit: Int, patience: Duration) throws -> (EventLoop, ReceiveMemory, TestServer) {
         let loop = try EventLoop()
         let memory = ReceiveMemory(loop: loop, limit: limit, patience: patience)
         var settings = ConnectionSettings(receive: .frames(maximum: 1 << 20))
@@ -70,7 +70,7 @@ import Testing
     }
 
     @Test func aFrameAboveTheLimitArrivesAlone() throws {
-        let (loop, memory, server) = try Self.serve(limit: 1000, patience: 60_000_000_000)
+        let (loop, memory, server) = try Self.serve(limit: 1000, patience: .seconds(60))
         defer { server.close() }
         let first = try begin(server, loop)
         let second = try begin(server, loop)
@@ -98,7 +98,7 @@ import Testing
     }
 
     @Test func aSlowConnectionIsClosedWhileOthersWait() throws {
-        let (loop, memory, server) = try Self.serve(limit: 1000, patience: 50_000_000)
+        let (loop, memory, server) = try Self.serve(limit: 1000, patience: .milliseconds(50))
         defer { server.close() }
         let silent = try begin(server, loop)
         #expect(turn(loop) { memory.usedBytes == 30_000 })
@@ -113,7 +113,7 @@ import Testing
     }
 
     @Test func aResetWhileWaitingEndsTheConnection() throws {
-        let (loop, memory, server) = try Self.serve(limit: 1000, patience: 60_000_000_000)
+        let (loop, memory, server) = try Self.serve(limit: 1000, patience: .seconds(60))
         defer { server.close() }
         _ = try begin(server, loop)
         let waiting = try begin(server, loop)

@@ -8,10 +8,10 @@ import Testing
 
 /// Runs turns of the loop until `condition` holds; false if it does not within the time limit.
 func turn(_ loop: EventLoop, seconds: UInt64 = 20, until condition: () -> Bool) -> Bool {
-    let limit = holdfast_monotonic_nanoseconds() + seconds * 1_000_000_000
+    let limit = SystemClock.now + .seconds(seconds)
     while !condition() {
-        if holdfast_monotonic_nanoseconds() > limit { return false }
-        loop.turn(maximumWait: 2_000_000)
+        if SystemClock.now > limit { return false }
+        loop.turn(maximumWait: .milliseconds(2))
     }
     return true
 }

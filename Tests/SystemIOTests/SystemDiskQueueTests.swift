@@ -66,7 +66,7 @@ import Testing
                 ])
         }
         #expect(writer.execute(batches).count == 100)
-        #expect(metrics.syncNanoseconds.snapshot().count == 1)
+        #expect(metrics.syncTimes.snapshot().count == 1)
         #expect(metrics.writeBytes.snapshot().count == 1)
         #expect(metrics.writeBytes.snapshot().sum == 800)
         #expect(metrics.batchesPerBurst.snapshot().maximum == 100)
@@ -93,7 +93,7 @@ import Testing
             bench.queue.submit([.write(file, offset: token * 10, [ByteSlice([1])]), .sync(file)], token: token)
         }
         #expect(turn(bench.loop) { bench.completions.count == 2_000 })
-        #expect(bench.queue.metrics.syncNanoseconds.snapshot().count < 1_000)
+        #expect(bench.queue.metrics.syncTimes.snapshot().count < 1_000)
     }
 
     @Test func allStepsRun() throws {
@@ -140,7 +140,7 @@ import Testing
         #expect(turn(bench.loop) { !bench.failed.isEmpty })
         bench.queue.submit([.write(file, offset: 2, [ByteSlice([4])]), .sync(file)], token: 4)
         bench.queue.shutDown()
-        bench.loop.turn(maximumWait: 0)
+        bench.loop.turn(maximumWait: .zero)
         #expect(bench.finished == [] || bench.finished == [1])
         #expect(bench.failed.first == (bench.finished.isEmpty ? 1 : 2))
         #expect(bench.failed.count == 1)
@@ -203,7 +203,7 @@ import Testing
         }
         bench.queue.shutDown()
         #expect(try bench.disk.size(file) == 100)
-        bench.loop.turn(maximumWait: 0)
+        bench.loop.turn(maximumWait: .zero)
         #expect(bench.finished == Array(0..<100))
     }
 
@@ -285,7 +285,7 @@ import Testing
             #expect(turn(bench.loop) { server.recorders.count == round + 1 })
             let recorder = server.recorders[round]
             try recorder.connection?.send(file: file, offset: 0, length: 1 << 20)
-            bench.loop.turn(maximumWait: 0)
+            bench.loop.turn(maximumWait: .zero)
             if round % 2 == 0 { recorder.connection?.close(.closedLocally("test")) } else { client.close() }
             #expect(turn(bench.loop) {
                 client.poll()
@@ -327,10 +327,10 @@ import Testing
         let piece = ByteSlice(randomBytes(1024, seed: 1))
         let rounds = 4000
         for name in ["bare", "queued", "bare", "queued"] {
-            var times: [UInt64] = []
+            var times: [Int64] = []
             for round in 0..<rounds {
                 let offset = UInt64(round) * 1024
-                let start = holdfast_monotonic_nanoseconds()
+                let start = SystemClock.now
                 if name == "bare" {
                     try bench.disk.write(file, offset: offset, [piece])
                     try bench.disk.sync(file)
@@ -339,10 +339,10 @@ import Testing
                     bench.queue.submit([.write(file, offset: offset, [piece]), .sync(file)], token: 1)
                     while bench.completions.isEmpty { bench.loop.turn() }
                 }
-                times.append(holdfast_monotonic_nanoseconds() - start)
+                times.append((SystemClock.now - start).wholeNanoseconds)
             }
             times.sort()
-            let mean = times.reduce(0, +) / UInt64(rounds)
+            let mean = times.reduce(0, +) / Int64(rounds)
             print("append 1 KiB \(name): p50 \(times[rounds / 2]) p90 \(times[rounds * 9 / 10]) mean \(mean) ns")
         }
     }

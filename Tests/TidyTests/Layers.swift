@@ -49,7 +49,7 @@ enum Layers {
         "CLICore": codecs.union(["HoldfastClient", "SystemIO", "Records", "Ports", "Bytes"]),
         "CLI": cores.union(codecs).union(["CLICore", "Server", "Spool", "SystemIO", "HoldfastClient"]),
         "holdfast": ["CLI", "CLICore"],
-        "holdfast-devtools": ["CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO"],
+        "holdfast-devtools": ["Bytes", "CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO"],
     ]
 
     /// Modules that may call the operating system.

@@ -22,6 +22,34 @@ import Testing
         expectNone(written.flatMap(LimitRule.check))
     }
 
+    @Test func typesHaveFewStoredProperties() {
+        expectNone(repository.files.flatMap(StructureRule.checkStoredProperties))
+    }
+
+    @Test func typesAreShortWithAllTheirExtensions() {
+        expectNone(StructureRule.checkTypeLines(repository.files))
+    }
+
+    @Test func foldersHaveFewFiles() {
+        expectNone(StructureRule.checkFolders(repository.files))
+    }
+
+    @Test func unitsOfTimeAreConvertedInOneFile() {
+        expectNone(repository.files.flatMap(StructureRule.checkTimeUnits))
+    }
+
+    @Test func proposalsHaveOneCaller() {
+        expectNone(StructureRule.checkProposals(repository.files))
+    }
+
+    @Test func gatewaysDoNotReachIntoTheNode() {
+        expectNone(repository.files.flatMap(StructureRule.checkGateway))
+    }
+
+    @Test func theServerNamesProtocolsOnlyInItsListOfGateways() {
+        expectNone(repository.files.flatMap(StructureRule.checkServer))
+    }
+
     @Test func nothingIsLeftUnfinishedOrTiedToAMachine() {
         expectNone(repository.files.flatMap(TextRule.check))
     }

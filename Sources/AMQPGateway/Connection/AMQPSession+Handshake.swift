@@ -71,7 +71,7 @@ extension AMQPSession {
             try logIn(mechanism, response)
         case (.awaitsTuneOk, .connectionTuneOk(let channelMax, let frameMax, let heartbeat)):
             try tune(channels: Int(channelMax), frame: Int(frameMax))
-            pulse.intervalMilliseconds = Int(heartbeat) * 1000
+            pulse.intervalMilliseconds = Int(heartbeat).converted(from: .seconds, to: .milliseconds)
         case (.awaitsOpen, .connectionOpen(let host)): try open(host, frame)
         // Passwords do not expire here, so there is nothing to renew.
         case (.open, .updateSecret): send(.updateSecretOk)

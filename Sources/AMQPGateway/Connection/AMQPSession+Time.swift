@@ -1,4 +1,5 @@
 import HoldfastAMQPWire
+import HoldfastBytes
 import HoldfastGatewayCore
 
 /// Heartbeats of one connection. Any bytes count as a heartbeat.
@@ -36,7 +37,8 @@ extension AMQPSession {
         (pulse.hasHeard, pulse.hasSpoken) = (false, false)
         if pulse.unheard > 2 * pulse.intervalMilliseconds {
             gateway.metrics.missedHeartbeats += 1
-            leave(.closed, reason: "missed heartbeats from client, timeout: \(pulse.intervalMilliseconds / 1000)s")
+            let seconds = pulse.intervalMilliseconds.converted(from: .milliseconds, to: .seconds)
+            leave(.closed, reason: "missed heartbeats from client, timeout: \(seconds)s")
             closeLink()
         } else if pulse.unspoken >= pulse.intervalMilliseconds / 2, unsentBytes == 0 {
             output.heartbeat()

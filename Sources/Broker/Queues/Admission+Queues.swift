@@ -28,12 +28,12 @@ extension Admission {
             let key = PartitionKey(queue: batch.queue)
             guard let base = endOffset(of: key, broker) else { continue }
             let tail = openTail(key)
-            let count = batch.bytes.uint32(at: 57)
+            let count = UInt32(bitPattern: RecordBatchFields(batch.bytes).recordCount)
             RecordBatch.assign(baseOffset: base, leaderEpoch: leaderEpoch, in: batch.bytes)
             delivery.table.items.append(
                 ProduceItem(
                     key: key, baseOffset: base, recordCount: count, position: 0, length: UInt32(batch.bytes.count),
-                    maxTimestamp: batch.bytes.int64(at: 35), flags: ProduceItem.logAppendTimeFlag))
+                    maxTimestamp: RecordBatchFields(batch.bytes).maxTimestamp, flags: ProduceItem.logAppendTimeFlag))
             payload.append(batch.bytes)
             tails[tail].isCurrent = true
             tails[tail].endOffset = base + Int64(count)

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// The leader's view of one queue: the messages that are ready, their order, and which of them were delivered before.
 ///
 /// Each unsettled message is in one place: ready here, held by a client, or on its way out in a log entry. So no
@@ -30,8 +32,8 @@ package struct Dispatch: Sendable {
 
     /// Smallest number of messages by which `QueueState.handedOut` is raised.
     private static let smallestRaise: Int64 = 16
-    /// Time after which deliveries no longer count for the size of a raise, in nanoseconds.
-    private static let paceNanoseconds: UInt64 = 1_000_000_000
+    /// Time after which deliveries no longer count for the size of a raise.
+    private static let paceWindow = Duration.seconds(1)
 
     package private(set) var ready = OffsetRanges()
     private var start: Int64 = 0
@@ -47,7 +49,7 @@ package struct Dispatch: Sendable {
     private var proposed = Int64.max
     private var givenBelow: Int64 = 0
     private var givenSinceRaise: Int64 = 0
-    private var raisedAt: UInt64 = 0
+    private var raisedAt = Instant.zero
 
     /// Ready messages below this offset were passed to `note`. Only queues with a byte limit do that.
     package private(set) var notedBelow: Int64 = 0
@@ -198,11 +200,11 @@ package struct Dispatch: Sendable {
     }
 
     /// New value for `QueueState.handedOut`, which the caller must propose; nil if there is room enough. The room is
-    /// twice what was given out lately, so that deliveries do not wait for commits. `now` is in monotonic nanoseconds.
-    package mutating func raise(now: UInt64) -> Int64? {
+    /// twice what was given out lately, so that deliveries do not wait for commits.
+    package mutating func raise(now: Instant) -> Int64? {
         let front = max(givenBelow, next ?? end)
         guard proposed - front <= max(givenSinceRaise, Self.smallestRaise / 2) else { return nil }
-        let pace = now - raisedAt < Self.paceNanoseconds ? givenSinceRaise : 0
+        let pace = now - raisedAt < Self.paceWindow ? givenSinceRaise : 0
         (givenSinceRaise, raisedAt) = (0, now)
         proposed = max(proposed, front + max(2 * pace, Self.smallestRaise))
         return proposed

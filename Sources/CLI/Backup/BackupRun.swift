@@ -7,9 +7,9 @@ import HoldfastSystemIO
 
 /// Copies a cluster from one node at a time. If that node fails, the next one continues, at a newer log index.
 struct BackupRun {
-    /// Entries are written to a file when they have this many bytes, or after `partNanoseconds`.
+    /// Entries are written to a file when they have this many bytes, or after `partTime`.
     private static let partBytes = 64 << 20
-    private static let partNanoseconds: UInt64 = 1_000_000_000
+    private static let partTime = Duration.seconds(1)
 
     /// Failure after which another node or a later attempt can succeed.
     private struct Interruption: Error {
@@ -78,8 +78,8 @@ struct BackupRun {
 
     /// Copies the first entries of `range` into one file. Returns the index after them.
     private mutating func copyPart(of range: Range<UInt64>, from node: Address) throws -> UInt64 {
-        let start = SystemClock.monotonicNanoseconds
-        var elapsed: UInt64 { SystemClock.monotonicNanoseconds - start }
+        let start = SystemClock.now
+        var elapsed: Duration { SystemClock.now - start }
         let pieceBytes = bytesPerSecond.map { $0 / 4 } ?? Replica.backupPieceBytes
         var pieces: [ByteSlice] = []
         var (next, bytes) = (range.lowerBound, 0)
@@ -96,10 +96,10 @@ struct BackupRun {
             pieces.append(piece)
             bytes += piece.count
             if let bytesPerSecond {
-                let due = UInt64(bytes) * 1_000_000_000 / UInt64(bytesPerSecond)
-                SystemClock.sleep(nanoseconds: due - min(due, elapsed))
+                let due = Duration.seconds(bytes) / bytesPerSecond
+                SystemClock.sleep(for: due - min(due, elapsed))
             }
-        } while next < range.upperBound && bytes < Self.partBytes && elapsed < Self.partNanoseconds
+        } while next < range.upperBound && bytes < Self.partBytes && elapsed < Self.partTime
         try writer.store(range.lowerBound..<next, pieces)
         return next
     }

@@ -1,5 +1,6 @@
 import Glibc
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastCLICore
 import HoldfastLogStore
 import HoldfastNode
@@ -126,7 +127,7 @@ extension Command {
                 rows.append([topic.name, "\(number)", kept, "from \(end) on" + open])
             }
         }
-        var (seconds, date) = (time_t(state.clock / 1000), tm())
+        var (seconds, date) = (time_t(state.clock.converted(from: .milliseconds, to: .seconds)), tm())
         gmtime_r(&seconds, &date)
         var text = [UInt8](repeating: 0, count: 64)
         let length = Int(strftime(&text, 64, "%F %T UTC", &date))

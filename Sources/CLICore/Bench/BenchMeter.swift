@@ -1,10 +1,13 @@
+import HoldfastBytes
 import HoldfastSystemIO
 
 /// Counts records and bytes, shows the current rate, and prints a summary.
 final class BenchMeter {
+    private static let megabyte = 1e6
+
     private let verb: String
-    private let started = SystemClock.monotonicNanoseconds
-    private var lastReport: (at: UInt64, records: Int)
+    private let started = SystemClock.now
+    private var lastReport: (at: Instant, records: Int)
     private let latencies = LogLinearHistogram()
     private(set) var records = 0
     private(set) var bytes = 0
@@ -19,14 +22,14 @@ final class BenchMeter {
         bytes += added
     }
 
-    func record(latency nanoseconds: UInt64) { latencies.record(nanoseconds) }
+    func record(latency: Duration) { latencies.record(latency) }
 
     /// Shows the rate of the last second. Call it often: the display changes only once per second.
     func report() {
-        let now = SystemClock.monotonicNanoseconds
-        guard now - lastReport.at >= 1_000_000_000 else { return }
-        let rate = Double(records - lastReport.records) / seconds(now - lastReport.at)
-        let elapsed = Figures.fixed(seconds(now - started), 0)
+        let now = SystemClock.now
+        guard now - lastReport.at >= .seconds(1) else { return }
+        let rate = Double(records - lastReport.records) / (now - lastReport.at).fractional(.seconds)
+        let elapsed = Figures.fixed((now - started).fractional(.seconds), 0)
         Progress.show(
             "\(elapsed) s: \(Figures.grouped(records)) records \(verb), now \(Figures.grouped(Int(rate))) records/s")
         lastReport = (now, records)
@@ -34,9 +37,9 @@ final class BenchMeter {
 
     /// Throughput and a table of latencies. A megabyte is 10^6 bytes. Only values count, not keys and headers.
     func summary(of what: String) -> String {
-        let took = max(seconds(SystemClock.monotonicNanoseconds - started), 1e-9)
+        let took = max(SystemClock.now - started, .nanoseconds(1)).fractional(.seconds)
         let rate = Figures.grouped(Int(Double(records) / took))
-        let megabytes = Figures.fixed(Double(bytes) / took / 1e6, 1)
+        let megabytes = Figures.fixed(Double(bytes) / took / Self.megabyte, 1)
         let line = "\(Figures.grouped(records)) records \(verb) in \(Figures.fixed(took, 2)) s: "
             + "\(rate) records/s, \(megabytes) MB/s\n"
         let snapshot = latencies.snapshot()
@@ -46,9 +49,7 @@ final class BenchMeter {
             ("max", snapshot.maximum),
         ]
         return line + "\n" + TextTable(rows: [
-            [what] + columns.map(\.0), ["latency"] + columns.map { Figures.milliseconds($0.1) },
+            [what] + columns.map(\.0), ["latency"] + columns.map { Figures.milliseconds(.nanoseconds($0.1)) },
         ]).text
     }
-
-    private func seconds(_ nanoseconds: UInt64) -> Double { Double(nanoseconds) / 1e9 }
 }

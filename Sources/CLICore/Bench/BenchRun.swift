@@ -51,7 +51,7 @@ struct BenchRun {
                 tally.count(delivery)
                 guard delivery.isDelivered else { return }
                 meter.count(bytes: plan.size)
-                meter.record(latency: SystemClock.monotonicNanoseconds - times[delivery.ticket])
+                meter.record(latency: SystemClock.now - times[delivery.ticket])
             }
         }
         let value = payload()
@@ -61,7 +61,7 @@ struct BenchRun {
                 producer.poll(timeoutMilliseconds: 100)
                 meter.report()
             }
-            times.note(UInt64(number), SystemClock.monotonicNanoseconds)
+            times.note(UInt64(number), SystemClock.now)
             try Command.reporting { () throws(HoldfastError) in
                 _ = try producer.send(topic: plan.topic, key: nil, value: value)
             }
@@ -88,11 +88,11 @@ struct BenchRun {
         }
         let meter = BenchMeter("consumed")
         while meter.records < plan.records {
-            let asked = SystemClock.monotonicNanoseconds
+            let asked = SystemClock.now
             let batches = try Command.reporting { () throws(HoldfastError) in
                 try consumer.pollBatches(timeoutMilliseconds: 500)
             }
-            if !batches.isEmpty { meter.record(latency: SystemClock.monotonicNanoseconds - asked) }
+            if !batches.isEmpty { meter.record(latency: SystemClock.now - asked) }
             for part in batches {
                 try Command.reporting { () throws(HoldfastError) in
                     try part.forEachRecord(limit: settings.maximumDecompressedBytes) { record in
@@ -126,10 +126,10 @@ extension Delivery {
 
 /// Sending times of the pending records, by ticket: the number that `HoldfastProducer.send` returns for a record.
 private final class SendTimes {
-    private var ring: [UInt64]
+    private var ring: [Instant]
 
-    init(room: Int) { ring = [UInt64](repeating: 0, count: room + 1) }
+    init(room: Int) { ring = [Instant](repeating: .zero, count: room + 1) }
 
-    func note(_ ticket: UInt64, _ time: UInt64) { ring[Int(ticket % UInt64(ring.count))] = time }
-    subscript(ticket: UInt64) -> UInt64 { ring[Int(ticket % UInt64(ring.count))] }
+    func note(_ ticket: UInt64, _ time: Instant) { ring[Int(ticket % UInt64(ring.count))] = time }
+    subscript(ticket: UInt64) -> Instant { ring[Int(ticket % UInt64(ring.count))] }
 }

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastClient
 import HoldfastSystemIO
 
@@ -153,7 +154,7 @@ package struct ClusterChoice {
         guard let seconds = Double(text), seconds >= 0.001, seconds <= 3600 else {
             throw .usage("--timeout '\(text)' is not a number of seconds, such as 5 or 0.5")
         }
-        return Int(seconds * 1_000)
+        return Int(seconds * Duration.seconds(1).fractional(.milliseconds))
     }
 
     /// TLS settings; nil if no TLS flag is given. Every TLS flag turns TLS on, not only `--tls`.

@@ -3,7 +3,7 @@ import HoldfastSystemIO
 
 /// Runs one `holdfast cluster` command: sends the request, retries after temporary errors and shows the progress.
 package struct ClusterChange {
-    private static let pauseNanoseconds: UInt64 = 100_000_000
+    private static let retryDelay = Duration.milliseconds(100)
     /// Codes of temporary errors: the change was not made, and a retry can succeed.
     private static let passing: Set<String> = [
         "no-leader", "not-ready", "transferring", "change-pending", "no-quorum", "unreachable",
@@ -89,26 +89,26 @@ package struct ClusterChange {
 
     /// Makes a learner a voting member as soon as it has caught up, and shows its progress until then.
     mutating func awaitCaughtUp(_ node: Int, seconds: Int) throws(CommandFailure) {
-        let deadline = SystemClock.monotonicNanoseconds + UInt64(seconds) * 1_000_000_000
+        let deadline = SystemClock.now + .seconds(seconds)
         let body = JSONValue.object([("node", .integer(Int64(node)))]).encoded
         var shown = ""
-        var nextLine: UInt64 = 0
+        var nextLine = Instant.zero
         while true {
             guard let answer = ask("promote", body), answer.code != "already-member" else { return }
             let isWaiting = answer.code == "not-caught-up" || Self.passing.contains(answer.code)
                 || Self.uncertain.contains(answer.code)
             guard isWaiting else { throw .failed(answer.words) }
-            guard SystemClock.monotonicNanoseconds < deadline else {
+            guard SystemClock.now < deadline else {
                 throw .failed(
                     "\(answer.words)\nnode \(node) stays a learner; check that it runs, then use "
                         + "'holdfast cluster promote --node \(node)'")
             }
-            if answer.words != shown, SystemClock.monotonicNanoseconds >= nextLine {
+            if answer.words != shown, SystemClock.now >= nextLine {
                 shown = answer.words
-                nextLine = SystemClock.monotonicNanoseconds + 1_000_000_000
+                nextLine = SystemClock.now + .seconds(1)
                 Progress.show(progress(of: node) ?? answer.words)
             }
-            SystemClock.sleep(nanoseconds: Self.pauseNanoseconds)
+            SystemClock.sleep(for: Self.retryDelay)
         }
     }
 

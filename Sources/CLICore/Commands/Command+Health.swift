@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastSystemIO
 
 extension Command {
@@ -12,11 +13,11 @@ extension Command {
             """
     ) { arguments throws(CommandFailure) in
         let choice = try ClusterChoice(arguments, .admin)
-        let patience = UInt64(try arguments.integer("wait-s", in: 0...1_000_000)) * 1_000_000_000
-        let deadline = SystemClock.monotonicNanoseconds + patience
+        let patience = Duration.seconds(try arguments.integer("wait-s", in: 0...1_000_000))
+        let deadline = SystemClock.now + patience
         var problems = try healthProblems(choice)
-        while !problems.isEmpty, SystemClock.monotonicNanoseconds < deadline {
-            SystemClock.sleep(nanoseconds: 100_000_000)
+        while !problems.isEmpty, SystemClock.now < deadline {
+            SystemClock.sleep(for: .milliseconds(100))
             problems = try healthProblems(choice)
         }
         guard problems.isEmpty else { throw choice.unreachable(problems.joined(separator: "\n")) }

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 package enum Figures {
     /// Number rounded to `digits` digits after the decimal point.
     package static func fixed(_ value: Double, _ digits: Int) -> String {
@@ -13,7 +15,7 @@ package enum Figures {
     }
 
     /// Duration in milliseconds: "1.500 ms".
-    static func milliseconds(_ nanoseconds: UInt64) -> String { fixed(Double(nanoseconds) / 1e6, 3) + " ms" }
+    static func milliseconds(_ duration: Duration) -> String { fixed(duration.fractional(.milliseconds), 3) + " ms" }
 
     /// Size in binary units: "12.3 GiB".
     package static func bytes(_ count: Int64) -> String {

@@ -1,4 +1,5 @@
 import Glibc
+import HoldfastBytes
 import HoldfastSystemIO
 import Synchronization
 
@@ -7,8 +8,8 @@ package enum Progress {
     private struct State {
         var text: String?
         var note: String?
-        /// Monotonic time in nanoseconds at which the wait began. A change of `text` does not reset it.
-        var since: UInt64 = 0
+        /// Time at which the wait began. A change of `text` does not reset it.
+        var since = Instant.zero
         /// Line on the terminal; empty if there is none.
         var shown = ""
         var hasThread = false
@@ -16,8 +17,8 @@ package enum Progress {
 
     private static let state = Mutex(State())
     private static let isOn = isatty(STDERR_FILENO) == 1
-    private static let patienceNanoseconds: UInt64 = 1_000_000_000
-    private static let intervalNanoseconds: UInt64 = 200_000_000
+    private static let patience = Duration.seconds(1)
+    private static let interval = Duration.milliseconds(200)
 
     /// Sets the text of the progress line; nil removes the line. If the text is empty, only a `note` is shown.
     package static func show(_ text: @autoclosure () -> String?) {
@@ -25,7 +26,7 @@ package enum Progress {
         let text = text()
         let needsThread = state.withLock { state in
             if text == nil { wipe(&state) }
-            if state.text == nil { state.since = SystemClock.monotonicNanoseconds }
+            if state.text == nil { state.since = SystemClock.now }
             if state.text != text { (state.text, state.note) = (text, nil) }
             defer { state.hasThread = state.hasThread || text != nil }
             return text != nil && !state.hasThread
@@ -52,7 +53,7 @@ package enum Progress {
         do throws(SystemError) {
             _ = try WorkerThread("progress") {
                 while true {
-                    SystemClock.sleep(nanoseconds: intervalNanoseconds)
+                    SystemClock.sleep(for: interval)
                     state.withLock { draw(&$0) }
                 }
             }
@@ -63,8 +64,8 @@ package enum Progress {
     }
 
     private static func draw(_ state: inout State) {
-        let now = SystemClock.monotonicNanoseconds
-        guard let text = state.text, now - state.since >= patienceNanoseconds else { return }
+        let now = SystemClock.now
+        guard let text = state.text, now - state.since >= patience else { return }
         var size = winsize()
         let hasSize = ioctl(STDERR_FILENO, UInt(TIOCGWINSZ), &size) == 0 && size.ws_col > 0
         // Cut the line to the width of the terminal: `wipe` cannot clear a line that continues on the next row.

@@ -84,7 +84,8 @@ enum QueueText {
     }
 
     private static func age(_ queue: JSONValue) -> String {
-        queue["oldestMilliseconds"]?.int.map { Figures.fixed(Double($0) / 1000, 1) + " s" } ?? "-"
+        guard let milliseconds = queue["oldestMilliseconds"]?.int else { return "-" }
+        return Figures.fixed(Duration.milliseconds(milliseconds).fractional(.seconds), 1) + " s"
     }
 
     static func cell(_ value: JSONValue?) -> String {

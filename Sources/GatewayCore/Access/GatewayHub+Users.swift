@@ -53,7 +53,7 @@ extension GatewayHub {
             let reason = isDeleted ? "user \(user) was deleted" : "the password of user \(user) has changed"
             link.credential = nil
             if link.hasChangedUsers {
-                awaitLogin(of: link, Login(step: .isRevoked(reason), deadline: now + Login.revocationNanoseconds))
+                awaitLogin(of: link, Login(step: .isRevoked(reason), deadline: now + Login.revocationDelay))
             } else {
                 link.dismiss(reason: reason)
             }

@@ -18,13 +18,13 @@ struct Login {
 
     /// Delay before the connection ends after a refused login. It slows down the guessing of passwords. Without the
     /// delay, some clients would miss the response. Kafka: `connection.failed.authentication.delay.ms`.
-    static let refusalNanoseconds: UInt64 = 100_000_000
+    static let refusalDelay = Duration.milliseconds(100)
     /// Time for which a client that may have changed its own password stays connected, to get the answer.
-    static let revocationNanoseconds: UInt64 = 1_000_000_000
+    static let revocationDelay = Duration.seconds(1)
 
     var step = Step.awaitsChoice
-    /// Time, in monotonic nanoseconds, when the connection is closed unless the client has logged in.
-    var deadline: UInt64
+    /// Time when the connection is closed unless the client has logged in.
+    var deadline: Instant
 
     var reason: String {
         switch step {
@@ -139,7 +139,7 @@ extension ClientLink {
     private func refuseLogin(_ answer: (LoginAnswer) -> Void) {
         hub.metrics.refusedLogins += 1
         login?.step = .isRefused
-        login?.deadline = hub.now + Login.refusalNanoseconds
+        login?.deadline = hub.now + Login.refusalDelay
         answer(.refused)
     }
 }

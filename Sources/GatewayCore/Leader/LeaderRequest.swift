@@ -1,14 +1,14 @@
 import HoldfastBytes
 import HoldfastNode
 
-/// A client's request that only the leader can carry out. Times are in monotonic nanoseconds.
+/// A client's request that only the leader can carry out.
 package protocol LeaderRequest: AnyObject {
     var link: ClientLink { get }
     /// The frame as the client sent it, to be passed on to another node.
     var frame: ByteSlice { get }
-    var deadline: UInt64 { get }
+    var deadline: Instant { get }
     /// Time when the wait for a leader ends.
-    var leaderDeadline: UInt64 { get }
+    var leaderDeadline: Instant { get }
 
     /// Carries the request out. Called only after a majority has confirmed that this node leads.
     func run()
@@ -26,7 +26,7 @@ package enum LeaderRefusal {
 
 extension GatewayHub {
     /// Extra time after the request's deadline, so that the leader's own timeout error can still arrive.
-    private static let relayNanoseconds: UInt64 = 500_000_000
+    private static let relayTime = Duration.milliseconds(500)
 
     /// Carries the request out if this node leads; otherwise passes it on to the leader. If there is no leader, the
     /// request waits for one until `leaderDeadline`. A request is passed on only once: otherwise, two nodes that take
@@ -42,7 +42,7 @@ extension GatewayHub {
         metrics.forwardedRequests += 1
         let forwarded = ForwardedRequest(client: request.link.client, frame: request.frame)
         let isPassedOn = node.forwardToLeader(
-            forwarded.bytes, on: request.link.channel, deadline: request.deadline + Self.relayNanoseconds
+            forwarded.bytes, on: request.link.channel, deadline: request.deadline + Self.relayTime
         ) { reply in
             if let reply { request.answer(relayed: reply) } else { request.refuse(.unanswered) }
         }
@@ -68,7 +68,7 @@ extension GatewayHub {
         for request in requests { dispatch(request) }
     }
 
-    func refuseUnconfirmed(now: UInt64) {
+    func refuseUnconfirmed(now: Instant) {
         for request in confirming where request.deadline <= now { request.refuse(.noLeader) }
         confirming.removeAll { $0.deadline <= now }
     }

@@ -10,7 +10,7 @@ struct QuotaUsage {
     fileprivate var request: QuotaBucket?
     /// Start of the work on the current request that is not yet charged to the quota on request time, as a reading of
     /// `GatewayHub.stopwatch`. Nil between requests, and if no such quota applies.
-    fileprivate var chargedUntil: UInt64?
+    fileprivate var chargedUntil: Instant?
 }
 
 /// Throttling as in KIP-219: a response tells the client how long to wait; meanwhile the node does not read from it.
@@ -59,16 +59,17 @@ extension ClientLink {
     private func chargeTime() -> Int32 {
         guard let bucket = usage.request, let start = usage.chargedUntil, let time = hub.stopwatch?() else { return 0 }
         usage.chargedUntil = time
-        return throttle(min(bucket.charge(Double(time - start), now: hub.now), Self.longestTimeWait))
+        let used = (time - start).fractional(.nanoseconds)
+        return throttle(min(bucket.charge(used, now: hub.now), Self.longestTimeWait))
     }
 
     private func throttle(_ milliseconds: Int32) -> Int32 {
         guard milliseconds > 0 else { return 0 }
         hub.metrics.throttledRequests += 1
-        let end = hub.now + UInt64(milliseconds) * 1_000_000
-        if mutedUntil == 0 { hub.markMuted(self) }
+        let end = hub.now + .milliseconds(milliseconds)
+        if mutedUntil == .zero { hub.markMuted(self) }
         if end > mutedUntil {
-            hub.metrics.throttleMilliseconds += (end - max(mutedUntil, hub.now)) / 1_000_000
+            hub.metrics.throttleMilliseconds += UInt64((end - max(mutedUntil, hub.now)).wholeMilliseconds)
             mutedUntil = end
         }
         pauseIfFull()
@@ -76,7 +77,7 @@ extension ClientLink {
     }
 
     func unmute() {
-        mutedUntil = 0
+        mutedUntil = .zero
         resume()
     }
 }

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 
 /// Counts the bytes and the request time that each client uses. Quotas are per node, as in Kafka (KIP-13, KIP-124).
 final class ClientQuotas {
@@ -47,10 +48,10 @@ final class ClientQuotas {
 
     /// Converts the value of a quota to an amount per second: bytes, or nanoseconds of the event loop's time.
     private static func rate(_ kind: QuotaKind, _ value: Double) -> Double {
-        kind == .requestPercentage ? value * 10_000_000 : value
+        kind == .requestPercentage ? value * (Duration.seconds(1) / 100).fractional(.nanoseconds) : value
     }
 
-    func forgetIdle(now: UInt64) {
+    func forgetIdle(now: Instant) {
         guard buckets.count > Self.maximumBuckets else { return }
         buckets = buckets.filter { !$0.value.isIdle(at: now) }
     }

@@ -1,22 +1,27 @@
+import HoldfastBytes
+
 /// Limits the bytes or the request time that clients use per second. Capacity that was not used in the last ten seconds
 /// may be used in a burst. The wait after it is as in Kafka: the amount used, divided by the rate, minus ten seconds.
 final class QuotaBucket {
-    private static let windowNanoseconds = 10e9
+    private static let window = Duration.seconds(10).fractional(.nanoseconds)
+    private static let second = Duration.seconds(1).fractional(.nanoseconds)
+    private static let millisecond = Duration.milliseconds(1).fractional(.nanoseconds)
 
     /// Allowed amount per second: bytes, or nanoseconds of the event loop's time.
     let perSecond: Double
-    /// The client must wait until this time (monotonic nanoseconds). In the past if it has used less than it may.
+    /// The client must wait until this time, in monotonic nanoseconds. In the past if it has used less than it may.
+    /// It is no `Instant`, because a byte can cost a fraction of a nanosecond.
     private var paidUntil = -Double.infinity
 
     init(perSecond: Double) { self.perSecond = perSecond }
 
     /// Adds a used amount. Returns the milliseconds that the client must wait to keep the rate; 0 if it need not wait.
-    func charge(_ amount: Double, now: UInt64) -> Int32 {
-        let time = Double(now)
-        paidUntil = max(paidUntil, time - Self.windowNanoseconds) + amount / perSecond * 1e9
-        let wait = ((paidUntil - time) / 1e6).rounded(.up)
+    func charge(_ amount: Double, now: Instant) -> Int32 {
+        let time = now.sinceStart.fractional(.nanoseconds)
+        paidUntil = max(paidUntil, time - Self.window) + amount / perSecond * Self.second
+        let wait = ((paidUntil - time) / Self.millisecond).rounded(.up)
         return wait > 0 ? Int32(exactly: min(wait, Double(Int32.max))) ?? .max : 0
     }
 
-    func isIdle(at now: UInt64) -> Bool { paidUntil <= Double(now) - Self.windowNanoseconds }
+    func isIdle(at now: Instant) -> Bool { paidUntil <= now.sinceStart.fractional(.nanoseconds) - Self.window }
 }

@@ -13,9 +13,9 @@ final class LeaderClient: ClientInput, RelayEnd {
     }
 
     /// Longest wait for a leader.
-    private static let patienceNanoseconds: UInt64 = 5_000_000_000
+    private static let patience = Duration.seconds(5)
     /// Time that a replaced leader has to close the stream itself, with a last word in the client's protocol.
-    private static let farewellNanoseconds: UInt64 = 200_000_000
+    private static let farewellTime = Duration.milliseconds(200)
 
     private unowned let relay: Relay
     private unowned let gateway: any Gateway
@@ -28,10 +28,10 @@ final class LeaderClient: ClientInput, RelayEnd {
     /// Bytes that the client has sent before a leader served it.
     private var early: [ByteSlice] = []
     private var isReading = true
-    /// Time when the wait for a leader ends, in monotonic nanoseconds.
-    let deadline: UInt64
+    /// Time when the wait for a leader ends.
+    let deadline: Instant
     /// Time since which the other side of the stream is not the leader; nil while it is.
-    private var replacedSince: UInt64?
+    private var replacedSince: Instant?
 
     init(
         _ connection: any ClientConnection, by listener: ClientListener, of gateway: any Gateway, user: String?,
@@ -43,7 +43,7 @@ final class LeaderClient: ClientInput, RelayEnd {
         self.user = user
         self.relay = relay
         host = connection.clientHost
-        deadline = relay.hub.now + Self.patienceNanoseconds
+        deadline = relay.hub.now + Self.patience
     }
 
     var isWaiting: Bool { if case .waiting = state { true } else { false } }
@@ -69,7 +69,7 @@ final class LeaderClient: ClientInput, RelayEnd {
     }
 
     func giveUp() {
-        connection?.close(reason: "no leader for \(Self.patienceNanoseconds / 1_000_000_000) s")
+        connection?.close(reason: "no leader for \(Self.patience.wholeSeconds) s")
         end()
     }
 
@@ -119,7 +119,7 @@ final class LeaderClient: ClientInput, RelayEnd {
         case .relayed(let stream):
             // The leader may read on only after it has sent more, so its bytes are dropped from now on.
             stream.release(keeping: 0)
-            return stream.close(reason: reason, deadline: relay.hub.now + Relay.lingerNanoseconds)
+            return stream.close(reason: reason, deadline: relay.hub.now + Relay.lingerTime)
         case .asking(let stream): stream.abort(reason: reason)
         case .local(let link): link.connectionEnded()
         case .waiting, .ended: break
@@ -159,13 +159,13 @@ final class LeaderClient: ClientInput, RelayEnd {
         return replacedSince != nil || !relay.leadsToLeader(stream)
     }
 
-    func tick(now: UInt64) {
+    func tick(now: Instant) {
         switch state {
         case .asking(let stream):
             if deadline <= now || !relay.leadsToLeader(stream) { stream.fail("the leader has not answered") }
         case .relayed(let stream):
             replacedSince = relay.leadsToLeader(stream) ? nil : replacedSince ?? now
-            if let replacedSince, now - replacedSince >= Self.farewellNanoseconds { stream.fail(Relay.leaderChanged) }
+            if let replacedSince, now - replacedSince >= Self.farewellTime { stream.fail(Relay.leaderChanged) }
         case .waiting, .local, .ended: break
         }
     }

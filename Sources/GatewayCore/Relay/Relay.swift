@@ -8,7 +8,7 @@ import HoldfastPorts
 /// one of its messages is out of order.
 final class Relay: RelayReceiver {
     /// Time for which the last bytes of a client that has closed wait for a session that does not read.
-    static let lingerNanoseconds: UInt64 = 30_000_000_000
+    static let lingerTime = Duration.seconds(30)
     static let leaderChanged = "the leader has changed"
     /// Most bytes that sessions read in one turn of the event loop after a pause, so that the turn stays short.
     private static let bytesPerTurn = 2 << 20
@@ -23,7 +23,7 @@ final class Relay: RelayReceiver {
     private var due = Deque<RelayedConnection>()
     private var bytesInTurn = 0
     /// Connections whose client has closed, with the time until which their sessions may read the rest.
-    private var lingering: [(connection: RelayedConnection, deadline: UInt64)] = []
+    private var lingering: [(connection: RelayedConnection, deadline: Instant)] = []
     /// Term in which this node has accepted streams; nil if they are closed.
     private var servedTerm: UInt64?
 
@@ -103,7 +103,7 @@ final class Relay: RelayReceiver {
 
     func markDue(_ connection: RelayedConnection) { due.append(connection) }
 
-    func linger(_ connection: RelayedConnection) { lingering.append((connection, hub.now + Self.lingerNanoseconds)) }
+    func linger(_ connection: RelayedConnection) { lingering.append((connection, hub.now + Self.lingerTime)) }
 
     // MARK: Events
 
@@ -132,7 +132,7 @@ final class Relay: RelayReceiver {
 
     func onRoleChange() { mayFindLeader = true }
 
-    func tick(now: UInt64) {
+    func tick(now: Instant) {
         for link in links {
             link.proceed()
             for stream in link.streams(where: { $0.needsTick }) { stream.tick(now: now) }

@@ -14,8 +14,8 @@ protocol RelayEnd: AnyObject {
     func onFinished()
     /// Whether the end waits for a deadline, and so needs `tick`.
     var needsTick: Bool { get }
-    /// Called about 20 times a second, with the time in monotonic nanoseconds.
-    func tick(now: UInt64)
+    /// Called about 20 times a second.
+    func tick(now: Instant)
 }
 
 /// Bytes of one relayed connection, with flow control in both directions. The window acts like a socket's buffer.
@@ -40,8 +40,8 @@ final class RelayStream {
     /// Positions of the next message that this side sends, and of the next one that it expects.
     private var sendPosition = RelayPosition.first
     private var expectedPosition = RelayPosition.first
-    /// Reason and time limit (monotonic nanoseconds) of a close that waits for `output`; nil while the stream is open.
-    private var closing: (reason: String, deadline: UInt64)?
+    /// Reason and time limit of a close that waits for `output`; nil while the stream is open.
+    private var closing: (reason: String, deadline: Instant)?
 
     init(number: UInt64, term: UInt64, credit: Int, on link: RelayLink, end: any RelayEnd) {
         self.number = number
@@ -137,8 +137,8 @@ final class RelayStream {
 
     // MARK: The end
 
-    /// Sends the queued bytes, then closes. Gives up at `deadline`, in monotonic nanoseconds.
-    func close(reason: String, deadline: UInt64) {
+    /// Sends the queued bytes, then closes. Gives up at `deadline`.
+    func close(reason: String, deadline: Instant) {
         guard isOpen else { return }
         closing = (reason, deadline)
         if queuedBytes == 0 { finish(isAbort: false, reason: reason) }
@@ -149,7 +149,7 @@ final class RelayStream {
 
     var needsTick: Bool { closing != nil || end?.needsTick == true }
 
-    func tick(now: UInt64) {
+    func tick(now: Instant) {
         if let closing, closing.deadline <= now { return abort(reason: closing.reason) }
         end?.tick(now: now)
     }

@@ -5,7 +5,7 @@ import HoldfastNode
 /// one of the link's own calls: such work waits for `serve`.
 final class RelayedConnection: ClientConnection, RelayEnd {
     /// Time that a closing connection has to send its last bytes, as on a socket.
-    private static let closeNanoseconds: UInt64 = 5_000_000_000
+    private static let closeTimeout = Duration.seconds(5)
 
     private unowned let relay: Relay
     let clientHost: String
@@ -43,7 +43,7 @@ final class RelayedConnection: ClientConnection, RelayEnd {
 
     func close(reason: String) {
         if isInputOver { return onFinished() }
-        stream?.close(reason: reason, deadline: relay.hub.now + Self.closeNanoseconds)
+        stream?.close(reason: reason, deadline: relay.hub.now + Self.closeTimeout)
     }
 
     func abort(reason: String) {
@@ -81,7 +81,7 @@ final class RelayedConnection: ClientConnection, RelayEnd {
     }
 
     var needsTick: Bool { false }
-    func tick(now: UInt64) {}
+    func tick(now: Instant) {}
 
     // MARK: Work between the link's calls
 

@@ -7,8 +7,8 @@ final class BrokerConnection {
         let correlationId: Int32
         let key: ApiKey
         let version: Int16
-        /// Monotonic time in nanoseconds at which the request was enqueued.
-        let sentAt: UInt64
+        /// Time at which the request was enqueued.
+        let sentAt: Instant
     }
 
     let address: BrokerAddress
@@ -32,7 +32,7 @@ final class BrokerConnection {
         self.network = network
         self.settings = settings
         clientID = ByteSlice(utf8: settings.clientID)
-        let deadline = network.monotonicNanoseconds &+ UInt64(max(timeoutMilliseconds, 1)) * 1_000_000
+        let deadline = network.now + .milliseconds(max(timeoutMilliseconds, 1))
         do throws(ConnectionLost) {
             stream = try network.connect(to: address, timeoutMilliseconds: timeoutMilliseconds)
         } catch {
@@ -65,7 +65,7 @@ final class BrokerConnection {
         }
     }
 
-    private func agreeOnVersions(until deadline: UInt64) throws(ExchangeFailure) {
+    private func agreeOnVersions(until deadline: Instant) throws(ExchangeFailure) {
         // Every broker answers version 0 of ApiVersions.
         versions[ApiKey.apiVersions.rawValue] = 0
         let answer = try exchange(
@@ -82,17 +82,17 @@ final class BrokerConnection {
     }
 
     /// Milliseconds until `deadline`; at least 1, so that an answer that has already arrived is still read.
-    func milliseconds(until deadline: UInt64) -> Int {
-        let now = network.monotonicNanoseconds
-        return deadline > now ? Int((deadline - now) / 1_000_000) + 1 : 1
+    func milliseconds(until deadline: Instant) -> Int {
+        let now = network.now
+        return deadline > now ? Int((deadline - now).wholeMilliseconds) + 1 : 1
     }
 
     /// Random nonce of 128 bits, in characters that SCRAM allows.
     func newNonce() -> String { String(network.random(), radix: 36) + String(network.random(), radix: 36) }
 
     var inFlight: Int { pending.count }
-    /// Monotonic time in nanoseconds at which the oldest unanswered request was enqueued; nil if all are answered.
-    var oldestSentAt: UInt64? { pending.first?.sentAt }
+    /// Time at which the oldest unanswered request was enqueued; nil if all are answered.
+    var oldestSentAt: Instant? { pending.first?.sentAt }
     var outputBytes: Int { output.count }
     var hasOutput: Bool { output.count > 0 }
 
@@ -106,7 +106,7 @@ final class BrokerConnection {
         guard expectsAnswer else { return }
         pending.append(Pending(
             correlationId: nextCorrelationId, key: Request.apiKey, version: version,
-            sentAt: network.monotonicNanoseconds))
+            sentAt: network.now))
     }
 
     func flush() throws(ExchangeFailure) {

@@ -2,12 +2,12 @@ import HoldfastBytes
 
 /// Connections, clocks and random numbers of a client. `SystemNetwork` has the real ones; tests simulate them.
 package protocol ClientNetwork: AnyObject {
-    /// Nanoseconds from an arbitrary start, never going back.
-    var monotonicNanoseconds: UInt64 { get }
+    /// Monotonic time: it never goes back.
+    var now: Instant { get }
     /// Milliseconds since 1970.
     var wallMilliseconds: Int64 { get }
     func random() -> UInt64
-    func pause(nanoseconds: UInt64)
+    func pause(for duration: Duration)
     func connect(
         to address: BrokerAddress, timeoutMilliseconds: Int
     ) throws(ConnectionLost) -> any ClientStream

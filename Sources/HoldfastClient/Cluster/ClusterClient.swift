@@ -17,8 +17,8 @@ final class ClusterClient {
     /// Index of the address that `anyConnection` tries first. Each `refresh` that asks another broker adds 1, so the
     /// index is taken modulo the number of addresses.
     private var preferred: Int
-    /// Monotonic time in nanoseconds at which the current call stops trying to connect; nil between calls.
-    private var reachDeadline: UInt64?
+    /// Time at which the current call stops trying to connect; nil between calls.
+    private var reachDeadline: Instant?
 
     init(
         bootstrap: [BrokerAddress], settings: ClientSettings, network: any ClientNetwork
@@ -30,9 +30,9 @@ final class ClusterClient {
         preferred = Int(network.random() % UInt64(bootstrap.count))
     }
 
-    /// Deadline of a call that starts now, as monotonic time in nanoseconds.
-    var operationDeadline: UInt64 {
-        network.monotonicNanoseconds &+ UInt64(max(settings.operationTimeoutMilliseconds, 0)) * 1_000_000
+    /// Deadline of a call that starts now.
+    var operationDeadline: Instant {
+        network.now + .milliseconds(max(settings.operationTimeoutMilliseconds, 0))
     }
 
     // MARK: Metadata
@@ -140,13 +140,13 @@ final class ClusterClient {
         _ operation: String, _ attempt: (Int) throws(ExchangeFailure) -> Result
     ) throws(HoldfastError) -> Result {
         let deadline = operationDeadline
-        let patience = UInt64(max(settings.reachTimeoutMilliseconds, 0)) * 1_000_000
-        var lastReached = network.monotonicNanoseconds
+        let patience = Duration.milliseconds(max(settings.reachTimeoutMilliseconds, 0))
+        var lastReached = network.now
         defer { reachDeadline = nil }
         var attempts = 0
         var previous: ExchangeFailure?
         while true {
-            reachDeadline = min(deadline, lastReached &+ patience)
+            reachDeadline = min(deadline, lastReached + patience)
             let failure: ExchangeFailure
             do throws(ExchangeFailure) {
                 return try attempt(attempts)
@@ -156,32 +156,32 @@ final class ClusterClient {
             var end = deadline
             switch failure {
             case .failed(let error): throw error
-            case .unreachable: end = min(deadline, lastReached &+ patience)
-            case .lost, .retriable, .unknownTopic: lastReached = network.monotonicNanoseconds
+            case .unreachable: end = min(deadline, lastReached + patience)
+            case .lost, .retriable, .unknownTopic: lastReached = network.now
             }
             let pause = backoff(after: attempts)
-            if network.monotonicNanoseconds &+ pause >= end {
+            if network.now + pause >= end {
                 guard case .unreachable(let reason) = failure else {
                     throw .timedOut(operation: operation, reason: failure.reason)
                 }
                 // An attempt that used up the last millisecond says only that it had too little time.
-                let wasCutShort = network.monotonicNanoseconds &+ 1_000_000 >= end
+                let wasCutShort = network.now + .milliseconds(1) >= end
                 if wasCutShort, case .unreachable(let earlier) = previous { throw .unreachable(earlier) }
                 throw .unreachable(reason)
             }
             previous = failure
             settings.onRetry?(failure.reason)
-            network.pause(nanoseconds: pause)
+            network.pause(for: pause)
             attempts += 1
         }
     }
 
-    /// Pause before a retry, in nanoseconds. A part is random, so that clients do not retry all at the same time.
-    func backoff(after attempts: Int) -> UInt64 {
+    /// Pause before a retry. A part is random, so that clients do not retry all at the same time.
+    func backoff(after attempts: Int) -> Duration {
         let limit = UInt64(max(settings.maximumBackoffMilliseconds, 1))
         let first = UInt64(max(settings.backoffMilliseconds, 1))
-        let pause = min(first << UInt64(min(max(attempts, 0), 16)), limit) * 1_000_000
-        return pause + network.random() % (pause / 4 + 1)
+        let pause = Duration.milliseconds(min(first << UInt64(min(max(attempts, 0), 16)), limit))
+        return pause + .nanoseconds(network.random() % UInt64((pause / 4).wholeNanoseconds + 1))
     }
 
     // MARK: Connections
@@ -259,8 +259,8 @@ final class ClusterClient {
     private func open(_ address: BrokerAddress, sharedBy count: Int) throws(ExchangeFailure) -> BrokerConnection {
         var milliseconds = settings.connectTimeoutMilliseconds
         if let reachDeadline {
-            let now = network.monotonicNanoseconds
-            let left = reachDeadline > now ? Int((reachDeadline - now) / 1_000_000) : 0
+            let now = network.now
+            let left = reachDeadline > now ? Int((reachDeadline - now).wholeMilliseconds) : 0
             milliseconds = min(milliseconds, max(left / count, 1))
         }
         return try BrokerConnection(network, address, settings, timeoutMilliseconds: milliseconds)

@@ -19,10 +19,10 @@ final class SystemNetwork: ClientNetwork {
         }
     }
 
-    var monotonicNanoseconds: UInt64 { SystemClock.monotonicNanoseconds }
+    var now: Instant { SystemClock.now }
     var wallMilliseconds: Int64 { SystemClock.wallMilliseconds }
     func random() -> UInt64 { entropy.next() }
-    func pause(nanoseconds: UInt64) { SystemClock.sleep(nanoseconds: nanoseconds) }
+    func pause(for duration: Duration) { SystemClock.sleep(for: duration) }
 
     func connect(
         to address: BrokerAddress, timeoutMilliseconds: Int

@@ -4,7 +4,7 @@ import HoldfastRecords
 
 extension HoldfastConsumer {
     /// Sends a fetch request to every leader of assigned partitions that has no unanswered request.
-    func sendFetches(_ now: UInt64) {
+    func sendFetches(_ now: Instant) {
         var byLeader: [Int32: [Int]] = [:]
         for (position, partition) in assigned.enumerated() where now >= partition.retryAt {
             guard let leader = cluster.metadata.leader(of: partition.topic, partition.number) else {
@@ -45,7 +45,7 @@ extension HoldfastConsumer {
         return request
     }
 
-    private func lane(_ node: Int32, _ positions: [Int], _ now: UInt64) -> ConsumerLane? {
+    private func lane(_ node: Int32, _ positions: [Int], _ now: Instant) -> ConsumerLane? {
         if let lane = lanes.first(where: { $0.node == node }) { return lane }
         do throws(ExchangeFailure) {
             let lane = ConsumerLane(node: node, connection: try cluster.connect(to: node))
@@ -70,11 +70,11 @@ extension HoldfastConsumer {
     }
 
     private func delay(_ position: Int) {
-        assigned[position].retryAt = network.monotonicNanoseconds &+ cluster.backoff(after: assigned[position].failures)
+        assigned[position].retryAt = network.now + cluster.backoff(after: assigned[position].failures)
         assigned[position].failures += 1
     }
 
-    func refreshLeaders(_ now: UInt64) {
+    func refreshLeaders(_ now: Instant) {
         guard needsLeaders, now >= leadersRetryAt, !assigned.isEmpty else { return }
         needsLeaders = false
         var topics: [String] = []
@@ -86,7 +86,7 @@ extension HoldfastConsumer {
             noteTrouble(error.reason)
             leaderFailures += 1
         }
-        leadersRetryAt = network.monotonicNanoseconds &+ cluster.backoff(after: leaderFailures)
+        leadersRetryAt = network.now + cluster.backoff(after: leaderFailures)
     }
 
     // MARK: Answers
@@ -95,11 +95,11 @@ extension HoldfastConsumer {
         for lane in lanes where lane.connection.inFlight > 0 { takeAnswer(lane, timeoutMilliseconds: 0) }
     }
 
-    func waitForAnswer(_ wait: UInt64) {
+    func waitForAnswer(_ wait: Duration) {
         let busy = lanes.filter { $0.connection.inFlight > 0 }
         let isBlockedByTime = needsLeaders || busy.isEmpty || assigned.contains { $0.failures > 0 }
-        let milliseconds = Int(min(max(wait / 1_000_000, 1), isBlockedByTime ? 5 : 1_000))
-        guard !busy.isEmpty else { return network.pause(nanoseconds: UInt64(milliseconds) * 1_000_000) }
+        let milliseconds = Int(min(max(wait.wholeMilliseconds, 1), isBlockedByTime ? 5 : 1_000))
+        guard !busy.isEmpty else { return network.pause(for: .milliseconds(milliseconds)) }
         // A blocking read waits for one connection only. So if there are several, wait for each of them briefly.
         for lane in busy { takeAnswer(lane, timeoutMilliseconds: busy.count == 1 ? milliseconds : 2) }
     }
@@ -121,9 +121,9 @@ extension HoldfastConsumer {
     }
 
     private func checkPatience(_ lane: ConsumerLane) throws(ExchangeFailure) {
-        let limit = UInt64(
-            max(settings.client.requestTimeoutMilliseconds, 0) + max(settings.maximumWaitMilliseconds, 0)) * 1_000_000
-        let now = network.monotonicNanoseconds
+        let limit = Duration.milliseconds(max(settings.client.requestTimeoutMilliseconds, 0))
+            + .milliseconds(max(settings.maximumWaitMilliseconds, 0))
+        let now = network.now
         guard let sentAt = lane.connection.oldestSentAt, now - min(sentAt, now) > limit else { return }
         throw .lost(ConnectionLost("\(lane.connection.address) has not answered a fetch"))
     }

@@ -14,8 +14,8 @@ public final class HoldfastConsumer {
         var position: Int64
         /// Offset after the partition's last committed record, from the newest fetch response; -1 if there was none.
         var highWatermark: Int64 = -1
-        /// After an error, the partition is not fetched before this time (monotonic nanoseconds).
-        var retryAt: UInt64 = 0
+        /// After an error, the partition is not fetched before this time.
+        var retryAt = Instant.zero
         var failures = 0
     }
 
@@ -30,10 +30,10 @@ public final class HoldfastConsumer {
     /// Error that `poll` throws after it has returned all records that were fetched before.
     var failure: HoldfastError?
     var needsLeaders = false
-    var leadersRetryAt: UInt64 = 0
+    var leadersRetryAt = Instant.zero
     var leaderFailures = 0
-    /// Time of the first error since the last successful fetch, in monotonic nanoseconds, and text of the newest error.
-    var trouble: (since: UInt64, reason: String)?
+    /// Time of the first error since the last successful fetch, and text of the newest error.
+    var trouble: (since: Instant, reason: String)?
 
     /// Reads the files that `settings.client.tls` names, but does not connect yet.
     public convenience init(
@@ -154,11 +154,11 @@ public final class HoldfastConsumer {
 
     /// Like `poll`, but returns the batches without decoding them.
     package func pollBatches(timeoutMilliseconds: Int) throws(HoldfastError) -> [FetchedBatches] {
-        let end = network.monotonicNanoseconds &+ UInt64(max(timeoutMilliseconds, 0)) * 1_000_000
+        let end = network.now + .milliseconds(max(timeoutMilliseconds, 0))
         try throwFailure()
         takeAnswers()
         while true {
-            let now = network.monotonicNanoseconds
+            let now = network.now
             refreshLeaders(now)
             sendFetches(now)
             if !fetched.isEmpty { break }
@@ -172,14 +172,14 @@ public final class HoldfastConsumer {
         return result
     }
 
-    private func checkTrouble(_ now: UInt64) throws(HoldfastError) {
+    private func checkTrouble(_ now: Instant) throws(HoldfastError) {
         guard let trouble else { return }
-        let limit = UInt64(max(settings.client.operationTimeoutMilliseconds, 0)) * 1_000_000
+        let limit = Duration.milliseconds(max(settings.client.operationTimeoutMilliseconds, 0))
         if now - min(trouble.since, now) >= limit { throw .timedOut(operation: "fetching", reason: trouble.reason) }
     }
 
     func noteTrouble(_ reason: String) {
-        trouble = (trouble?.since ?? network.monotonicNanoseconds, reason)
+        trouble = (trouble?.since ?? network.now, reason)
         needsLeaders = true
         settings.client.onRetry?(reason)
     }

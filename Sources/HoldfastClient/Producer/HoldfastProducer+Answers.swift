@@ -93,16 +93,16 @@ extension HoldfastProducer {
         lastTrouble = "\(topics[partitions[position].topic].name)-\(partitions[position].number): \(code)"
         batch.mayBeStored = mayBeStored
         partitions[position].putBack(batch)
-        let pause = atOnce ? 0 : cluster.backoff(after: partitions[position].failures)
+        let pause = atOnce ? .zero : cluster.backoff(after: partitions[position].failures)
         partitions[position].failures += 1
-        partitions[position].retryAt = network.monotonicNanoseconds &+ pause
+        partitions[position].retryAt = network.now + pause
     }
 
     // MARK: Identity
 
     /// Gets a producer id if there is none, or if the sequence numbers have a gap. Waits until the outcome of every
     /// batch is known: under a new id, the broker would store a batch a second time.
-    func renewIdentity(_ now: UInt64) {
+    func renewIdentity(_ now: Instant) {
         guard settings.keepsSequences, pendingRecords > 0, identity == nil || needsNewIdentity,
             now >= identityRetryAt, !isUndecided
         else { return }
@@ -114,7 +114,7 @@ extension HoldfastProducer {
         } catch {
             lastTrouble = error.reason
             needsLeaders = true
-            identityRetryAt = network.monotonicNanoseconds &+ cluster.backoff(after: 2)
+            identityRetryAt = network.now + cluster.backoff(after: 2)
             if case .failed(let reason) = error { failAll(reason) }
         }
     }

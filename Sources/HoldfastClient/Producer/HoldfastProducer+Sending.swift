@@ -3,7 +3,7 @@ import HoldfastKafkaWire
 import HoldfastRecords
 
 extension HoldfastProducer {
-    func sendReady(_ now: UInt64) {
+    func sendReady(_ now: Instant) {
         guard pendingRecords > 0, !settings.keepsSequences || identity != nil else { return }
         for position in partitions.indices {
             while isReady(position, now), let lane = lane(for: position, now) {
@@ -16,7 +16,7 @@ extension HoldfastProducer {
 
     /// Whether a partition may send a batch now. After a failure it sends one at a time: the broker refuses every batch
     /// that follows a missing one.
-    private func isReady(_ position: Int, _ now: UInt64) -> Bool {
+    private func isReady(_ position: Int, _ now: Instant) -> Bool {
         let partition = partitions[position]
         guard now >= partition.retryAt else { return false }
         let limit = partition.failures > 0 ? 1 : settings.inFlightLimit
@@ -24,7 +24,7 @@ extension HoldfastProducer {
         if needsNewIdentity { return partition.waiting.contains(where: \.mayBeStored) }
         if !partition.waiting.isEmpty { return true }
         guard let open = partition.open else { return false }
-        return isFlushing || now - open.createdAt >= UInt64(max(settings.lingerMilliseconds, 0)) * 1_000_000
+        return isFlushing || now - open.createdAt >= .milliseconds(max(settings.lingerMilliseconds, 0))
     }
 
     private func takeReady(_ position: Int) -> ProducerBatch? {
@@ -34,7 +34,7 @@ extension HoldfastProducer {
     }
 
     /// Connection to the leader of the partition; nil if there is none now.
-    private func lane(for position: Int, _ now: UInt64) -> ProducerLane? {
+    private func lane(for position: Int, _ now: Instant) -> ProducerLane? {
         let partition = partitions[position]
         guard let node = cluster.metadata.leader(of: topics[partition.topic].name, partition.number) else {
             lastTrouble = "no leader is known for \(topics[partition.topic].name)-\(partition.number)"
@@ -49,7 +49,7 @@ extension HoldfastProducer {
             return lane
         } catch {
             let pause = cluster.backoff(after: lanes.failureCount(node))
-            lanes.noteFailure(node, retryAt: network.monotonicNanoseconds &+ pause)
+            lanes.noteFailure(node, retryAt: network.now + pause)
             lastTrouble = error.reason
             needsLeaders = true
             return nil
@@ -116,7 +116,7 @@ extension HoldfastProducer {
         lastTrouble = reason
         needsLeaders = true
         let batches = Array(lane.batches) + lane.unconfirmed
-        let retryAt = network.monotonicNanoseconds &+ cluster.backoff(after: 0)
+        let retryAt = network.now + cluster.backoff(after: 0)
         for batch in batches {
             batch.mayBeStored = true
             partitions[batch.partition].endFlight(of: batch)
@@ -139,8 +139,8 @@ extension HoldfastProducer {
     // MARK: Time
 
     /// Gives up waiting batches that are older than the delivery timeout. Batches that were sent wait for their answer.
-    func expire(_ now: UInt64) {
-        let limit = UInt64(max(settings.deliveryTimeoutMilliseconds, 0)) * 1_000_000
+    func expire(_ now: Instant) {
+        let limit = Duration.milliseconds(max(settings.deliveryTimeoutMilliseconds, 0))
         for position in partitions.indices {
             if let open = partitions[position].open, now - open.createdAt > limit { close(position) }
             while let batch = partitions[position].waiting.first, now - batch.createdAt > limit {
@@ -150,15 +150,15 @@ extension HoldfastProducer {
         }
     }
 
-    func dropSilentLanes(_ now: UInt64) {
-        let limit = UInt64(max(settings.client.requestTimeoutMilliseconds, 1)) * 1_000_000
+    func dropSilentLanes(_ now: Instant) {
+        let limit = Duration.milliseconds(max(settings.client.requestTimeoutMilliseconds, 1))
         for lane in lanes.open {
             guard let sentAt = lane.connection.oldestSentAt, now - min(sentAt, now) > limit else { continue }
-            lose(lane, "\(lane.connection.address) has not answered within \(limit / 1_000_000) ms")
+            lose(lane, "\(lane.connection.address) has not answered within \(limit.wholeMilliseconds) ms")
         }
     }
 
-    func refreshLeaders(_ now: UInt64) {
+    func refreshLeaders(_ now: Instant) {
         guard needsLeaders, pendingRecords > 0, now >= leadersRetryAt else { return }
         needsLeaders = false
         do throws(ExchangeFailure) {
@@ -170,18 +170,18 @@ extension HoldfastProducer {
             leaderFailures += 1
             needsLeaders = true
         }
-        leadersRetryAt = network.monotonicNanoseconds &+ cluster.backoff(after: leaderFailures)
+        leadersRetryAt = network.now + cluster.backoff(after: leaderFailures)
     }
 
-    /// Waits for an answer for at most `wait` nanoseconds, and less if a batch can become ready earlier.
-    func waitForAnswer(_ wait: UInt64) {
+    /// Waits for an answer for at most `wait`, and less if a batch can become ready earlier.
+    func waitForAnswer(_ wait: Duration) {
         let isBlockedByTime = partitions.contains { partition in
             (partition.open != nil || !partition.waiting.isEmpty) && partition.inFlight.count < settings.inFlightLimit
         }
-        let step: UInt64 = isBlockedByTime ? UInt64(min(max(settings.lingerMilliseconds, 1), 5)) : 100
-        let milliseconds = Int(min(max(wait / 1_000_000, 1), step))
+        let step = isBlockedByTime ? Int64(min(max(settings.lingerMilliseconds, 1), 5)) : 100
+        let milliseconds = Int(min(max(wait.wholeMilliseconds, 1), step))
         let busy = lanes.open.filter { $0.connection.inFlight > 0 }
-        guard !busy.isEmpty else { return network.pause(nanoseconds: UInt64(milliseconds) * 1_000_000) }
+        guard !busy.isEmpty else { return network.pause(for: .milliseconds(milliseconds)) }
         // A blocking read waits for one connection only. So if there are several, wait for each of them briefly.
         for lane in busy {
             takeAnswer(lane, timeoutMilliseconds: busy.count == 1 ? milliseconds : 1)

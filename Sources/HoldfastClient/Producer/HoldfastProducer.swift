@@ -32,23 +32,23 @@ public final class HoldfastProducer {
     var identity: ProducerIdentity?
     /// True if a sequence number is missing, so that the broker refuses all later ones. See `renewIdentity`.
     var needsNewIdentity = false
-    var identityRetryAt: UInt64 = 0
+    var identityRetryAt = Instant.zero
     var needsLeaders = false
-    var leadersRetryAt: UInt64 = 0
+    var leadersRetryAt = Instant.zero
     var leaderFailures = 0
     /// Reason of the last failed attempt. The error of a record that times out names it.
     var lastTrouble = "no answer" {
         didSet { settings.client.onRetry?(lastTrouble) }
     }
     private var nextTicket: UInt64 = 0
-    private var nextPumpAt: UInt64 = 0
+    private var nextPumpAt = Instant.zero
     package private(set) var bufferedBytes = 0
     var isFlushing = false
     /// Number of records that `send` has accepted and `onDelivery` has not yet reported.
     public private(set) var pendingRecords = 0
 
-    /// If this many nanoseconds have passed since the last time, `send` also sends batches and handles answers.
-    private static let pumpInterval: UInt64 = 500_000
+    /// If this much time has passed since the last time, `send` also sends batches and handles answers.
+    private static let pumpInterval = Duration.microseconds(500)
 
     /// Reads the files that `settings.client.tls` names, but does not connect yet.
     /// - Parameter onDelivery: called once for every accepted record, inside `send`, `poll`, `flush` or `close`.
@@ -111,7 +111,7 @@ public final class HoldfastProducer {
             close(position)
             isClosed = true
         }
-        let now = network.monotonicNanoseconds
+        let now = network.now
         append(
             position, ticket, key, value, headers, timestampMilliseconds ?? network.wallMilliseconds, now)
         if let open = partitions[position].open,
@@ -120,13 +120,13 @@ public final class HoldfastProducer {
             close(position)
             isClosed = true
         }
-        if isClosed || now >= nextPumpAt { pump(wait: 0) }
+        if isClosed || now >= nextPumpAt { pump(wait: .zero) }
         return ticket
     }
 
     private func append(
         _ position: Int, _ ticket: UInt64, _ key: ByteSlice?, _ value: ByteSlice?, _ headers: [RecordHeader],
-        _ timestamp: Int64, _ now: UInt64
+        _ timestamp: Int64, _ now: Instant
     ) {
         var before = 0
         if partitions[position].open == nil {
@@ -199,10 +199,10 @@ public final class HoldfastProducer {
         guard bufferedBytes + size > settings.bufferBytes, pendingRecords > 0 else { return }
         let deadline = cluster.operationDeadline
         while bufferedBytes + size > settings.bufferBytes && pendingRecords > 0 {
-            guard network.monotonicNanoseconds < deadline else {
+            guard network.now < deadline else {
                 throw .timedOut(operation: "waiting for room in the producer's buffer", reason: lastTrouble)
             }
-            pump(wait: 50_000_000)
+            pump(wait: .milliseconds(50))
         }
     }
 
@@ -210,11 +210,11 @@ public final class HoldfastProducer {
 
     /// Sends and receives until one record is delivered or fails, none is left, or `timeoutMilliseconds` have passed.
     public func poll(timeoutMilliseconds: Int = 0) {
-        let end = network.monotonicNanoseconds &+ UInt64(max(timeoutMilliseconds, 0)) * 1_000_000
+        let end = network.now + .milliseconds(max(timeoutMilliseconds, 0))
         let before = pendingRecords
-        pump(wait: 0)
+        pump(wait: .zero)
         while pendingRecords > 0 && pendingRecords == before {
-            let now = network.monotonicNanoseconds
+            let now = network.now
             if now >= end { return }
             pump(wait: end - now)
         }
@@ -228,10 +228,10 @@ public final class HoldfastProducer {
 
     /// Sends all pending records at once and waits for them, but only for `milliseconds`.
     public func flush(forMilliseconds milliseconds: Int) {
-        let end = network.monotonicNanoseconds &+ UInt64(max(milliseconds, 0)) * 1_000_000
+        let end = network.now + .milliseconds(max(milliseconds, 0))
         isFlushing = true
         defer { isFlushing = false }
-        repeat { pump(wait: 50_000_000) } while pendingRecords > 0 && network.monotonicNanoseconds < end
+        repeat { pump(wait: .milliseconds(50)) } while pendingRecords > 0 && network.now < end
     }
 
     /// Calls `flush`, then closes the connections on which records were sent.
@@ -240,17 +240,17 @@ public final class HoldfastProducer {
         lanes = ProducerLanes()
     }
 
-    /// Handles answers, sends ready batches, and then waits for another answer for at most `wait` nanoseconds.
-    private func pump(wait: UInt64) {
+    /// Handles answers, sends ready batches, and then waits for another answer for at most `wait`.
+    private func pump(wait: Duration) {
         takeAnswers()
-        let now = network.monotonicNanoseconds
+        let now = network.now
         dropSilentLanes(now)
         expire(now)
         renewIdentity(now)
         refreshLeaders(now)
         sendReady(now)
-        nextPumpAt = now &+ Self.pumpInterval
-        if wait > 0 && pendingRecords > 0 && deliveries.isEmpty { waitForAnswer(wait) }
+        nextPumpAt = now + Self.pumpInterval
+        if wait > .zero && pendingRecords > 0 && deliveries.isEmpty { waitForAnswer(wait) }
         deliver()
     }
 

@@ -8,15 +8,15 @@ final class ProducerBatch {
     let bytes: ByteSlice
     /// Tickets of the records, in order. A ticket is the number that `HoldfastProducer.send` returned for a record.
     let tickets: [UInt64]
-    /// Monotonic time in nanoseconds at which the first record was accepted.
-    let createdAt: UInt64
+    /// Time at which the first record was accepted.
+    let createdAt: Instant
     /// Sequence number of the first record. It is assigned at the first attempt, and every retry uses the same.
     var baseSequence: Int32?
     var attempts = 0
     /// True if the outcome of an attempt is unknown: the records may be stored.
     var mayBeStored = false
 
-    init(partition: Int, bytes: ByteSlice, tickets: [UInt64], createdAt: UInt64) {
+    init(partition: Int, bytes: ByteSlice, tickets: [UInt64], createdAt: Instant) {
         self.partition = partition
         self.bytes = bytes
         self.tickets = tickets

@@ -17,7 +17,7 @@ final class ProducerLane {
 /// Open connections to leaders, oldest first, and the failed attempts to reach other leaders.
 struct ProducerLanes {
     private(set) var open: [ProducerLane] = []
-    private var failures: [Int32: (count: Int, retryAt: UInt64)] = [:]
+    private var failures: [Int32: (count: Int, retryAt: Instant)] = [:]
 
     subscript(node: Int32) -> ProducerLane? { open.first { $0.node == node } }
 
@@ -28,9 +28,9 @@ struct ProducerLanes {
 
     mutating func remove(_ lane: ProducerLane) { open.removeAll { $0 === lane } }
 
-    func mayTry(_ node: Int32, _ now: UInt64) -> Bool { now >= failures[node]?.retryAt ?? 0 }
+    func mayTry(_ node: Int32, _ now: Instant) -> Bool { now >= failures[node]?.retryAt ?? .zero }
 
-    mutating func noteFailure(_ node: Int32, retryAt: UInt64) { failures[node] = (failureCount(node) + 1, retryAt) }
+    mutating func noteFailure(_ node: Int32, retryAt: Instant) { failures[node] = (failureCount(node) + 1, retryAt) }
 
     func failureCount(_ node: Int32) -> Int { failures[node]?.count ?? 0 }
 }

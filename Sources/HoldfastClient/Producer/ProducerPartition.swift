@@ -7,7 +7,7 @@ struct ProducerPartition {
     struct Open {
         var builder: RecordBatchBuilder
         var tickets: [UInt64] = []
-        let createdAt: UInt64
+        let createdAt: Instant
     }
 
     /// Index in the producer's `topics`.
@@ -19,8 +19,8 @@ struct ProducerPartition {
     /// Sent batches without an answer, in the order of sending.
     var inFlight = Deque<ProducerBatch>()
     var nextSequence: Int32 = 0
-    /// After a failure, no batch is sent before this time (monotonic nanoseconds).
-    var retryAt: UInt64 = 0
+    /// After a failure, no batch is sent before this time.
+    var retryAt = Instant.zero
     /// Number of failed attempts since the last success.
     var failures = 0
     /// True if a failed batch has left a gap in the sequence numbers. The broker refuses all numbers after it.

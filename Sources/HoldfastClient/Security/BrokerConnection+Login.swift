@@ -4,7 +4,7 @@ import HoldfastKafkaWire
 
 extension BrokerConnection {
     /// Logs in by SASL (KIP-43, KIP-152). Call it only while no other request waits for an answer.
-    func logIn(_ login: LoginSettings, until deadline: UInt64) throws(ExchangeFailure) {
+    func logIn(_ login: LoginSettings, until deadline: Instant) throws(ExchangeFailure) {
         let choice = try exchange(
             SaslHandshakeRequest(mechanism: login.mechanism.rawValue), SaslHandshakeResponse.self,
             timeoutMilliseconds: milliseconds(until: deadline))
@@ -25,7 +25,7 @@ extension BrokerConnection {
         }
     }
 
-    private func logIn(_ digest: Digest, _ login: LoginSettings, _ deadline: UInt64) throws(ExchangeFailure) {
+    private func logIn(_ digest: Digest, _ login: LoginSettings, _ deadline: Instant) throws(ExchangeFailure) {
         var proof = ScramProof(digest, user: login.user, password: login.password, nonce: newNonce())
         let challenge = try prove(proof.firstMessage, login, deadline)
         let answer = try trusting { () throws(ScramProof.Problem) in try proof.finalMessage(for: challenge) }
@@ -45,7 +45,7 @@ extension BrokerConnection {
 
     /// Sends one message of the SASL mechanism and returns the broker's answer.
     private func prove(
-        _ message: ByteSlice, _ login: LoginSettings, _ deadline: UInt64
+        _ message: ByteSlice, _ login: LoginSettings, _ deadline: Instant
     ) throws(ExchangeFailure) -> ByteSlice {
         let answer = try exchange(
             SaslAuthenticateRequest(authBytes: message), SaslAuthenticateResponse.self,

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 
@@ -115,7 +116,8 @@ package struct BrokerConfig {
                 "offsets.retention.check.interval.ms", "\(duties.offsetCheckMilliseconds)", .long,
                 "Interval between checks for expired offsets, in milliseconds.", .builtIn),
             fixed(
-                "offsets.retention.minutes", "\(duties.offsetRetentionMilliseconds / 60_000)", .int,
+                "offsets.retention.minutes",
+                "\(duties.offsetRetentionMilliseconds.converted(from: .milliseconds, to: .minutes))", .int,
                 "Time for which the offsets of a group without members are kept, in minutes."),
         ]
     }

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 
 /// Fetch request that waits until there are `minBytes` of records, or until its deadline.
@@ -6,8 +7,8 @@ final class FetchWait {
     let ticket: ResponseQueue.Ticket
     let header: KafkaRequestHeader
     let request: FetchRequest
-    /// End of the wait, in monotonic nanoseconds.
-    let deadline: UInt64
+    /// End of the wait.
+    let deadline: Instant
     /// Order of arrival among the node's waiting fetches.
     var number: UInt64 = 0
     /// Position in `FetchDeadlines`.
@@ -21,7 +22,7 @@ final class FetchWait {
     /// The request must not have an error: errors are reported without a wait.
     init(
         session: KafkaSession, ticket: ResponseQueue.Ticket, header: KafkaRequestHeader, request: FetchRequest,
-        deadline: UInt64, watch: FetchWatch
+        deadline: Instant, watch: FetchWatch
     ) {
         self.session = session
         self.ticket = ticket

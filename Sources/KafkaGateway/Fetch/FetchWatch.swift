@@ -53,8 +53,8 @@ final class FetchWatch: Hashable {
     var question: FetchQuestion
     /// The fetch that waits; nil between two fetches.
     var fetch: FetchWait?
-    /// Time when the last wait ended, in monotonic nanoseconds.
-    var endedAt: UInt64 = 0
+    /// Time when the last wait ended.
+    var endedAt = Instant.zero
     /// Whether a search for `question` has found neither records nor errors, and nothing has changed since.
     var isQuiet = false { didSet { emptyAnswer = nil } }
     /// Response frame for `question` while `isQuiet`; nil until the first one is built.

@@ -30,7 +30,7 @@ extension KafkaSession {
     }
 
     private func wait(on watch: FetchWatch, _ header: KafkaRequestHeader, _ request: FetchRequest, frame: ByteSlice) {
-        let deadline = gateway.hub.now + UInt64(request.maxWaitMs) * 1_000_000
+        let deadline = gateway.hub.now + .milliseconds(request.maxWaitMs)
         let held = frame.count + request.partitions.count * FetchWait.bytesPerPartition
         gateway.fetches.add(FetchWait(
             session: self, ticket: reserve(holding: held), header: header, request: request, deadline: deadline,

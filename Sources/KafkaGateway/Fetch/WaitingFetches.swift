@@ -6,11 +6,11 @@ import HoldfastGatewayCore
 /// or its deadline comes. The order of the sets never decides the order of answers: simulations must be repeatable.
 final class WaitingFetches {
     /// Time without a fetch after which a change of its partitions removes a watch.
-    private static let unusedNanoseconds: UInt64 = 1_000_000_000
+    private static let unusedLifetime = Duration.seconds(1)
     /// Most partitions of a watch that is kept between two fetches. No other limit counts that memory.
     private static let maximumKeptPartitions = 2048
     /// Time that one turn of the event loop spends on waiting fetches. One record can wake thousands of them.
-    private static let turnNanoseconds: UInt64 = 10_000_000
+    private static let turnLimit = Duration.milliseconds(10)
 
     private unowned let hub: GatewayHub
     private var watches: Set<FetchWatch> = []
@@ -19,8 +19,8 @@ final class WaitingFetches {
     private var arrivals: UInt64 = 0
     /// Fetches that need a new search, in the order in which they get it.
     private var woken = Deque<FetchWait>()
-    /// Time of the last tick, in monotonic nanoseconds.
-    private var tickedAt: UInt64 = 0
+    /// Time of the last tick.
+    private var tickedAt = Instant.zero
 
     init(_ hub: GatewayHub) { self.hub = hub }
 
@@ -60,7 +60,7 @@ final class WaitingFetches {
             if let fetch = watch.fetch {
                 if !fetch.isWoken { waiting.append(fetch) }
                 fetch.isWoken = true
-            } else if watch.endedAt + Self.unusedNanoseconds < hub.now {
+            } else if watch.endedAt + Self.unusedLifetime < hub.now {
                 remove(watch)
             }
         }
@@ -74,16 +74,16 @@ final class WaitingFetches {
     func endTurn() {
         if let fetch = due(at: hub.now) { answer(fetch) }
         guard !woken.isEmpty || due(at: tickedAt) != nil else { return }
-        let limit = (hub.stopwatch?() ?? 0) + Self.turnNanoseconds
+        let limit = (hub.stopwatch?() ?? .zero) + Self.turnLimit
         repeat {
             if let fetch = woken.popFirst(), fetch.isWoken { search(fetch) }
             if let fetch = due(at: tickedAt) { answer(fetch) }
-        } while (!woken.isEmpty || due(at: tickedAt) != nil) && (hub.stopwatch?() ?? 0) < limit
+        } while (!woken.isEmpty || due(at: tickedAt) != nil) && (hub.stopwatch?() ?? .zero) < limit
     }
 
     func abandon() { woken = [] }
 
-    private func due(at time: @autoclosure () -> UInt64) -> FetchWait? {
+    private func due(at time: @autoclosure () -> Instant) -> FetchWait? {
         guard let fetch = deadlines.heap.first, fetch.deadline <= time() else { return nil }
         return fetch
     }

@@ -6,7 +6,7 @@ import HoldfastKafkaWire
 extension ClassicGroup {
     /// From version 4 on, a new member first gets an id and then joins again with it (KIP-394).
     func join(
-        _ request: JoinGroupRequest, version: Int16, client: GroupClient, now: UInt64,
+        _ request: JoinGroupRequest, version: Int16, client: GroupClient, now: Instant,
         answer: @escaping (JoinGroupResponse) -> Void
     ) {
         guard speaks(request) else {
@@ -43,7 +43,7 @@ extension ClassicGroup {
     }
 
     private func joinAnew(
-        _ request: JoinGroupRequest, version: Int16, client: GroupClient, now: UInt64,
+        _ request: JoinGroupRequest, version: Int16, client: GroupClient, now: Instant,
         answer: @escaping (JoinGroupResponse) -> Void
     ) {
         let returns = request.groupInstanceId.map { member(instance: $0) != nil } ?? false
@@ -58,7 +58,7 @@ extension ClassicGroup {
             return replace(member, by: id, request, version: version, client: client, now: now, answer: answer)
         }
         if version >= 4 {
-            let lapse = UInt64(max(request.sessionTimeoutMs, 0)) * 1_000_000
+            let lapse = Duration.milliseconds(max(request.sessionTimeoutMs, 0))
             pending.append((id, now + lapse))
             return answer(.failed(.memberIdRequired, memberId: id))
         }
@@ -66,7 +66,7 @@ extension ClassicGroup {
     }
 
     private func add(
-        _ request: JoinGroupRequest, id: String, client: GroupClient, now: UInt64,
+        _ request: JoinGroupRequest, id: String, client: GroupClient, now: Instant,
         answer: @escaping (JoinGroupResponse) -> Void
     ) {
         if members.isEmpty { protocolType = request.protocolType }
@@ -81,7 +81,7 @@ extension ClassicGroup {
     /// Replaces the process of a static member by a new one. If the subscription is unchanged, no rebalance is needed.
     private func replace(
         _ member: ClassicMember, by id: String, _ request: JoinGroupRequest, version: Int16, client: GroupClient,
-        now: UInt64, answer: @escaping (JoinGroupResponse) -> Void
+        now: Instant, answer: @escaping (JoinGroupResponse) -> Void
     ) {
         let old = member.id
         let before = member.metadata(of: protocolName)
@@ -112,7 +112,7 @@ extension ClassicGroup {
     }
 
     private func rejoin(
-        _ member: ClassicMember, _ request: JoinGroupRequest, now: UInt64,
+        _ member: ClassicMember, _ request: JoinGroupRequest, now: Instant,
         answer: @escaping (JoinGroupResponse) -> Void
     ) {
         let isUnchanged = member.matches(request.protocols)
@@ -143,15 +143,15 @@ extension ClassicGroup {
     // MARK: Towards the next generation
 
     /// Starts a rebalance, or continues the current one, after a member has joined, left or changed.
-    func rebalance(now: UInt64) {
+    func rebalance(now: Instant) {
         if phase == .joining { return completeJoinIfAllAreBack(now: now) }
         storing = nil
         hasUnstoredEnd = false
         for member in members { member.answerSync(.failed(.rebalanceInProgress)) }
-        let delay = UInt64(settings.initialRebalanceDelayMilliseconds) * 1_000_000
-        if phase == .empty, delay > 0 {
+        let delay = Duration.milliseconds(settings.initialRebalanceDelayMilliseconds)
+        if phase == .empty, delay > .zero {
             let longest = longestRebalance
-            gathering = Gathering(remaining: longest > delay ? longest - delay : 0)
+            gathering = Gathering(remaining: longest > delay ? longest - delay : .zero)
             joinDeadline = now + min(delay, longest)
         } else {
             gathering = nil
@@ -161,14 +161,14 @@ extension ClassicGroup {
         completeJoinIfAllAreBack(now: now)
     }
 
-    func completeJoinIfAllAreBack(now: UInt64) {
+    func completeJoinIfAllAreBack(now: Instant) {
         guard gathering == nil, pending.isEmpty, members.allSatisfy({ $0.join != nil }) else { return }
         beginGeneration(now: now)
     }
 
-    func joinTimeIsUp(now: UInt64) {
-        if let gathering, gathering.hasGrown, gathering.remaining > 0 {
-            let delay = min(UInt64(settings.initialRebalanceDelayMilliseconds) * 1_000_000, gathering.remaining)
+    func joinTimeIsUp(now: Instant) {
+        if let gathering, gathering.hasGrown, gathering.remaining > .zero {
+            let delay = min(.milliseconds(settings.initialRebalanceDelayMilliseconds), gathering.remaining)
             self.gathering = Gathering(remaining: gathering.remaining - delay)
             joinDeadline = now + delay
             return
@@ -183,7 +183,7 @@ extension ClassicGroup {
         beginGeneration(now: now)
     }
 
-    private func beginGeneration(now: UInt64) {
+    private func beginGeneration(now: Instant) {
         generation &+= 1
         storing = nil
         guard !members.isEmpty else { return becomeEmpty() }

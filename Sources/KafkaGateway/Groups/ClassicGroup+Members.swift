@@ -4,7 +4,7 @@ import HoldfastKafkaWire
 
 /// SyncGroup, Heartbeat and LeaveGroup requests, and the membership check of offset commits.
 extension ClassicGroup {
-    func sync(_ request: SyncGroupRequest, now: UInt64, answer: @escaping (SyncGroupResponse) -> Void) {
+    func sync(_ request: SyncGroupRequest, now: Instant, answer: @escaping (SyncGroupResponse) -> Void) {
         let member: ClassicMember
         do throws(GroupRefusal) { member = try sender(of: request) } catch { return answer(.failed(error.code)) }
         member.touch(now)
@@ -28,7 +28,7 @@ extension ClassicGroup {
     }
 
     /// Stores the assignment, then answers the waiting members. Members that it does not name get no partitions.
-    private func storeAssignment(_ assignments: [SyncGroupRequest.Assignment], now: UInt64) {
+    private func storeAssignment(_ assignments: [SyncGroupRequest.Assignment], now: Instant) {
         if assignments.reduce(0, { $0 + $1.assignment.count }) > settings.maximumBytes {
             // Kafka, too, answers with this error if a group does not fit into one record.
             for member in members { member.answerSync(.failed(.unknownServerError)) }
@@ -58,13 +58,13 @@ extension ClassicGroup {
     }
 
     /// Removes members that have not asked for their assignment in time.
-    func removeUnsynced(now: UInt64) {
+    func removeUnsynced(now: Instant) {
         let missing = members.filter { !$0.hasSynced }
-        syncDeadline = .max
+        syncDeadline = .distantFuture
         for member in missing { remove(member, now: now) }
     }
 
-    func heartbeat(_ request: HeartbeatRequest, now: UInt64) -> KafkaErrorCode {
+    func heartbeat(_ request: HeartbeatRequest, now: Instant) -> KafkaErrorCode {
         do throws(GroupRefusal) {
             let member = try identify(request.memberId, instance: request.groupInstanceId)
             if request.generationId != generation { return .illegalGeneration }
@@ -75,7 +75,7 @@ extension ClassicGroup {
         }
     }
 
-    func leave(_ id: String, instance: String?, now: UInt64) -> KafkaErrorCode {
+    func leave(_ id: String, instance: String?, now: Instant) -> KafkaErrorCode {
         if let instance {
             guard let member = member(instance: instance) else { return .unknownMemberId }
             if !id.isEmpty, id != member.id { return .fencedInstanceId }
@@ -92,7 +92,7 @@ extension ClassicGroup {
         return .none
     }
 
-    func remove(_ member: ClassicMember, now: UInt64) {
+    func remove(_ member: ClassicMember, now: Instant) {
         guard let position = members.firstIndex(where: { $0 === member }) else { return }
         members.remove(at: position)
         member.answerAll(.unknownMemberId)
@@ -101,7 +101,7 @@ extension ClassicGroup {
     }
 
     /// Error code for an offset commit. A negative `generation` stands for a client outside of the group.
-    func checkCommit(_ id: String, instance: String?, generation: Int32, now: UInt64) -> KafkaErrorCode {
+    func checkCommit(_ id: String, instance: String?, generation: Int32, now: Instant) -> KafkaErrorCode {
         if generation < 0, phase == .empty { return .none }
         do throws(GroupRefusal) {
             let member = try identify(id, instance: instance)

@@ -49,7 +49,7 @@ extension ClassicGroup {
     }
 
     /// Passes waiting JoinGroup requests on to `group`. Members that wait for an assignment are told to join again.
-    func move(to group: ConsumerProtocolGroup, now: UInt64) {
+    func move(to group: ConsumerProtocolGroup, now: Instant) {
         for member in members {
             guard let answer = member.takeJoin() else { continue }
             let request = JoinGroupRequest(
@@ -64,7 +64,7 @@ extension ClassicGroup {
     }
 
     /// Takes over the members of a group that changes back from the consumer protocol, and starts a rebalance.
-    func begin(with membership: ConsumerMembership, catalog: TopicCatalog, now: UInt64) {
+    func begin(with membership: ConsumerMembership, catalog: TopicCatalog, now: Instant) {
         members = membership.members.compactMap { member in
             member.classic.map { ClassicMember(member, $0, holding: catalog.named(member.held), now: now) }
         }
@@ -76,7 +76,7 @@ extension ClassicGroup {
 
 extension ClassicMember {
     fileprivate convenience init(
-        _ member: ConsumerMember, _ traits: ClassicTraits, holding held: [ConsumerProtocolPartitions], now: UInt64
+        _ member: ConsumerMember, _ traits: ClassicTraits, holding held: [ConsumerProtocolPartitions], now: Instant
     ) {
         let stored = GroupMember(
             id: member.id, instance: member.instance, clientID: member.clientID, clientHost: member.clientHost,

@@ -5,8 +5,8 @@ import HoldfastKafkaWire
 /// State of one group of the classic protocol, at its coordinator: the node that leads the Raft group.
 ///
 /// The log stores only complete generations (`GroupGeneration`). A node that takes over continues with the stored
-/// generation, so a change of leadership moves no partitions. This class does no I/O: time comes in as monotonic
-/// nanoseconds, answers go out through closures.
+/// generation, so a change of leadership moves no partitions. This class does no I/O: time comes in as an
+/// argument, answers go out through closures.
 ///
 /// ```
 ///            join          all have joined, or timeout         assignment is stored
@@ -38,27 +38,27 @@ final class ClassicGroup {
     var leader: String?
     var members: [ClassicMember] = []
     /// Ids given to clients that have not joined with them yet, and the time at which each expires (KIP-394).
-    var pending: [(id: String, deadline: UInt64)] = []
+    var pending: [(id: String, deadline: Instant)] = []
     /// Time at which a rebalance stops waiting for members to join.
-    var joinDeadline: UInt64 = 0
+    var joinDeadline = Instant.zero
     /// State of a new group's wait for more members (KIP-134); nil if it does not wait.
     var gathering: Gathering?
     /// Time at which members that have not asked for their assignment are removed.
-    var syncDeadline: UInt64 = 0
+    var syncDeadline = Instant.zero
     /// Generation that is proposed to the log but not committed yet; nil if there is none.
     var storing: Int32?
     /// Whether the last member has left, but the log does not have this change yet.
     var hasUnstoredEnd = false
 
     struct Gathering {
-        /// Nanoseconds by which the wait can still be extended if more members join.
-        var remaining: UInt64
+        /// Time by which the wait can still be extended if more members join.
+        var remaining: Duration
         /// Whether a member has joined since the wait was last extended.
         var hasGrown = false
     }
 
     init(
-        stored: GroupGeneration, now: UInt64, settings: GroupSettings, makeSuffix: @escaping () -> String,
+        stored: GroupGeneration, now: Instant, settings: GroupSettings, makeSuffix: @escaping () -> String,
         store: @escaping (GroupGeneration, @escaping (Bool) -> Void) -> Void
     ) {
         name = stored.group
@@ -91,7 +91,7 @@ final class ClassicGroup {
     /// Size of the ids and subscriptions of all members, in bytes.
     var byteCount: Int { members.reduce(0) { $0 + $1.byteCount } }
 
-    var longestRebalance: UInt64 { members.map(\.rebalanceNanoseconds).max() ?? 0 }
+    var longestRebalance: Duration { members.map(\.rebalanceTimeout).max() ?? .zero }
 
     /// Current generation in the form that the log stores. `assignment` returns the assignment of a member.
     func agreement(_ assignment: (ClassicMember) -> ByteSlice) -> GroupGeneration {
@@ -100,7 +100,7 @@ final class ClassicGroup {
             members: members.map { $0.stored(subscribedBy: protocolName, assignment: assignment($0)) })
     }
 
-    func tick(now: UInt64) {
+    func tick(now: Instant) {
         let hadPending = !pending.isEmpty
         pending.removeAll { $0.deadline <= now }
         for member in members where member.isOverdue(now) { remove(member, now: now) }

@@ -12,8 +12,8 @@ final class ClassicMember {
     /// Protocols that the member supports; it prefers the first.
     private(set) var protocols: [JoinGroupRequest.GroupProtocol]
     var assignment: ByteSlice
-    /// End of the session, in monotonic nanoseconds.
-    private(set) var deadline: UInt64 = 0
+    /// End of the session.
+    private(set) var deadline = Instant.zero
     /// Closure that answers the member's waiting JoinGroup request when the next generation begins; nil if none waits.
     private(set) var join: ((JoinGroupResponse) -> Void)?
     /// Closure that answers the member's waiting SyncGroup request when the assignment is stored; nil if none waits.
@@ -21,7 +21,7 @@ final class ClassicMember {
     /// Whether the member has asked for the assignment of this generation.
     private(set) var hasSynced = false
 
-    init(_ request: JoinGroupRequest, id: String, client: GroupClient, now: UInt64) {
+    init(_ request: JoinGroupRequest, id: String, client: GroupClient, now: Instant) {
         self.id = id
         instance = request.groupInstanceId
         clientID = client.id
@@ -33,11 +33,11 @@ final class ClassicMember {
         update(request, now: now)
     }
 
-    convenience init(stored: GroupMember, protocolName: String, now: UInt64) {
+    convenience init(stored: GroupMember, protocolName: String, now: Instant) {
         self.init(stored: stored, protocols: [.init(name: protocolName, metadata: stored.subscription)], now: now)
     }
 
-    init(stored: GroupMember, protocols: [JoinGroupRequest.GroupProtocol], now: UInt64) {
+    init(stored: GroupMember, protocols: [JoinGroupRequest.GroupProtocol], now: Instant) {
         id = stored.id
         instance = stored.instance
         clientID = stored.clientID
@@ -50,15 +50,15 @@ final class ClassicMember {
         touch(now)
     }
 
-    var rebalanceNanoseconds: UInt64 { UInt64(max(rebalanceMilliseconds, 0)) * 1_000_000 }
+    var rebalanceTimeout: Duration { .milliseconds(max(rebalanceMilliseconds, 0)) }
 
     /// Starts the session timeout anew.
-    func touch(_ now: UInt64) { deadline = now + UInt64(max(sessionMilliseconds, 0)) * 1_000_000 }
+    func touch(_ now: Instant) { deadline = now + .milliseconds(max(sessionMilliseconds, 0)) }
 
     /// Whether the session has expired. It does not expire while a request of the member waits for its answer.
-    func isOverdue(_ now: UInt64) -> Bool { deadline <= now && join == nil && sync == nil }
+    func isOverdue(_ now: Instant) -> Bool { deadline <= now && join == nil && sync == nil }
 
-    func update(_ request: JoinGroupRequest, now: UInt64) {
+    func update(_ request: JoinGroupRequest, now: Instant) {
         sessionMilliseconds = request.sessionTimeoutMs
         rebalanceMilliseconds = request.rebalanceTimeoutMs < 0 ? request.sessionTimeoutMs : request.rebalanceTimeoutMs
         byteCount = Self.byteCount(of: request, GroupClient(id: clientID, host: clientHost))
@@ -115,7 +115,7 @@ final class ClassicMember {
     }
 
     /// Restarts the session timeout only if the member has joined: an absent static member must still expire.
-    func beginGeneration(now: UInt64) {
+    func beginGeneration(now: Instant) {
         hasSynced = false
         assignment = .empty
         if join != nil { touch(now) }

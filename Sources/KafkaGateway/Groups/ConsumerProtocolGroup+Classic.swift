@@ -12,7 +12,7 @@ extension ConsumerProtocolGroup {
     }
 
     func join(
-        _ request: JoinGroupRequest, version: Int16, client: GroupClient, now: UInt64,
+        _ request: JoinGroupRequest, version: Int16, client: GroupClient, now: Instant,
         answer: @escaping (JoinGroupResponse) -> Void
     ) {
         do throws(GroupRefusal) {
@@ -71,7 +71,7 @@ extension ConsumerProtocolGroup {
         return member
     }
 
-    func sync(_ request: SyncGroupRequest, now: UInt64, answer: @escaping (SyncGroupResponse) -> Void) {
+    func sync(_ request: SyncGroupRequest, now: Instant, answer: @escaping (SyncGroupResponse) -> Void) {
         do throws(GroupRefusal) {
             let member = try sender(request.memberId, request.groupInstanceId, request.generationId)
             let isOfType = request.protocolType.map { $0 == "consumer" } ?? true
@@ -92,7 +92,7 @@ extension ConsumerProtocolGroup {
         }
     }
 
-    func heartbeat(_ request: HeartbeatRequest, now: UInt64) -> KafkaErrorCode {
+    func heartbeat(_ request: HeartbeatRequest, now: Instant) -> KafkaErrorCode {
         do throws(GroupRefusal) {
             let member = try sender(request.memberId, request.groupInstanceId, request.generationId)
             if topicsHaveChanged(state) {
@@ -122,7 +122,7 @@ extension ConsumerProtocolGroup {
     }
 
     /// The member may also use the consumer protocol: administrators remove members of both protocols with LeaveGroup.
-    func leave(_ id: String, instance: String?, now: UInt64) -> KafkaErrorCode {
+    func leave(_ id: String, instance: String?, now: Instant) -> KafkaErrorCode {
         let found = instance.map(state.position(instance:)) ?? state.position(of: id)
         guard let found else { return .unknownMemberId }
         if !id.isEmpty, id != state[found].id { return .fencedInstanceId }

@@ -7,7 +7,7 @@ import HoldfastNamePatterns
 extension ConsumerProtocolGroup {
     /// The caller has checked the fields of `request`. `id`: member id in the request, or a new one if it has none.
     func heartbeat(
-        _ request: ConsumerGroupHeartbeatRequest, id: String, client: GroupClient, rights: Rights, now: UInt64,
+        _ request: ConsumerGroupHeartbeatRequest, id: String, client: GroupClient, rights: Rights, now: Instant,
         answer: @escaping (ConsumerGroupHeartbeatResponse) -> Void
     ) {
         do throws(GroupRefusal) {
@@ -19,7 +19,7 @@ extension ConsumerProtocolGroup {
     }
 
     private func attend(
-        _ request: ConsumerGroupHeartbeatRequest, id: String, client: GroupClient, rights: Rights, now: UInt64,
+        _ request: ConsumerGroupHeartbeatRequest, id: String, client: GroupClient, rights: Rights, now: Instant,
         _ answer: @escaping (ConsumerGroupHeartbeatResponse) -> Void
     ) throws(GroupRefusal) {
         let owned = request.memberEpoch == 0 ? [] : request.topicPartitions.map(catalog.keys)
@@ -46,7 +46,7 @@ extension ConsumerProtocolGroup {
     /// - Parameter owned: partitions that the member says it owns; nil if it does not say.
     /// - Parameter answer: receives the member after the step, and the result of writing it to the log.
     func take(
-        _ member: ConsumerMember, before: ConsumerMember?, owned: [PartitionKey]?, now: UInt64,
+        _ member: ConsumerMember, before: ConsumerMember?, owned: [PartitionKey]?, now: Instant,
         answer: @escaping (ConsumerMember, KafkaErrorCode) -> Void
     ) throws(GroupRefusal) {
         var next = state

@@ -7,7 +7,7 @@ import HoldfastKafkaWire
 /// coordinator assigns partitions and moves each member step by step to its assignment.
 ///
 /// The log has the whole membership, except for uncommitted changes. The members' deadlines are only in memory. This
-/// class does no I/O: time comes in as monotonic nanoseconds, answers go out through closures.
+/// class does no I/O: time comes in as an argument, answers go out through closures.
 ///
 /// During a migration, the group may also have classic members. They get their member epoch as the generation.
 final class ConsumerProtocolGroup {
@@ -32,10 +32,10 @@ final class ConsumerProtocolGroup {
     var patterns: SubscribedPatterns
 
     private struct Clock {
-        /// End of the session, in monotonic nanoseconds.
-        var session: UInt64
+        /// End of the session.
+        var session: Instant
         /// Time by which the member must give up partitions or join again; nil if it need not do either.
-        var patience: UInt64?
+        var patience: Instant?
     }
 
     /// Change that is proposed but not committed yet, with the answers that wait for it.
@@ -45,7 +45,7 @@ final class ConsumerProtocolGroup {
     }
 
     init(
-        name: String, state: ConsumerMembership, isStored: Bool, now: UInt64,
+        name: String, state: ConsumerMembership, isStored: Bool, now: Instant,
         settings: @escaping () -> GroupSettings,
         catalog: TopicCatalog, makeSuffix: @escaping () -> String,
         store: @escaping (ConsumerMembershipChange, @escaping (KafkaErrorCode) -> Void) -> Void
@@ -156,16 +156,16 @@ final class ConsumerProtocolGroup {
     // MARK: Time
 
     /// Restarts the session timeout and, with `revokesAnew`, also the time limit for giving up partitions.
-    func touch(_ member: ConsumerMember, now: UInt64, revokesAnew: Bool = true) {
+    func touch(_ member: ConsumerMember, now: Instant, revokesAnew: Bool = true) {
         let milliseconds = member.classic.map { Int($0.sessionTimeoutMilliseconds) }
-        let session = UInt64(max(milliseconds ?? settings.consumerSessionMilliseconds, 0)) * 1_000_000
-        let patience = UInt64(max(member.rebalanceTimeoutMilliseconds, 0)) * 1_000_000
+        let session = Duration.milliseconds(max(milliseconds ?? settings.consumerSessionMilliseconds, 0))
+        let patience = Duration.milliseconds(max(member.rebalanceTimeoutMilliseconds, 0))
         let running = revokesAnew ? nil : clocks[member.id]?.patience
         clocks[member.id] = Clock(
             session: now + session, patience: state.awaits(member) ? running ?? now + patience : nil)
     }
 
-    func tick(now: UInt64) {
+    func tick(now: Instant) {
         let overdue = state.members.filter { member in
             guard let clock = clocks[member.id] else { return false }
             if clock.session <= now { return true }

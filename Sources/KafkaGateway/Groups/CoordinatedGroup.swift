@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastKafkaWire
 
 /// Group of the classic or the consumer protocol, for requests that work with both.
@@ -13,17 +14,17 @@ protocol CoordinatedGroup: AnyObject {
 
     /// Calls `answer` when the member is in the group. `version` is the version of the request.
     func join(
-        _ request: JoinGroupRequest, version: Int16, client: GroupClient, now: UInt64,
+        _ request: JoinGroupRequest, version: Int16, client: GroupClient, now: Instant,
         answer: @escaping (JoinGroupResponse) -> Void)
     /// Calls `answer` when the assignment is committed.
-    func sync(_ request: SyncGroupRequest, now: UInt64, answer: @escaping (SyncGroupResponse) -> Void)
-    func heartbeat(_ request: HeartbeatRequest, now: UInt64) -> KafkaErrorCode
+    func sync(_ request: SyncGroupRequest, now: Instant, answer: @escaping (SyncGroupResponse) -> Void)
+    func heartbeat(_ request: HeartbeatRequest, now: Instant) -> KafkaErrorCode
     /// Removes one member, found by its id or, if it is static, by its instance id.
-    func leave(_ id: String, instance: String?, now: UInt64) -> KafkaErrorCode
+    func leave(_ id: String, instance: String?, now: Instant) -> KafkaErrorCode
 
     /// Error code for an offset commit. Clients that do not use the group's assignment send a negative generation.
     func checkCommit(
-        _ request: OffsetCommitRequest, of keys: [PartitionKey], version: Int16, now: UInt64
+        _ request: OffsetCommitRequest, of keys: [PartitionKey], version: Int16, now: Instant
     ) -> KafkaErrorCode
 }
 
@@ -33,7 +34,7 @@ extension ClassicGroup: CoordinatedGroup {
     var hasMembers: Bool { phase != .empty }
 
     func checkCommit(
-        _ request: OffsetCommitRequest, of keys: [PartitionKey], version: Int16, now: UInt64
+        _ request: OffsetCommitRequest, of keys: [PartitionKey], version: Int16, now: Instant
     ) -> KafkaErrorCode {
         checkCommit(
             request.memberId, instance: request.groupInstanceId, generation: request.generationIdOrMemberEpoch,
@@ -56,7 +57,7 @@ extension ConsumerProtocolGroup: CoordinatedGroup {
     var subscribedTopics: [String]? { subscriptions(of: state.members).flatMap { $0 } }
 
     func checkCommit(
-        _ request: OffsetCommitRequest, of keys: [PartitionKey], version: Int16, now: UInt64
+        _ request: OffsetCommitRequest, of keys: [PartitionKey], version: Int16, now: Instant
     ) -> KafkaErrorCode {
         let code = checkOffsets(request.memberId, epoch: request.generationIdOrMemberEpoch, committing: keys)
         if code == .unknownMemberId, request.groupInstanceId.flatMap(state.position(instance:)) != nil {

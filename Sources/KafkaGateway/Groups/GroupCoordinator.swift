@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
@@ -19,7 +20,7 @@ final class GroupCoordinator {
     init(gateway: KafkaGateway) { self.gateway = gateway }
 
     private var settings: GroupSettings { gateway.settings.groups }
-    private var now: UInt64 { gateway.hub.now }
+    private var now: Instant { gateway.hub.now }
 
     /// Error code if this node cannot coordinate groups now; nil if it can.
     var refusal: KafkaErrorCode? {

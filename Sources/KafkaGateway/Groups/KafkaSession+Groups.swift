@@ -5,7 +5,7 @@ import HoldfastKafkaWire
 
 /// Requests with which members join, stay in and leave groups. The leader is the coordinator of every group.
 extension KafkaSession {
-    private var now: UInt64 { gateway.hub.now }
+    private var now: Instant { gateway.hub.now }
 
     /// Error code for a request about this group; nil if the client may send it and this node coordinates groups.
     private func refusal(of group: String) -> KafkaErrorCode? {

@@ -10,7 +10,7 @@ import HoldfastRecords
 /// copies all offsets again: it does not know what its predecessor has copied. Compaction removes duplicates.
 final class OffsetsPublisher {
     static let topic = "__consumer_offsets"
-    private static let intervalNanoseconds: UInt64 = 1_000_000_000
+    private static let interval = Duration.seconds(1)
     /// Size at which a batch is full, in bytes. The remaining offsets are copied a second later.
     private static let maximumBytes = 512 * 1024
 
@@ -26,18 +26,18 @@ final class OffsetsPublisher {
 
     private unowned let gateway: KafkaGateway
     private var published: [Place: Published] = [:]
-    /// Time at which changed offsets are copied next, in monotonic nanoseconds.
-    private var nextRound: UInt64 = 0
+    /// Time at which changed offsets are copied next.
+    private var nextRound = Instant.zero
 
     init(gateway: KafkaGateway) { self.gateway = gateway }
 
-    func tick(now: UInt64) {
+    func tick(now: Instant) {
         guard gateway.settings.publishesOffsets, gateway.replica.admission != nil else {
             published = [:]
             return
         }
         guard now >= nextRound else { return }
-        nextRound = now + Self.intervalNanoseconds
+        nextRound = now + Self.interval
         guard let number = gateway.broker.topicNumber(named: Self.topic) else {
             // If the creation of the topic fails, this method tries again a second later.
             return gateway.hub.propose([creation]) { _ in }

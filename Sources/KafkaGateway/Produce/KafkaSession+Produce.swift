@@ -29,7 +29,7 @@ extension KafkaSession {
         }
         if !hasGatedResponses { gateway.markGated(self) }
         if gate.dependsOnDisks, !awaitsDisks { gateway.markAwaitingDisks(self) }
-        gate.deadline = gateway.hub.now + UInt64(max(request.timeoutMs, 1)) * 1_000_000
+        gate.deadline = gateway.hub.now + .milliseconds(max(request.timeoutMs, 1))
         _ = responses.add(.gated(gate, answer))
         wait(for: gate.entries)
     }
@@ -188,7 +188,7 @@ extension KafkaSession: ProposalWaiter {
     }
 
     /// Answers produce requests whose timeout has passed.
-    func expire(now: UInt64) {
+    func expire(now: Instant) {
         guard let deadline = responses.nextDeadline, deadline <= now else { return }
         fail { [appliedIndex] gate in
             guard gate.deadline <= now else { return nil }

@@ -183,16 +183,17 @@ struct BatchOrigin {
     /// Reads only the first batch; nil if no idempotent producer wrote it. `Replica.admit` checks all batches.
     init?(_ records: ByteSlice) {
         guard records.count >= RecordBatchHeader.size else { return nil }
-        producer = records.int64(at: 43)
-        epoch = records.int16(at: 51)
-        sequence = records.int32(at: 53)
-        recordCount = records.int32(at: 57)
+        let batch = RecordBatchFields(records)
+        producer = batch.producerId
+        epoch = batch.producerEpoch
+        sequence = batch.baseSequence
+        recordCount = batch.recordCount
         if producer < 0 { return nil }
     }
 
     /// Reads the first batch; nil if it does not belong to a transaction.
     init?(transactional records: ByteSlice) {
         self.init(records)
-        if records.int16(at: 21) & RecordBatch.transactionalBit == 0 { return nil }
+        if !RecordBatchFields(records).isTransactional { return nil }
     }
 }

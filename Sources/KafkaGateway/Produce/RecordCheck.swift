@@ -91,7 +91,8 @@ extension KafkaSession {
     /// read only if the header is evidently wrong, or to find the record that breaks the limit.
     private func mustCheckTimestamps(of records: ByteSlice, _ settings: TopicSettings) -> Bool {
         guard !settings.usesLogAppendTime, records.count >= RecordBatchHeader.size else { return false }
-        let (first, largest) = (records.int64(at: 27), records.int64(at: 35))
+        let batch = RecordBatchFields(records)
+        let (first, largest) = (batch.baseTimestamp, batch.maxTimestamp)
         if settings.timestampLimits.isStrict || largest < first { return true }
         let now = gateway.node.clock.wallMilliseconds
         return settings.timestampLimits.refusal(of: largest, at: now...now) != nil
@@ -103,8 +104,9 @@ extension RecordBatch {
     fileprivate static func hasCompressed(_ batches: ByteSlice) -> Bool {
         var start = 0
         while batches.count - start >= RecordBatchHeader.size {
-            if batches.int16(at: start + 21) & 7 != 0 { return true }
-            let length = 12 + Int(batches.int32(at: start + 8))
+            let batch = RecordBatchFields(batches, at: start)
+            if batch.isCompressed { return true }
+            let length = batch.totalLength
             if length < RecordBatchHeader.size { break }
             start += length
         }

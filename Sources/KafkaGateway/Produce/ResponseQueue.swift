@@ -100,7 +100,7 @@ struct ResponseQueue {
     }
 
     /// Deadline of the first response if it waits for disks, otherwise nil. Later responses cannot be sent before it.
-    var nextDeadline: UInt64? {
+    var nextDeadline: Instant? {
         guard case .gated(let gate, _)? = slots.first else { return nil }
         return gate.deadline
     }

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
@@ -10,7 +11,7 @@ extension KafkaSession {
             return respond(header, DeleteRecordsResponse(failing: request, .notLeaderOrFollower))
         }
         let ticket = reserve(holding: 0)
-        let timeout = UInt64(max(request.timeoutMs, 1)) * 1_000_000
+        let timeout = Duration.milliseconds(max(request.timeoutMs, 1))
         let deadline = gateway.hub.now + timeout
         replica.readBarrier { [self] isCurrent in
             guard isCurrent, !isClosed, replica.admission != nil else {

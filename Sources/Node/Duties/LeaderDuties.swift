@@ -1,19 +1,20 @@
 import HoldfastBroker
+import HoldfastBytes
 
 package struct DutySettings: Sendable {
     /// Interval between two searches for records that retention deletes (Kafka's `log.retention.check.interval.ms`).
     package var retentionCheckMilliseconds = 300_000
     /// Time that the committed offsets of a group without members are kept (`offsets.retention.minutes`).
-    package var offsetRetentionMilliseconds: Int64 = 7 * 86_400_000
+    package var offsetRetentionMilliseconds = Duration.days(7).wholeMilliseconds
     /// Interval between two searches for expired offsets (`offsets.retention.check.interval.ms`).
     package var offsetCheckMilliseconds = 600_000
     /// Time that an idle transactional id is kept (`transactional.id.expiration.ms`).
-    package var transactionExpirationMilliseconds: Int64 = 7 * 86_400_000
+    package var transactionExpirationMilliseconds = Duration.days(7).wholeMilliseconds
     /// Time that a producer id is kept after it was given out (`producer.id.expiration.ms`). A partition counts this
     /// time from the producer's last batch.
-    package var producerExpirationMilliseconds: Int64 = 86_400_000
+    package var producerExpirationMilliseconds = Duration.days(1).wholeMilliseconds
     /// Interval between two searches for expired transactional ids and idempotent producers.
-    package var expirationCheckMilliseconds = 3_600_000
+    package var expirationCheckMilliseconds = Int(Duration.hours(1).wholeMilliseconds)
 
     package init() {}
 }
@@ -35,8 +36,8 @@ final class LeaderDuties: ProposalWaiter {
 
     init(_ settings: DutySettings) { self.settings = settings }
 
-    /// Called about 20 times a second. `now` is in monotonic nanoseconds.
-    func tick(_ replica: Replica, now: UInt64) {
+    /// Called about 20 times a second.
+    func tick(_ replica: Replica, now: Instant) {
         guard replica.admission != nil else {
             clockCheck = ClockCheck()
             retention.stop()

@@ -1,12 +1,13 @@
 import HoldfastBroker
+import HoldfastBytes
 
 /// Finds records that their topics no longer keep (`retention.ms`, `retention.bytes`), and returns commands that delete
 /// them. One search covers all topics, in several ticks with a limited number of partitions each.
 struct RetentionRounds {
     private static let partitionsPerTick = 2_000
 
-    /// Time when the next search begins, in monotonic nanoseconds.
-    private var nextRound: UInt64 = 0
+    /// Time when the next search begins.
+    private var nextRound = Instant.zero
     /// Topics that the current search has not looked at yet.
     private var remaining: ArraySlice<UInt32> = []
     /// Time that decides which records are too old, in milliseconds since 1970. If nil, only size limits count.
@@ -14,10 +15,10 @@ struct RetentionRounds {
 
     mutating func stop() { remaining = [] }
 
-    mutating func commands(_ replica: Replica, _ settings: DutySettings, now: UInt64) -> [Command] {
+    mutating func commands(_ replica: Replica, _ settings: DutySettings, now: Instant) -> [Command] {
         if remaining.isEmpty {
             guard now >= nextRound else { return [] }
-            nextRound = now + UInt64(settings.retentionCheckMilliseconds) * 1_000_000
+            nextRound = now + .milliseconds(settings.retentionCheckMilliseconds)
             remaining = replica.broker.topicNumbers[...]
             time = replica.agreedMilliseconds
         }

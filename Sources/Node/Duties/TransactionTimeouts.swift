@@ -4,8 +4,8 @@ import HoldfastBytes
 /// Aborts transactions that exceed their timeout. The epoch rises, so that late batches of the producer are refused.
 /// After a change of leader, the whole timeout begins again.
 struct TransactionTimeouts {
-    /// If a transaction is still open this many nanoseconds after its abort was proposed, the abort is proposed again.
-    private static let retryNanoseconds: UInt64 = 10_000_000_000
+    /// If a transaction is still open this long after its abort was proposed, the abort is proposed again.
+    private static let retryDelay = Duration.seconds(10)
     /// Maximum numbers of transactions that one call of `due` looks at, and that it aborts.
     private static let looksAtOnce = 1_000
     private static let abortsAtOnce = 100
@@ -13,8 +13,8 @@ struct TransactionTimeouts {
     private struct Watch {
         /// Log index of the entry that began the transaction.
         let startIndex: UInt64
-        /// Time when the abort is proposed, or proposed again; monotonic nanoseconds.
-        var deadline: UInt64
+        /// Time when the abort is proposed, or proposed again.
+        var deadline: Instant
     }
 
     /// Open transactions by transactional id: those that the current pass has seen, and those of the last pass.
@@ -24,7 +24,7 @@ struct TransactionTimeouts {
     private var cursor: String?
 
     /// Goes on with a pass over all open transactions.
-    mutating func due(_ replica: Replica, now: UInt64) -> [TransactionEnd] {
+    mutating func due(_ replica: Replica, now: Instant) -> [TransactionEnd] {
         let names = replica.broker.ongoingTransactions
         let start = cursor.map { cursor in names.lowerBound { $0 <= cursor } } ?? 0
         let next: TransactionEnd.Next = replica.broker.level >= .fourth ? .bump : .fence
@@ -33,11 +33,11 @@ struct TransactionTimeouts {
             guard number < Self.looksAtOnce, due.count < Self.abortsAtOnce else { return due }
             cursor = name
             guard let open = replica.broker.transaction(named: name) else { continue }
-            let timeout = UInt64(max(open.timeoutMilliseconds, 0)) * 1_000_000
+            let timeout = Duration.milliseconds(max(open.timeoutMilliseconds, 0))
             let known = earlier.removeValue(forKey: name).flatMap { $0.startIndex == open.startIndex ? $0 : nil }
             var watch = known ?? Watch(startIndex: open.startIndex, deadline: now + timeout)
             if watch.deadline <= now, !replica.isCongested {
-                watch.deadline = now + Self.retryNanoseconds
+                watch.deadline = now + Self.retryDelay
                 if replica.admission?.isEnding(open.producer.id) == false {
                     due.append(TransactionEnd(name: open.name, producer: open.producer, commits: false, next: next))
                 }

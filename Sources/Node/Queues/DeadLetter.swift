@@ -77,7 +77,8 @@ struct DeadLetter {
         let (name, cause) = (FieldValue.text(queue), FieldValue.text(ByteString(reason.rawValue)))
         var earlier = properties.headers?[Self.deathsHeader]?.array?.compactMap(\.table) ?? []
         var death: FieldTable = [
-            "count": .int64(0), "reason": cause, "queue": name, "time": .timestamp(UInt64(max(time, 0) / 1000)),
+            "count": .int64(0), "reason": cause, "queue": name,
+            "time": .timestamp(UInt64(max(time, 0).converted(from: .milliseconds, to: .seconds))),
             "exchange": .text(message.exchange), "routing-keys": .array(keys.map { .text($0) }),
         ]
         death["original-expiration"] = properties.expiration.map { .text($0) }

@@ -3,9 +3,9 @@ import HoldfastBytes
 /// Messages of one queue that are neither ready nor held, and wait to become dead letters, oldest first.
 final class DeadLetterBacklog {
     /// Time after which a problem raises an alarm.
-    private static let alarmNanoseconds: UInt64 = 10_000_000_000
+    private static let alarmDelay = Duration.seconds(10)
     /// Shortest and longest time between two attempts.
-    private static let retryNanoseconds: ClosedRange<UInt64> = 20_000_000...1_000_000_000
+    private static let retryDelay = Duration.milliseconds(20)...Duration.seconds(1)
 
     /// Whether the messages have expired or exceeded a length limit. These may wait for long, so all others have a
     /// backlog of their own.
@@ -14,10 +14,10 @@ final class DeadLetterBacklog {
     /// Number of messages, and size of their bodies in bytes.
     private(set) var count: Int64 = 0
     private(set) var bytes: Int64 = 0
-    /// Reason why the first message waits, and since when. Times are in monotonic nanoseconds.
-    private var problem: (reason: DeadLetterProblem, since: UInt64)?
+    /// Reason why the first message waits, and since when.
+    private var problem: (reason: DeadLetterProblem, since: Instant)?
     /// No attempt is made before this time.
-    var retryAt: UInt64 = 0
+    var retryAt = Instant.zero
 
     init(isForLimits: Bool) { self.isForLimits = isForLimits }
 
@@ -39,14 +39,14 @@ final class DeadLetterBacklog {
     }
 
     /// Puts off the next attempt. The longer the problem lasts, the rarer the attempts are.
-    func pause(for reason: DeadLetterProblem, now: UInt64) {
+    func pause(for reason: DeadLetterProblem, now: Instant) {
         let since = problem?.since ?? now
         problem = (reason, since)
-        retryAt = now + min(max((now - since) / 2, Self.retryNanoseconds.lowerBound), Self.retryNanoseconds.upperBound)
+        retryAt = now + min(max((now - since) / 2, Self.retryDelay.lowerBound), Self.retryDelay.upperBound)
     }
 
     /// The problem, if it has lasted long enough for an alarm.
-    func lastingProblem(now: UInt64) -> DeadLetterProblem? {
-        problem.flatMap { now - $0.since >= Self.alarmNanoseconds ? $0.reason : nil }
+    func lastingProblem(now: Instant) -> DeadLetterProblem? {
+        problem.flatMap { now - $0.since >= Self.alarmDelay ? $0.reason : nil }
     }
 }

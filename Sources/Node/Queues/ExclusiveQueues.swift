@@ -25,7 +25,7 @@ struct ExclusiveQueues {
         (byUser.room(for: user, limit: limit) - byConnection[client]) / 2
     }
 
-    mutating func add(_ declaration: QueueDeclaration, for client: QueueClient, now: UInt64) -> LiveQueue {
+    mutating func add(_ declaration: QueueDeclaration, for client: QueueClient, now: Instant) -> LiveQueue {
         let queue = LiveQueue(id: nextID, declaration, owner: client, Dispatch(), now: now)
         let topic = declaration.name.topicName
         nextID += 1

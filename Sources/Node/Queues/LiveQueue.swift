@@ -6,9 +6,9 @@ import HoldfastRecords
 final class LiveQueue {
     /// Limit for the time in which a request lets waiting consumers go first. A busy queue must still answer it.
     struct Patience {
-        /// Value of `QueueCounters.delivered`, and a time in monotonic nanoseconds. The first one reached counts.
+        /// Value of `QueueCounters.delivered`, and a time. The first one reached counts.
         let deliveries: UInt64
-        let deadline: UInt64
+        let deadline: Instant
     }
 
     /// A client that waits for the first ready message.
@@ -58,9 +58,9 @@ final class LiveQueue {
     /// Messages that will become dead letters; see `backlog(for:)`.
     var backlogs: [DeadLetterBacklog] = []
     /// Ready messages that consumers were waiting for when they arrived. They neither expire nor count for a length
-    /// limit. The promise ends at `promisedUntil` (monotonic nanoseconds), if no consumer has room then.
+    /// limit. The promise ends at `promisedUntil`, if no consumer has room then.
     var promised = OffsetRanges()
-    var promisedUntil: UInt64 = 0
+    var promisedUntil = Instant.zero
     /// Number of deliveries that go before a length limit, because consumers had room when the last message arrived.
     var awaited: Int64 = 0
     /// Offset of a message that consumers keep returning.
@@ -93,13 +93,13 @@ final class LiveQueue {
 
     /// The oldest ready message, and when it expires; nil for never. This saves reading it again.
     var head: (offset: Int64, expiry: Expiry?)?
-    /// All messages below `end` were in the queue at the time `at`, in monotonic nanoseconds.
-    var witnessed: (end: Int64, at: UInt64) = (0, 0)
+    /// All messages below `end` were in the queue at the time `at`.
+    var witnessed: (end: Int64, at: Instant) = (0, .zero)
     /// The oldest unsettled message and its timestamp, as last reported.
     var oldest: (offset: Int64, time: Int64)?
-    /// Time of the last use (`x-expires`), and time until which the queue is not deleted; in monotonic nanoseconds.
-    var usedAt: UInt64
-    var keptUntil: UInt64 = 0
+    /// Time of the last use (`x-expires`), and time until which the queue is not deleted.
+    var usedAt: Instant
+    var keptUntil = Instant.zero
     var traffic = QueueTraffic()
 
     /// Position of this queue's part in the open entry; nil if it has none.
@@ -117,7 +117,7 @@ final class LiveQueue {
 
     init(
         id: QueueID, _ declaration: QueueDeclaration, owner: QueueClient?, _ dispatch: Dispatch,
-        priorities: PriorityIndex? = nil, now: UInt64
+        priorities: PriorityIndex? = nil, now: Instant
     ) {
         self.id = id
         self.declaration = declaration
@@ -171,7 +171,7 @@ final class LiveQueue {
     var isOverflowing: Bool { settings.hasLengthLimit && settings.overflow == .dropHead && exceedsLimit() }
 
     /// Whether a request or an operation has let consumers go first for long enough.
-    func hasOverdueClient(now: @autoclosure () -> UInt64) -> Bool {
+    func hasOverdueClient(now: @autoclosure () -> Instant) -> Bool {
         func isOver(_ patience: Patience) -> Bool {
             traffic.counters.delivered >= patience.deliveries || now() >= patience.deadline
         }

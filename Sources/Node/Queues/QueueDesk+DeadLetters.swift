@@ -42,7 +42,7 @@ extension QueueDesk {
     private func moveFirst(of backlog: DeadLetterBacklog, _ queue: LiveQueue) -> Bool {
         guard let (offset, reason) = backlog.first else { return false }
         guard backlog.retryAt <= now else {
-            schedule(queue, afterMilliseconds: (backlog.retryAt - now) / 1_000_000)
+            schedule(queue, afterMilliseconds: (backlog.retryAt - now).wholeMilliseconds)
             return false
         }
         guard mayWrite(for: queue) else { return false }
@@ -189,7 +189,7 @@ extension QueueDesk {
                 create(declaration) { [self] result in
                     ownCommands -= 1
                     guard case .success = result else { return }
-                    for backlog in queue.backlogs { backlog.retryAt = 0 }
+                    for backlog in queue.backlogs { backlog.retryAt = .zero }
                     markDue(queue)
                 }
                 return nil

@@ -272,7 +272,7 @@ extension QueueDesk {
     /// minority cannot make messages expire early. Without new readings, the last result is carried forward.
     var arrivalTime: Int64 {
         if let time = replica.plausibleMilliseconds?.upperBound { knownTime = (time, now) }
-        return knownTime.milliseconds + Int64((now - knownTime.at) / 1_000_000)
+        return knownTime.milliseconds + (now - knownTime.at).wholeMilliseconds
     }
 }
 

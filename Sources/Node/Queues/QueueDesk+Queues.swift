@@ -8,7 +8,7 @@ extension QueueDesk {
     /// Maximum size of the arguments of a queue, an exchange or a binding, in bytes.
     private static let maximumArgumentBytes = 4_096
     /// Time for which a deleted exclusive queue may still move its dead letters.
-    private static let endingNanoseconds: UInt64 = 60_000_000_000
+    private static let endingTime = Duration.seconds(60)
 
     /// Makes the queue, or checks that the existing one is the same. An exclusive queue is only in this node's memory.
     package func declare(
@@ -222,7 +222,7 @@ extension QueueDesk {
         router.remove(exclusiveQueue: queue.id)
         exclusive.end(queue)
         remove(queue)
-        queue.keptUntil = now + Self.endingNanoseconds
+        queue.keptUntil = now + Self.endingTime
         markDue(queue)
     }
 
@@ -256,11 +256,11 @@ extension QueueDesk {
         var cascades: [Cascade] = []
         swap(&cascades, &queue.cascades)
         defer { cascades.end() }
-        guard queue.consumers.count == 0 else { return queue.keptUntil = 0 }
+        guard queue.consumers.count == 0 else { return queue.keptUntil = .zero }
         let isAbandoned = queue.declaration.isAutoDelete && queue.marks.contains(.wasConsumed)
         guard let lifetime = isAbandoned ? 0 : queue.settings.unusedLifetime, !queue.isGone else { return }
-        let deadline = max(queue.usedAt + UInt64(lifetime) * 1_000_000, queue.keptUntil)
-        guard deadline <= now else { return schedule(queue, afterMilliseconds: (deadline - now) / 1_000_000) }
+        let deadline = max(queue.usedAt + .milliseconds(lifetime), queue.keptUntil)
+        guard deadline <= now else { return schedule(queue, afterMilliseconds: (deadline - now).wholeMilliseconds) }
         guard queue.backlogs.isEmpty, !changing.contains(queue.name) else {
             return schedule(queue, afterMilliseconds: Self.retryMilliseconds)
         }

@@ -7,7 +7,7 @@ extension QueueDesk {
     /// Maximum number of messages of one queue that are handled before the next queue gets its turn.
     private static let messagesAtOnce = 4_096
     /// Time for which promised messages wait for a consumer whose socket is full, and requests wait for consumers.
-    private static let promiseNanoseconds: UInt64 = 1_000_000_000
+    private static let promiseTime = Duration.seconds(1)
 
     /// With `mayDeliver`, a majority has just confirmed that this node leads.
     func serve(_ queue: LiveQueue, mayDeliver: Bool) {
@@ -54,7 +54,7 @@ extension QueueDesk {
     func patience(for queue: LiveQueue) -> LiveQueue.Patience {
         .init(
             deliveries: queue.traffic.counters.delivered + UInt64(Self.messagesAtOnce),
-            deadline: now + Self.promiseNanoseconds)
+            deadline: now + Self.promiseTime)
     }
 
     /// Continues a request of `perform` when waiting consumers have their messages, and the limits are applied.
@@ -95,7 +95,7 @@ extension QueueDesk {
         if queue.settings.hasLengthLimit { queue.awaited = credit(of: queue, upTo: ready, ignoring: ready) }
         let count = credit(of: queue, upTo: queue.promised.count + arrived, ignoring: arrived) - queue.promised.count
         guard count > 0 else { return }
-        if queue.promised.isEmpty { queue.promisedUntil = now + Self.promiseNanoseconds }
+        if queue.promised.isEmpty { queue.promisedUntil = now + Self.promiseTime }
         queue.promised.insert(start..<start + count)
     }
 
@@ -217,7 +217,7 @@ extension QueueDesk {
         if !queue.promised.isEmpty {
             guard now >= queue.promisedUntil || credit(of: queue, upTo: 1, ignoring: queue.dispatch.ready.count) == 0
             else {
-                schedule(queue, afterMilliseconds: (queue.promisedUntil - now) / 1_000_000)
+                schedule(queue, afterMilliseconds: (queue.promisedUntil - now).wholeMilliseconds)
                 return .stays
             }
             queue.promised = OffsetRanges()
@@ -247,7 +247,7 @@ extension QueueDesk {
         let (queue, time) = (visit.queue, visit.time ?? replica.agreedMilliseconds)
         visit.time = .some(time)
         if expiry.offset >= queue.witnessed.end { queue.witnessed = (queue.dispatch.end, now) }
-        let age = max(Int64((now - queue.witnessed.at) / 1_000_000), time.map { $0 - expiry.timestamp } ?? 0)
+        let age = max((now - queue.witnessed.at).wholeMilliseconds, time.map { $0 - expiry.timestamp } ?? 0)
         if age >= expiry.lifetime { return !isExpiryHeld(queue) }
         schedule(queue, afterMilliseconds: time == nil ? Int64(Self.retryMilliseconds) : expiry.lifetime - age)
         return false

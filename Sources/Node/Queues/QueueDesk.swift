@@ -10,17 +10,17 @@ package final class QueueDesk {
     /// Time after which work is tried again that could not be done, in milliseconds.
     static let retryMilliseconds = 100
     /// Time that consumers have to return after a change of leader, before their queues are deleted as unused.
-    private static let graceNanoseconds: UInt64 = 60_000_000_000
+    private static let gracePeriod = Duration.seconds(60)
 
     unowned let replica: Replica
     let entropy: any Entropy
     /// False once leadership has ended. Requests are then refused, and other calls do nothing.
     package private(set) var isOpen = true
-    /// Topics with a smaller number were created before this term. `startedAt` is in monotonic nanoseconds.
+    /// Topics with a smaller number were created before this term.
     private let inheritedBelow: UInt32
-    private let startedAt: UInt64
-    /// Last `arrivalTime` that the clocks of a majority have confirmed, and when, in monotonic nanoseconds.
-    var knownTime: (milliseconds: Int64, at: UInt64)
+    private let startedAt: Instant
+    /// Last `arrivalTime` that the clocks of a majority have confirmed, and when.
+    var knownTime: (milliseconds: Int64, at: Instant)
 
     private(set) var queues: [QueueID: LiveQueue] = [:]
     private var queueOfName: [QueueName: LiveQueue] = [:]
@@ -57,14 +57,14 @@ package final class QueueDesk {
         self.replica = replica
         self.entropy = entropy
         inheritedBelow = replica.broker.directoryStamp.numbers
-        startedAt = replica.clock.monotonicNanoseconds
+        startedAt = replica.clock.now
         knownTime = (time, startedAt)
         router = Router(maximumSteps: replica.settings.maximumRoutingSteps)
         work = WorkBudget(limit: replica.settings.stepsPerTurn)
         agenda.unexamined = replica.broker.queueCount > 0 ? replica.broker.topicNumbers[...] : []
     }
 
-    var now: UInt64 { replica.clock.monotonicNanoseconds }
+    var now: Instant { replica.clock.now }
 
     package var exclusiveCount: Int { exclusive.byName.count }
     /// Whether sessions must put their next frames off until the next turn of the event loop.
@@ -108,7 +108,7 @@ package final class QueueDesk {
         let queue = LiveQueue(
             id: QueueID(number), state.declaration, owner: nil, dispatch, priorities: state.priorities, now: now)
         queue.marks = state.marks
-        if number < inheritedBelow { queue.keptUntil = startedAt + Self.graceNanoseconds }
+        if number < inheritedBelow { queue.keptUntil = startedAt + Self.gracePeriod }
         return queue
     }
 

@@ -84,11 +84,11 @@ package enum QueueAlarm: Equatable, Sendable {
 struct QueueNotices {
     /// Maximum number of alarms in one interval, and of other notices with a name.
     private static let maximumNamed = 10
-    private static let intervalNanoseconds: UInt64 = 5_000_000_000
+    private static let interval = Duration.seconds(5)
 
     private var pending: [QueueNotice] = []
-    /// Time before which `take` returns nothing, in monotonic nanoseconds.
-    private var quietUntil: UInt64 = 0
+    /// Time before which `take` returns nothing.
+    private var quietUntil = Instant.zero
 
     mutating func add(_ kind: QueueNotice.Kind, of name: QueueName, count: Int64) {
         var place = pending.firstIndex { $0.kind == kind && $0.name == name }
@@ -108,10 +108,10 @@ struct QueueNotices {
         pending[place].count += count
     }
 
-    /// The notices that are due. `now` is in monotonic nanoseconds; with nil, all are due.
-    mutating func take(now: UInt64?) -> [QueueNotice] {
+    /// The notices that are due. If `now` is nil, all are due.
+    mutating func take(now: Instant?) -> [QueueNotice] {
         guard !pending.isEmpty, now ?? quietUntil >= quietUntil else { return [] }
-        quietUntil = (now ?? 0) + Self.intervalNanoseconds
+        quietUntil = (now ?? .zero) + Self.interval
         defer { pending = [] }
         return pending
     }

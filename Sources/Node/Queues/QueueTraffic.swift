@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Numbers of messages since this node began to lead.
 package struct QueueCounters: Equatable, Sendable {
     package var published: UInt64 = 0
@@ -24,31 +26,35 @@ package struct QueueCounters: Equatable, Sendable {
     }
 }
 
-/// Counters and rates of one queue. Times are in monotonic nanoseconds.
+/// Counters and rates of one queue.
 struct QueueTraffic {
     /// Estimates events per second over the last five seconds, from the counts of two fixed periods.
     struct Rate {
         private static let seconds: UInt64 = 5
-        private static let period = seconds * 1_000_000_000
+        private static let period = Duration.seconds(seconds)
+        /// Resolution of the weight of the previous period.
+        private static let steps: Int64 = 1000
 
         /// Start of the present period.
-        private var start: UInt64 = 0
+        private var start = Instant.zero
         private var present: UInt64 = 0
         private var previous: UInt64 = 0
 
-        mutating func add(_ count: UInt64, now: UInt64) {
+        mutating func add(_ count: UInt64, now: Instant) {
             if now - start >= Self.period {
-                previous = now - start < 2 * Self.period ? present : 0
-                (start, present) = (now - now % Self.period, 0)
+                previous = now - start < Self.period * 2 ? present : 0
+                let periods = Int(now.sinceStart.wholeNanoseconds / Self.period.wholeNanoseconds)
+                (start, present) = (Instant(sinceStart: Self.period * periods), 0)
             }
             present += count
         }
 
-        func perSecond(now: UInt64) -> Int {
+        func perSecond(now: Instant) -> Int {
             var rate = self
             rate.add(0, now: now)
-            let thousandthsLeft = 1000 - (now - rate.start) * 1000 / Self.period
-            return Int((rate.present + rate.previous * thousandthsLeft / 1000 + Self.seconds / 2) / Self.seconds)
+            let stepsLeft = Self.steps - (now - rate.start).wholeNanoseconds * Self.steps / Self.period.wholeNanoseconds
+            let earlier = rate.previous * UInt64(stepsLeft) / UInt64(Self.steps)
+            return Int((rate.present + earlier + Self.seconds / 2) / Self.seconds)
         }
     }
 
@@ -56,12 +62,12 @@ struct QueueTraffic {
     private(set) var publishRate = Rate()
     private(set) var deliveryRate = Rate()
 
-    mutating func onPublished(now: UInt64) {
+    mutating func onPublished(now: Instant) {
         counters.published += 1
         publishRate.add(1, now: now)
     }
 
-    mutating func onDelivered(isRedelivered: Bool, now: UInt64) {
+    mutating func onDelivered(isRedelivered: Bool, now: Instant) {
         counters.delivered += 1
         if isRedelivered { counters.redelivered += 1 }
         deliveryRate.add(1, now: now)

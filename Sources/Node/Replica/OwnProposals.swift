@@ -2,11 +2,11 @@ import HoldfastBytes
 
 /// Entries that this leader has proposed and not applied yet.
 struct OwnProposals {
-    /// Time when each entry was proposed, in monotonic nanoseconds, to measure how long a commit takes.
-    private var times = Deque<(index: UInt64, time: UInt64)>()
+    /// Time when each entry was proposed, to measure how long a commit takes.
+    private var times = Deque<(index: UInt64, time: Instant)>()
     private(set) var bytes = 0
 
-    mutating func add(_ index: UInt64, bytes count: Int, at time: UInt64) {
+    mutating func add(_ index: UInt64, bytes count: Int, at time: Instant) {
         times.append((index, time))
         bytes += count
     }
@@ -14,8 +14,8 @@ struct OwnProposals {
     mutating func onApplied(bytes count: Int) { bytes = max(0, bytes - count) }
 
     /// Removes the times of entries up to `index`. Returns that of entry `index`; nil if another leader proposed it.
-    mutating func takeTime(through index: UInt64) -> UInt64? {
-        var found: UInt64?
+    mutating func takeTime(through index: UInt64) -> Instant? {
+        var found: Instant?
         while let next = times.first, next.index <= index {
             found = next.index == index ? next.time : nil
             times.removeFirst()

@@ -95,7 +95,7 @@ extension Replica {
         appliedIndex = entry.index
         metrics.appliedEntries += 1
         if let proposed = proposals.takeTime(through: entry.index) {
-            onOwnCommit?(clock.monotonicNanoseconds - proposed)
+            onOwnCommit?(clock.now - proposed)
         }
         if entry.term == raft.term { proposals.onApplied(bytes: entry.payloadLength) }
         snapshots.onApplied(payloadBytes: entry.payloadLength)

@@ -124,7 +124,7 @@ extension Replica {
         cache.append(entry)
         metrics.proposedEntries += 1
         metrics.proposedBytes += UInt64(entry.payloadLength)
-        proposals.add(position.index, bytes: entry.payloadLength, at: clock.monotonicNanoseconds)
+        proposals.add(position.index, bytes: entry.payloadLength, at: clock.now)
         write([entry], through: position)
         checkBound(afterAppending: entry.payloadLength)
     }

@@ -32,7 +32,7 @@ extension Replica {
             drain()
         case .chain(let index, let chain): compareChain(index: index, chain: chain, of: peer)
         case .clock(let milliseconds):
-            if !members.isStranger(peer) { clocks.note(milliseconds, of: peer, now: clock.monotonicNanoseconds) }
+            if !members.isStranger(peer) { clocks.note(milliseconds, of: peer, now: clock.now) }
         case .space(let report): if !members.isStranger(peer) { room.note(report, of: peer) }
         case .voters(let status): if peer == leader { voterMonitor.status = status }
         case .introduction(let introduction): introduced(peer, as: introduction)

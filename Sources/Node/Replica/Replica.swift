@@ -81,8 +81,8 @@ package final class Replica {
     package var onRoleChange: ((RoleChange) -> Void)?
     /// Called after entries were applied, with everything that they have changed since the last call.
     package var onApplied: ((BrokerChanges) -> Void)?
-    /// Called when an entry that this leader proposed was applied, with the nanoseconds since the proposal.
-    package var onOwnCommit: ((UInt64) -> Void)?
+    /// Called when an entry that this leader proposed was applied, with the time since the proposal.
+    package var onOwnCommit: ((Duration) -> Void)?
     /// Called once, with the fault that stopped this replica; at once if it has stopped already.
     package var onFault: ((NodeFault) -> Void)? {
         didSet { if let fault { onFault?(fault) } }

@@ -161,7 +161,7 @@ struct CleanedStretch: Sendable {
             // A batch has its maximum timestamp at byte 35.
             let row = RewrittenRow(
                 pieces: [kept], byteCount: kept.count, nextOffset: header.lastOffset + 1,
-                maxTimestamp: kept.int64(at: 35))
+                maxTimestamp: RecordBatchFields(kept).maxTimestamp)
             bytes += kept.count
             rows.add(row)
         }

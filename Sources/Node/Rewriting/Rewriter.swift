@@ -1,12 +1,13 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastPorts
 
 /// Rewrites parts of the log while this node leads: moves needed batches out of old segments, so that these can be
 /// deleted, and compacts topics. One task runs at a time, at a limited rate. See `Broker`'s page on compaction.
 final class Rewriter: ProposalWaiter {
     private unowned let replica: Replica
-    /// Time when the next search for work begins, in monotonic nanoseconds.
-    private var nextRound: UInt64 = 0
+    /// Time when the next search for work begins.
+    private var nextRound = Instant.zero
     /// Whether disk space is low. Only the oldest segment is then emptied: rewriting takes space before it frees any.
     private var isShortOfSpace = false
     private var survey: RewriteSurvey?
@@ -35,7 +36,8 @@ final class Rewriter: ProposalWaiter {
             stop()
         }
         let settings = replica.settings
-        let perTick = settings.rewriteBytesPerSecond / max(1_000 / settings.tickMilliseconds, 1)
+        let ticksPerSecond = Int(Duration.seconds(1).wholeMilliseconds) / settings.tickMilliseconds
+        let perTick = settings.rewriteBytesPerSecond / max(ticksPerSecond, 1)
         credit = min(credit + max(perTick, 1), settings.rewriteBytesPerSecond)
         if isShort, mayGoOn {
             isShort = false
@@ -55,14 +57,14 @@ final class Rewriter: ProposalWaiter {
     }
 
     private func lookAround() {
-        let now = replica.clock.monotonicNanoseconds
+        let now = replica.clock.now
         if survey == nil {
             guard now >= nextRound else { return }
             survey = RewriteSurvey(replica)
         }
         guard survey?.step(replica) == true, let finished = survey else { return }
         survey = nil
-        nextRound = now + UInt64(replica.settings.rewriteCheckMilliseconds) * 1_000_000
+        nextRound = now + .milliseconds(replica.settings.rewriteCheckMilliseconds)
         if !isShortOfSpace {
             if !finished.scattered.isEmpty { plans.append(.merge(finished.scattered)) }
             plans += finished.cleanings.sorted { $0.dirtyBytes > $1.dirtyBytes }.map { .clean($0) }

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastPorts
 import HoldfastRaft
 
@@ -31,7 +32,7 @@ extension Replica {
 
     /// The known times of the voters, ascending, and how many clocks make a majority. Nil if fewer are known.
     private var knownTimes: (times: [Int64], needed: Int)? {
-        let now = clock.monotonicNanoseconds
+        let now = clock.now
         let voters = raft.membership.voters
         let times = voters.compactMap { voter in
             voter == node.rawValue ? clock.wallMilliseconds : clocks.milliseconds(of: NodeID(voter), now: now)

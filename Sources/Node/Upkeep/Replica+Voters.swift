@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastPorts
 import HoldfastRaft
 
@@ -29,7 +30,7 @@ extension Replica {
             && members.acquaintances.introduction(of: peer.rawValue)?.levels.contains(.fourth) != false
     }
 
-    private var monotonicMilliseconds: Int64 { Int64(clock.monotonicNanoseconds / 1_000_000) }
+    private var monotonicMilliseconds: Int64 { clock.now.sinceStart.wholeMilliseconds }
 
     /// Called at each tick, and when a link has gone.
     func watchVoters() {

@@ -83,7 +83,7 @@ package struct QueueMessage: Equatable, Sendable {
         var properties = MessageProperties()
         if !headers.isEmpty { properties.headers = headers }
         properties.deliveryMode = 2
-        properties.timestamp = UInt64(max(record.timestamp, 0) / 1000)
+        properties.timestamp = UInt64(max(record.timestamp, 0).converted(from: .milliseconds, to: .seconds))
         let message = QueueMessage(
             exchange: "", routingKey: queue, properties: properties.encode(), body: record.value ?? .empty)
         return (message, properties)

@@ -164,7 +164,7 @@ extension AdminAPI {
         lagLookUps += 1
         replica.read(range) { [self] batch in
             lagLookUps -= 1
-            markers[place] = batch.map { $0.int16(at: 21) & RecordBatch.controlBit != 0 }
+            markers[place] = batch.map { RecordBatchFields($0).isControl }
         }
         return markers[place] ?? false
     }

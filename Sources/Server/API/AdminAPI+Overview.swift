@@ -8,7 +8,7 @@ import HoldfastSystemIO
 
 extension AdminAPI {
     /// The quantiles of the commit time cover one to two such periods, as long as somebody keeps asking.
-    private static let commitPeriodNanoseconds: UInt64 = 3_000_000_000
+    private static let commitPeriod = Duration.seconds(3)
 
     func overview(_ given: Parameters, _ answer: @escaping Answer) throws(AdminProblem) {
         try given.finish()
@@ -69,13 +69,15 @@ extension AdminAPI {
     }
 
     private func commits() -> Document {
-        let (all, now) = (server.commitNanoseconds.snapshot(), server.loop.monotonicNanoseconds)
-        if now - commitMarks.at >= Self.commitPeriodNanoseconds { commitMarks = (commitMarks.newer, all, now) }
+        let (all, now) = (server.commitTimes.snapshot(), server.loop.now)
+        if now - commitMarks.at >= Self.commitPeriod { commitMarks = (commitMarks.newer, all, now) }
         let recent = all.since(commitMarks.older)
-        let quantile = { (perMille: UInt64) in recent.count == 0 ? nil : recent.quantile(perMille: perMille) / 1000 }
+        let quantile = { (perMille: UInt64) in
+            recent.count == 0 ? nil : Duration.nanoseconds(recent.quantile(perMille: perMille)).wholeMicroseconds
+        }
         return [
-            "count": all.count, "sumMicroseconds": all.sum / 1000, "medianMicroseconds": quantile(500),
-            "p99Microseconds": quantile(990),
+            "count": all.count, "sumMicroseconds": all.sum.converted(from: .nanoseconds, to: .microseconds),
+            "medianMicroseconds": quantile(500), "p99Microseconds": quantile(990),
         ]
     }
 }

@@ -39,21 +39,21 @@ final class AdminAPI {
         var waiters: [Answer] = []
     }
 
-    private static let sharedNanoseconds: UInt64 = 500_000_000
+    private static let sharedLifetime = Duration.milliseconds(500)
     /// A scan takes less than a microsecond for each topic or queue. So a caller that polls costs under 1 % of a core.
-    private static let sharedNanosecondsPerTopic: UInt64 = 100_000
+    private static let sharedLifetimePerTopic = Duration.microseconds(100)
     /// Most answers that are kept for later callers, and their size in bytes.
     private static let maximumShared = 256
     private static let maximumSharedBytes = 32 << 20
     /// Longest wait for another node's own figures. Reads that ask all nodes may take twice as long.
-    private static let peerNanoseconds: UInt64 = 1_000_000_000
-    private static let changeNanoseconds: UInt64 = 12_000_000_000
+    private static let peerTimeout = Duration.seconds(1)
+    private static let changeTimeout = Duration.seconds(12)
     /// Most requests that wait for a scan or for a search of messages.
     private static let maximumWaiting = 256
 
     unowned let server: HoldfastServer
-    /// Start of the process, in monotonic nanoseconds and in milliseconds since 1970.
-    let started: (monotonic: UInt64, wall: Int64)
+    /// Start of the process, as monotonic time and in milliseconds since 1970.
+    let started: (monotonic: Instant, wall: Int64)
     /// Time of the last change of the leader or of this node's role, in milliseconds since 1970.
     private(set) var roleSince: Int64
     private var shared: [ByteString: SharedAnswer] = [:]
@@ -64,13 +64,13 @@ final class AdminAPI {
     var lagLookUps = 0
     /// Whether the batch at a group's next offset is the marker of a transaction, if it has the size of one.
     var markers: [Place: Bool] = [:]
-    /// Two earlier states of the commit times; `newer` was taken at the time `at`, in monotonic nanoseconds.
-    var commitMarks = (older: HistogramSnapshot(), newer: HistogramSnapshot(), at: UInt64(0))
+    /// Two earlier states of the commit times; `newer` was taken at the time `at`.
+    var commitMarks = (older: HistogramSnapshot(), newer: HistogramSnapshot(), at: Instant.zero)
 
     init(_ server: HoldfastServer) {
         self.server = server
         scans = Scans(server.loop)
-        started = (server.loop.monotonicNanoseconds, server.loop.wallMilliseconds)
+        started = (server.loop.now, server.loop.wallMilliseconds)
         roleSince = started.wall
     }
 
@@ -119,8 +119,8 @@ final class AdminAPI {
         _ path: String, _ body: ByteSlice, _ answer: @escaping Answer, _ work: (@escaping Answer) -> Void
     ) {
         let question = ByteString(path + body.text)
-        let scanned = path == "/topics" || path == "/queues" ? UInt64(broker.topicCount) : 0
-        let lifetime = max(Self.sharedNanoseconds, scanned * Self.sharedNanosecondsPerTopic)
+        let scanned = path == "/topics" || path == "/queues" ? broker.topicCount : 0
+        let lifetime = max(Self.sharedLifetime, Self.sharedLifetimePerTopic * scanned)
         if let known = shared[question] { return known.response.map(answer) ?? known.waiters.append(answer) }
         let entry = SharedAnswer()
         if shared.count >= Self.maximumShared { shared = [:] }
@@ -131,21 +131,21 @@ final class AdminAPI {
             entry.waiters = []
             let bytes = shared.values.reduce(0) { $0 + ($1.response?.body.count ?? 0) }
             if bytes > Self.maximumSharedBytes { shared[question] = nil }
-            server.loop.schedule(afterNanoseconds: response.status == 200 ? lifetime : 0) { [self, weak entry] in
+            server.loop.schedule(after: response.status == 200 ? lifetime : .zero) { [self, weak entry] in
                 if shared[question] === entry { shared[question] = nil }
             }
         }
     }
 
     private func read(_ path: String, _ body: ByteSlice, _ answer: @escaping Answer) {
-        let isAsked = server.ask(replica.leader, path, body, on: .api, within: 2 * Self.peerNanoseconds) { [self] in
+        let isAsked = server.ask(replica.leader, path, body, on: .api, within: Self.peerTimeout * 2) { [self] in
             $0.map(answer) ?? carryOut(path, body, answer)
         }
         if !isAsked { carryOut(path, body, answer) }
     }
 
     private func change(_ path: String, _ body: ByteSlice, _ answer: @escaping Answer) {
-        let isAsked = server.ask(replica.leader, path, body, on: .api, within: Self.changeNanoseconds) {
+        let isAsked = server.ask(replica.leader, path, body, on: .api, within: Self.changeTimeout) {
             answer($0 ?? AdminProblem.noAnswer.response)
         }
         if !isAsked { carryOut(path, body, answer) }
@@ -167,7 +167,7 @@ final class AdminAPI {
 
     private func wait(forEntry index: Int64, attempts: Int, _ done: @escaping () -> Void) {
         if replica.appliedIndex >= index || attempts == 0 { return done() }
-        server.loop.schedule(afterNanoseconds: 10_000_000) { [self] in
+        server.loop.schedule(after: .milliseconds(10)) { [self] in
             wait(forEntry: index, attempts: attempts - 1, done)
         }
     }
@@ -249,7 +249,7 @@ final class AdminAPI {
             }
             if node == own {
                 carryOut(path, body, take)
-            } else if !server.ask(node, path, body, on: .api, within: Self.peerNanoseconds, take) {
+            } else if !server.ask(node, path, body, on: .api, within: Self.peerTimeout, take) {
                 take(nil)
             }
         }

@@ -120,9 +120,11 @@ struct ClusterHealth {
                 "It fetches copies from the other nodes. Check its disk.")
         }
         let own = report["source"]?["time"]?.int ?? time
-        if (own &- time).magnitude >= Self.largeClockDifferenceMilliseconds {
+        let difference = (own &- time).magnitude
+        if difference >= Self.largeClockDifferenceMilliseconds {
+            let seconds = difference.converted(from: .milliseconds, to: .seconds)
             raise(
-                "yellow", "clock", id, "The clock of node \(id) differs by \((own &- time).magnitude / 1000) seconds.",
+                "yellow", "clock", id, "The clock of node \(id) differs by \(seconds) seconds.",
                 "Synchronise the clocks of all machines.")
         }
     }

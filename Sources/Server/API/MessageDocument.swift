@@ -89,7 +89,9 @@ struct MessageDocument {
             return nil
         }
         var time: UInt64 = 0
-        if case .timestamp(let seconds) = death["time"] { time = min(seconds, 1 << 40) * 1000 }
+        if case .timestamp(let seconds) = death["time"] {
+            time = min(seconds, 1 << 40).converted(from: .seconds, to: .milliseconds)
+        }
         return [
             "queue": queue, "reason": death["reason"]?.text ?? "", "exchange": death["exchange"]?.text ?? "",
             "count": death["count"]?.integer ?? 1, "time": time,

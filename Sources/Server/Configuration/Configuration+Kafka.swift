@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaGateway
 import HoldfastNode
 
@@ -29,7 +30,8 @@ extension DutySettings {
     init(_ values: SettingValues) throws(ConfigurationError) {
         self.init()
         retentionCheckMilliseconds = try values.integer("retention-check-ms", in: 100...86_400_000)
-        offsetRetentionMilliseconds = Int64(try values.integer("offset-retention-minutes", in: 1...52_560_000)) * 60_000
+        offsetRetentionMilliseconds = Int64(try values.integer("offset-retention-minutes", in: 1...52_560_000))
+            .converted(from: .minutes, to: .milliseconds)
         let transactions = try values.integer("transactional-id-expiration-ms", in: 1000...Int(Int32.max))
         let producers = try values.integer("producer-id-expiration-ms", in: 1000...Int(Int32.max))
         (transactionExpirationMilliseconds, producerExpirationMilliseconds) = (Int64(transactions), Int64(producers))

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Records what clients publish to queues, receive and settle, and checks it. `Simulator.md` explains the rules Q1 to
 /// Q9. Messages are numbered in the order of their publication. A `String?` result is the violation, or nil.
 final class QueueHistory {
@@ -189,7 +191,7 @@ final class QueueHistory {
     func died(_ copy: Copy, reason: String, at time: UInt64) -> String? {
         if let wrong = exists(copy) { return wrong }
         let (rules, message) = (queues[copy.queue], messages[copy.message])
-        let age = Int((time - message.time) / 1000)
+        let age = Int((time - message.time).converted(from: .microseconds, to: .milliseconds))
         let lifetime = min(rules.lifetimeMilliseconds ?? .max, message.expirationMilliseconds ?? .max)
         let isJustified =
             switch reason {

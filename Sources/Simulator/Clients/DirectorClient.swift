@@ -55,7 +55,7 @@ final class DirectorClient: KafkaClient {
         let topic = CreateTopicsRequest.Topic(
             name: stream.name, numPartitions: Int32(simulation.plan.partitions), replicationFactor: -1, assignments: [],
             configs: configs)
-        let request = CreateTopicsRequest(topics: [topic], timeoutMs: Int32(timeout / 1000))
+        let request = CreateTopicsRequest(topics: [topic], timeoutMs: timeoutMs)
         call(request, to: anyMachine, extraTime: 1_000_000, as: CreateTopicsResponse.self) { [unowned self] response in
             switch response?.topics.first?.errorCode {
             case .some(.none), .some(.topicAlreadyExists):
@@ -161,7 +161,7 @@ final class DirectorClient: KafkaClient {
         isBusy = true
         simulation.workload.advance(stream.number, to: .deleting)
         simulation.topicHistory.asks(for: .gone, of: stream.number)
-        let request = DeleteTopicsRequest(topics: [.init(name: stream.name)], timeoutMs: Int32(timeout / 1000))
+        let request = DeleteTopicsRequest(topics: [.init(name: stream.name)], timeoutMs: timeoutMs)
         call(request, to: anyMachine, extraTime: 1_000_000, as: DeleteTopicsResponse.self) { [unowned self] response in
             switch response?.responses.first?.errorCode {
             case .some(.none), .some(.unknownTopicOrPartition):

@@ -15,6 +15,7 @@ class KafkaClient {
     private var leaderWaiters: [() -> Void] = []
     /// Time after which the client gives up an unanswered request, in microseconds.
     let timeout: UInt64
+    var timeoutMs: Int32 { Int32(timeout.converted(from: .microseconds, to: .milliseconds)) }
 
     init(name: String, simulation: Simulation, random: SimulationRandom) {
         self.name = name
@@ -118,7 +119,7 @@ class KafkaClient {
             name: name, numPartitions: Int32(partitions), replicationFactor: -1, assignments: [],
             configs: configs.map { .init(name: $0.name, value: $0.value) })
         call(
-            CreateTopicsRequest(topics: [topic], timeoutMs: Int32(timeout / 1000)),
+            CreateTopicsRequest(topics: [topic], timeoutMs: timeoutMs),
             to: random.below(sockets.count), extraTime: 1_000_000, as: CreateTopicsResponse.self
         ) { [unowned self] response in
             switch response?.topics.first?.errorCode {

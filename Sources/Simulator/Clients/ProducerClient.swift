@@ -124,7 +124,7 @@ final class ProducerClient: KafkaClient {
     }
 
     private func encode(_ batch: Batch) -> ByteSlice {
-        let timestamp = 1_700_000_000_000 + Int64(simulation.now / 1000)
+        let timestamp = 1_700_000_000_000 + Duration.microseconds(simulation.now).wholeMilliseconds
         var builder = RecordBatchBuilder(
             producerId: producerId ?? -1, producerEpoch: producerId == nil ? -1 : batch.epoch,
             baseSequence: producerId == nil ? -1 : batch.sequence,
@@ -188,7 +188,7 @@ final class ProducerClient: KafkaClient {
         let batch = lanes[position].batches[number]
         for value in batch.values { simulation.history.attempted(value) }
         let acks = acks(for: place)
-        var request = ProduceRequest(acks: acks, timeoutMs: Int32(timeout / 1000))
+        var request = ProduceRequest(acks: acks, timeoutMs: timeoutMs)
         request.append(
             topic: ByteSlice(utf8: simulation.workload.streams[place.stream].name),
             partitions: [.init(index: Int32(place.partition), records: encode(batch))])

@@ -137,7 +137,7 @@ final class TransactionClient: KafkaClient {
             builder.append(key: nil, value: writer.finish(), timestamp: 1_700_000_000_000)
         }
         var request = ProduceRequest(
-            transactionalId: transactionalId, acks: -1, timeoutMs: Int32(timeout / 1000))
+            transactionalId: transactionalId, acks: -1, timeoutMs: timeoutMs)
         request.append(
             topic: ByteSlice(utf8: Self.topic),
             partitions: [.init(index: Int32(partition), records: builder.finish())])

@@ -141,7 +141,7 @@ final class ClusterOperator {
             removed.removeAll { $0 == machine.number }
             simulation.formatAnew(machine)
         // A removed node with an old configuration may tell the empty one that it is no member. It then stops, too.
-        case .awaitRefusal: if !machine.hasRefused, !machine.isLeaving { return again() }
+        case .awaitRefusal: if !machine.health.hasRefused, !machine.isLeaving { return again() }
         case .add: return ask(.addLearner(machine.id.rawValue))
         case .promote: return ask(.promote(machine.id.rawValue))
         case .remove: return ask(.remove(machine.id.rawValue))

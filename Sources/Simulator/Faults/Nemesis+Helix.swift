@@ -27,7 +27,7 @@ extension Nemesis {
                 let path = machine.disk.path(of: place.file), path != active
             else { continue }
             spoiled.insert(index)
-            machine.hasBadEntry = true
+            machine.health.hasBadEntry = true
             machine.disk.flip(path, byte: Int(place.headerOffset) + random.below(place.byteCount), mask: 1)
             return index
         }

@@ -28,7 +28,7 @@ extension Nemesis {
                 isolate(other.number, withClients: false, for: time, in: simulation)
             }
             simulation.after(time) { [unowned self] in
-                guard isActive, machine.disk === disk, !machine.isKeptDown else { return }
+                guard isActive, machine.disk === disk, !machine.health.isKeptDown else { return }
                 fired(fault, in: simulation, "node \(machine.id)")
                 stop([machine], .killed, in: simulation)
                 disk.restore(copy, asImage: fault == .oldImage)

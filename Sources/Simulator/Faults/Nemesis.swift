@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft
@@ -260,7 +261,8 @@ extension Nemesis {
         case .pause, .pauseAndKill:
             let lengths: [ClosedRange<UInt64>] = [100_000...1_000_000, 1_000_000...8_000_000, 8_000_000...60_000_000]
             let duration = random.between(random.pick(lengths))
-            if fault == .pause { fired(fault, in: simulation, "node \(chosen.id) for \(duration / 1000) ms") }
+            let milliseconds = duration.converted(from: .microseconds, to: .milliseconds)
+            if fault == .pause { fired(fault, in: simulation, "node \(chosen.id) for \(milliseconds) ms") }
             chosen.pause(until: simulation.now + duration)
             let incarnation = chosen.incarnation
             cure(after: duration, in: simulation) { [unowned self] in
@@ -360,7 +362,7 @@ extension Nemesis {
             fired(fault, in: simulation, "node \(machine.id), \(machine.diskDelay) µs")
             cure(after: random.between(200_000...4_000_000), in: simulation) { machine.diskDelay = 0 }
         case .noSpace:
-            machine.mayFail = true
+            machine.health.mayFail = true
             let refused = disk.refusedForSpace
             disk.capacity = disk.usedBytes + random.between(0...65_536)
             simulation.note("nemesis", "no-space", "node \(machine.id)")
@@ -378,7 +380,7 @@ extension Nemesis {
                 default: "read"
                 }
             let disk = victim.disk
-            victim.mayFail = true
+            victim.health.mayFail = true
             let fired = disk.firedFaults.count
             disk.faults.append(SimulatedDisk.Fault(operation: operation, skip: random.below(20)))
             simulation.note("nemesis", fault.rawValue, "node \(victim.id)")
@@ -396,7 +398,7 @@ extension Nemesis {
         if let leader = machines.first(where: \.isLeader), random.chance(perMille: 400) { crowded = [leader] }
         let minimum = plan.settings.minimumFreeBytes
         for machine in crowded {
-            machine.mayFail = true
+            machine.health.mayFail = true
             machine.disk.capacity = machine.disk.usedBytes + random.between(minimum / 2...minimum - 1)
             simulation.note("nemesis", "low-space", "node \(machine.id)")
         }
@@ -410,9 +412,9 @@ extension Nemesis {
     /// damaged twice before the start: if only an old copy were left, the node could not notice that.
     private func damage(_ fault: FaultClass, in simulation: Simulation) {
         let machine = simulation.machines[random.pick(victims)]
-        guard !machine.isKeptDown, !machine.isNewlyDamaged || random.chance(perMille: 50),
+        guard !machine.health.isKeptDown, !machine.health.isNewlyDamaged || random.chance(perMille: 50),
             !simulation.clusterOperator.isAbout(machine), let path = target(of: fault, on: machine.disk),
-            !machine.isNewlyDamaged || !path.hasSuffix("term-and-vote")
+            !machine.health.isNewlyDamaged || !path.hasSuffix("term-and-vote")
         else { return }
         simulation.crash(machine, .killed)
         machine.noteDamage()

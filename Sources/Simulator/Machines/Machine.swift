@@ -43,20 +43,7 @@ package final class Machine {
     var diskDelay: UInt64 = 0
     /// No disk work runs before this time, in microseconds.
     var stalledUntil: UInt64 = 0
-    /// Whether a fault was injected that may end the process.
-    var mayFail = false
-    /// True if stored data was damaged. After the faults, the healthy machines must then serve without this one.
-    var isDamaged = false
-    /// True if a log entry was damaged that is intact on all other machines (`FaultClass.helix`).
-    var hasBadEntry = false
-    /// True if stored data was damaged since the last start. At the next start, durable entries may be missing.
-    var isNewlyDamaged = false
-    /// `LogStore.lossCount` at the last start: number of times that the node has noticed a loss of entries.
-    var countedLosses: UInt64 = 0
-    /// True if the machine stays down until the end of the run, or until its disk is replaced.
-    var isKeptDown = false
-    /// True if a process has refused to run without the data that was lost.
-    var hasRefused = false
+    var health = MachineHealth()
 
     init(id: NodeID, disk: SimulatedDisk, time: VirtualClock, entropy: SeededEntropy, data: MachineData = .own) {
         self.id = id
@@ -151,20 +138,14 @@ package final class Machine {
         guard !isUp else { fatalError("node \(id) is running") }
         disk = SimulatedDisk(seed: entropy.next())
         self.data = data
-        mayFail = false
-        isDamaged = false
-        hasBadEntry = false
-        isNewlyDamaged = false
-        countedLosses = 0
-        isKeptDown = false
-        hasRefused = false
+        health = MachineHealth()
     }
 
     // MARK: Damage and pauses
 
     func noteDamage() {
-        isDamaged = true
-        isNewlyDamaged = true
+        health.isDamaged = true
+        health.isNewlyDamaged = true
     }
 
     var isPaused: Bool { pausedUntil > 0 }
@@ -178,6 +159,24 @@ package final class Machine {
         defer { deferred = [] }
         return deferred
     }
+}
+
+/// Harm that faults have done to a machine's disk, and its consequences. A new disk starts without any.
+struct MachineHealth {
+    /// Whether a fault was injected that may end the process.
+    var mayFail = false
+    /// True if stored data was damaged. After the faults, the healthy machines must then serve without this one.
+    var isDamaged = false
+    /// True if a log entry was damaged that is intact on all other machines (`FaultClass.helix`).
+    var hasBadEntry = false
+    /// True if stored data was damaged since the last start. At the next start, durable entries may be missing.
+    var isNewlyDamaged = false
+    /// `LogStore.lossCount` at the last start: number of times that the node has noticed a loss of entries.
+    var countedLosses: UInt64 = 0
+    /// True if the machine stays down until the end of the run, or until its disk is replaced.
+    var isKeptDown = false
+    /// True if a process has refused to run without the data that was lost.
+    var hasRefused = false
 }
 
 /// State of the data directory on a machine's disk.

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaGateway
 import HoldfastSimulatedIO
 
@@ -48,7 +49,8 @@ package struct GroupPlan: Sendable {
         initialDelayMilliseconds = random.pick([0, 0, 100, 300])
         // Heartbeats are frequent: the group removes members that learn too late of a rebalance.
         heartbeatInterval = min(
-            UInt64(sessionMilliseconds) * 1000 / random.between(3...8), UInt64(rebalanceMilliseconds) * 1000 / 3)
+            UInt64(sessionMilliseconds).converted(from: .milliseconds, to: .microseconds) / random.between(3...8),
+            UInt64(rebalanceMilliseconds).converted(from: .milliseconds, to: .microseconds) / 3)
         changeInterval = random.between(150_000...1_500_000)
         writeInterval = random.between(30_000...250_000)
         processingTime = random.between(10_000...150_000)
@@ -64,7 +66,7 @@ package struct GroupPlan: Sendable {
     func configure(_ settings: inout GroupSettings) {
         settings.minimumSessionMilliseconds = 100
         settings.consumerSessionMilliseconds = sessionMilliseconds
-        settings.consumerHeartbeatMilliseconds = Int(heartbeatInterval / 1000)
+        settings.consumerHeartbeatMilliseconds = Int(Duration.microseconds(heartbeatInterval).wholeMilliseconds)
         settings.initialRebalanceDelayMilliseconds = initialDelayMilliseconds
     }
 }

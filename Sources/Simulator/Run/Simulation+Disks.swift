@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastLogStore
 import HoldfastNode
 import HoldfastSimulatedIO
@@ -7,7 +8,9 @@ extension Simulation {
     func lookAtDisks() {
         // Nodes look for damage in one log segment after another, so many segments take more time.
         let segments = members.map { $0.disk.paths.count { $0.hasSuffix(".log") } }.max() ?? 0
-        let limit = now + Self.livenessBound + UInt64(2 * segments * plan.settings.scrubMilliseconds) * 1000
+        let scrubs = UInt64(2 * segments * plan.settings.scrubMilliseconds)
+            .converted(from: .milliseconds, to: .microseconds)
+        let limit = now + Self.livenessBound + scrubs
         while let wrong = members.lazy.compactMap(Self.fault(on:)).first {
             guard now < limit else { return fail(wrong) }
             guard !run(until: now + 500_000, { self.violation != nil }) else { return }

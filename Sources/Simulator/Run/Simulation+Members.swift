@@ -46,8 +46,8 @@ extension Simulation {
     /// Notes that a process has refused to run because its data is lost. This is the correct behaviour.
     func refused(_ machine: Machine, _ fault: FaultClass) {
         machine.disk.killProcess()
-        if !machine.hasRefused { coverage[fault] += 1 }
-        machine.hasRefused = true
+        if !machine.health.hasRefused { coverage[fault] += 1 }
+        machine.health.hasRefused = true
     }
 
     /// Ends the process of a removed member after a short delay, as the server does.

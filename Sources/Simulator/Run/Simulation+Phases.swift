@@ -53,7 +53,7 @@ extension Simulation {
             seed: plan.seed, hasQueues: plan.queues != nil, violation: violation, coverage: coverage,
             eventHash: eventHash, events: eventCount, simulated: now,
             acknowledged: history.acknowledgedCount + (workload.queues?.history.confirmedCount ?? 0),
-            elections: observer.elections, recovery: recovery, lostNodes: machines.count(where: \.isKeptDown))
+            elections: observer.elections, recovery: recovery, lostNodes: machines.count(where: \.health.isKeptDown))
     }
 
     /// Checks I17: after the faults, a healthy majority must serve without the other nodes.
@@ -63,7 +63,7 @@ extension Simulation {
         guard endChanges() else { return 0 }
         let voters = machines.filter { clusterOperator.membership.voters.contains($0.id.rawValue) }
         let majority = voters.count / 2 + 1
-        var core = voters.filter { !$0.isKeptDown && !$0.isDamaged }
+        var core = voters.filter { !$0.health.isKeptDown && !$0.health.isDamaged }
         guard core.count >= majority else {
             fail("only \(core.count) of \(voters.count) voters can run, although only a minority was damaged")
             return 0
@@ -136,7 +136,7 @@ extension Simulation {
         var applied: UInt64 = 0
         for _ in 0..<5 {
             let isDone = run(until: now + Self.livenessBound) {
-                members.allSatisfy { $0.isUp || $0.isKeptDown } && self.haveRemovedEnded
+                members.allSatisfy { $0.isUp || $0.health.isKeptDown } && self.haveRemovedEnded
                     && self.observer.difference(members) == nil
             }
             let slowest = members.compactMap { $0.node?.replica.appliedIndex }.min() ?? 0

@@ -63,7 +63,7 @@ package final class Simulation {
         workload = Workload(plan: plan, random: random.fork())
     }
 
-    package var now: UInt64 { time.now }
+    package var now: UInt64 { time.microseconds }
     package var eventHash: UInt64 { trace.hash }
     package var eventCount: Int { trace.events }
 
@@ -94,7 +94,7 @@ package final class Simulation {
     /// Handles the next event. Returns false if there is none, or after a violation.
     func step() -> Bool {
         guard violation == nil, let entry = queue.pop() else { return false }
-        time.now = max(now, entry.time)
+        time.microseconds = max(now, entry.time)
         handle(entry.event)
         return violation == nil
     }
@@ -103,7 +103,7 @@ package final class Simulation {
     func run(until limit: UInt64, _ isDone: () -> Bool) -> Bool {
         while !isDone() {
             guard let next = queue.nextTime, next <= limit else {
-                time.now = max(now, limit)
+                time.microseconds = max(now, limit)
                 return isDone()
             }
             if !step() { return false }
@@ -160,7 +160,8 @@ package final class Simulation {
 
     private func scheduleTick(_ machine: Machine) {
         guard machine.isUp else { return }
-        let interval = machine.clock.real(UInt64(plan.settings.tickMilliseconds) * 1000)
+        let tick = UInt64(plan.settings.tickMilliseconds).converted(from: .milliseconds, to: .microseconds)
+        let interval = machine.clock.real(tick)
         schedule(.tick(machine: machine.number, incarnation: machine.incarnation), after: interval)
     }
 
@@ -197,7 +198,7 @@ package final class Simulation {
     }
 
     func start(_ machine: Machine) {
-        guard !machine.isKeptDown, machine.data != .none else { return }
+        guard !machine.health.isKeptDown, machine.data != .none else { return }
         machine.incarnation += 1
         machine.ticks = 0
         machine.isLeaving = false
@@ -215,17 +216,19 @@ package final class Simulation {
             // After damage, a node may lack durable entries if it has noticed the loss (`lossCount` has risen). Its
             // vote then counts for less until it has them again. See `Raft.docc/RelaxedCommit.md`.
             let log = node.replica.log
-            let hasCountedLoss = log.isRejoining && log.lossCount > machine.countedLosses
-            machine.countedLosses = log.lossCount
-            let isHurt = machine.isDamaged || machine.hasBadEntry
+            let hasCountedLoss = log.isRejoining && log.lossCount > machine.health.countedLosses
+            machine.health.countedLosses = log.lossCount
+            let isHurt = machine.health.isDamaged || machine.health.hasBadEntry
             if !isHurt, let lost = log.damagedRanges.first {
                 return fail("I7: node \(machine.id) has lost entry \(lost.first), and nothing was damaged")
             }
             if !hasCountedLoss || !isHurt {
-                if machine.isNewlyDamaged, let lost = observer.lostEntries(machine) { return keepDown(machine, lost) }
+                if machine.health.isNewlyDamaged, let lost = observer.lostEntries(machine) {
+                    return keepDown(machine, lost)
+                }
                 if let lost = observer.lostDurable(machine) { return fail(lost) }
             }
-            machine.isNewlyDamaged = false
+            machine.health.isNewlyDamaged = false
         } catch {
             return startFailed(machine, error)
         }
@@ -263,7 +266,7 @@ package final class Simulation {
     private func keepDown(_ machine: Machine, _ lost: String) {
         note("node \(machine.id)", "kept down", lost)
         crash(machine, .killed)
-        machine.isKeptDown = true
+        machine.health.isKeptDown = true
     }
 
     private func startFailed(_ machine: Machine, _ error: NodeFault) {
@@ -274,13 +277,13 @@ package final class Simulation {
             return schedule(.start(machine: machine.number), after: 100_000)
         }
         machine.disk.killProcess()
-        if machine.mayFail, error.isDiskFailure(damaged: machine.isDamaged) {
+        if machine.health.mayFail, error.isDiskFailure(damaged: machine.health.isDamaged) {
             return schedule(.start(machine: machine.number), after: 500_000)
         }
-        guard machine.isDamaged, case .log(let log) = error, log.isLoss else {
+        guard machine.health.isDamaged, case .log(let log) = error, log.isLoss else {
             return fail("node \(machine.id) does not start: \(error)")
         }
-        machine.isKeptDown = true
+        machine.health.isKeptDown = true
     }
 
     private func processEnded(_ machine: Machine, _ fault: NodeFault) {
@@ -291,14 +294,17 @@ package final class Simulation {
         if case .foreignData = fault, clusterOperator.hasRemoved(machine) { return }
         if case .stateFetched = fault {
             coverage[.stateFetched] += 1
-            if !machine.isDamaged { return fail("node \(machine.id) has lost its snapshot, and nothing was damaged") }
+            if !machine.health.isDamaged {
+                return fail("node \(machine.id) has lost its snapshot, and nothing was damaged")
+            }
         }
-        if case .damageWithoutIndex = fault, !machine.isDamaged, !machine.hasBadEntry, !machine.mayFail {
+        let health = machine.health
+        if case .damageWithoutIndex = fault, !health.isDamaged, !health.hasBadEntry, !health.mayFail {
             return fail("node \(machine.id) cannot locate its entries, and nothing was damaged")
         }
         if fault.isCuredByStart { return schedule(.start(machine: machine.number), after: 1_000) }
         // A disk call may fail after an injected fault, or when it writes only a part of an unreadable block.
-        if machine.mayFail || machine.disk.hasRefusedPart, fault.isDiskFailure(damaged: machine.isDamaged) {
+        if health.mayFail || machine.disk.hasRefusedPart, fault.isDiskFailure(damaged: health.isDamaged) {
             return schedule(.start(machine: machine.number), after: 300_000)
         }
         fail("node \(machine.id) stopped: \(fault)")

@@ -109,8 +109,8 @@ final class AMQPConnection {
 
     /// Next frame that is not a heartbeat. Heartbeats do not extend the time limit.
     private func frame() throws -> AMQPFrame {
-        let deadline = host.monotonicNanoseconds + UInt64(timeoutMilliseconds) * 1_000_000
-        while host.monotonicNanoseconds < deadline {
+        let deadline = host.now + .milliseconds(timeoutMilliseconds)
+        while host.now < deadline {
             if let frame = try input.next() {
                 if frame.kind != .heartbeat { return frame }
                 continue

@@ -14,11 +14,11 @@ package final class Forwarder {
     /// Largest budget at the start of a session. It is about the largest batch that producers make by default.
     private static let firstBudget = 1 << 20
     /// Pause after a round of less than `lingerBytes`, unless acknowledgements wait. It makes transactions fewer.
-    private static let lingerNanoseconds: UInt64 = 20_000_000
+    private static let lingerTime = Duration.milliseconds(20)
     private static let lingerBytes = 128 << 10
     /// Most records of a partition that go one by one in a round.
     private static let maximumSingles = 4_096
-    private static let postponeNanoseconds: UInt64 = 500_000_000
+    private static let postponeTime = Duration.milliseconds(500)
     private static let unrouted = "the mandatory message reaches no queue"
 
     /// After a refusal, a partition's records before `end` go one by one, at most `window` in a round.
@@ -37,8 +37,8 @@ package final class Forwarder {
     private var sender: (any Sender)?
     private var isOpen = false
     private var cautions: [PartitionKey: Caution] = [:]
-    /// Partitions that the cluster refuses for now. They are tried again at `due`, in monotonic nanoseconds.
-    private var postponed: [PartitionKey: (due: UInt64, reason: String)] = [:]
+    /// Partitions that the cluster refuses for now. They are tried again at `due`.
+    private var postponed: [PartitionKey: (due: Instant, reason: String)] = [:]
     /// Reason for a postponed partition that was reported last.
     private var holdUp: String?
     private var last: PartitionKey?
@@ -70,7 +70,7 @@ package final class Forwarder {
             store.report(SpoolProblem(error))
             let count = failures ?? 0
             (failures, budget, isOpen) = (count + 1, min(budget, Self.firstBudget), false)
-            host.pause(nanoseconds: 30_000_000 << UInt64(min(count, 4)))
+            host.pause(for: .milliseconds(30 << min(count, 4)))
         }
     }
 
@@ -88,21 +88,21 @@ package final class Forwarder {
         try sender.prepare(for: work)
         // After a failure, only a whole round shows that its cause has gone.
         if failures == 0 { noteSuccess() }
-        let now = host.monotonicNanoseconds
-        let lanes = work.lanes.filter { postponed[$0.key]?.due ?? 0 <= now }
+        let now = host.now
+        let lanes = work.lanes.filter { postponed[$0.key]?.due ?? .zero <= now }
         if lanes.isEmpty { last = work.lanes.last?.key ?? last }
         let bytes = lanes.isEmpty ? 0 : try deliver(lanes, by: sender)
         noteSuccess()
         reportHoldUp(now: now)
         let isInHurry = settings.isThrough || !cautions.isEmpty || bytes >= min(Self.lingerBytes, budget / 2)
-        if !work.lanes.isEmpty, lanes.isEmpty || !isInHurry { host.pause(nanoseconds: Self.lingerNanoseconds) }
+        if !work.lanes.isEmpty, lanes.isEmpty || !isInHurry { host.pause(for: Self.lingerTime) }
     }
 
     private func noteSuccess() { if failures.take() != nil { store.report(nil) } }
 
-    private func reportHoldUp(now: UInt64) {
+    private func reportHoldUp(now: Instant) {
         // A partition that was not tried again for long has been deleted or emptied here.
-        postponed = postponed.filter { $0.value.due + 10 * Self.postponeNanoseconds > now }
+        postponed = postponed.filter { $0.value.due + Self.postponeTime * 10 > now }
         let reason = postponed.values.map(\.reason).min()
         if reason != holdUp { store.report(holdUp: reason) }
         holdUp = reason
@@ -167,9 +167,9 @@ package final class Forwarder {
         let places = lanes.map { ($0, $0.start, caution(of: $0) == nil ? share : 128 << 10) }
         var parcels = zip(lanes, try store.read(places, total: budget)).compactMap(parcel)
         let bytes = parcels.reduce(0) { $0 + $1.pieces.reduce(0) { $0 + $1.bytes.count } }
-        let began = host.monotonicNanoseconds
+        let began = host.now
         do {
-            defer { adapt(to: bytes, in: host.monotonicNanoseconds - began) }
+            defer { adapt(to: bytes, in: host.now - began) }
             try transactions.during { try sender.send(&parcels) }
         }
         try store.settle(try parcels.map(settlement))
@@ -178,8 +178,8 @@ package final class Forwarder {
     }
 
     /// Aims at rounds of half a second to two. Failed rounds count, too: they may have timed out.
-    private func adapt(to bytes: Int, in nanoseconds: UInt64) {
-        let seconds = Double(nanoseconds) / 1e9
+    private func adapt(to bytes: Int, in duration: Duration) {
+        let seconds = duration.fractional(.seconds)
         if seconds > 2 {
             (budget, isSlow) = (max(Int(Double(min(bytes, budget)) / seconds), Self.roundBytes.lowerBound), true)
         } else if seconds < 0.5, bytes > budget / 4 {
@@ -224,7 +224,7 @@ package final class Forwarder {
         postponed[lane.key] = nil
         switch parcel.refusal {
         case .forNow(let reason):
-            let due = host.monotonicNanoseconds + Self.postponeNanoseconds
+            let due = host.now + Self.postponeTime
             postponed[lane.key] = (due, "topic '\(lane.topic)' takes no records now: \(reason)")
         case nil: caution = caution.map { Caution(end: $0.end, window: min($0.window * 2, Self.maximumSingles)) }
         case .all(let reason):

@@ -11,7 +11,7 @@ import HoldfastRecords
 final class OutboxSender: Sender {
     /// No further piece joins a transaction that has this many messages or bytes. The cluster takes 10,000 and 32 MiB.
     private static let limit = (messages: 3_000, bytes: 4 << 20)
-    private static let checkNanoseconds: UInt64 = 1_000_000_000
+    private static let checkInterval = Duration.seconds(1)
     private static let maximumKnownMethods = 1_000
 
     private let virtualHost: ByteString
@@ -24,8 +24,8 @@ final class OutboxSender: Sender {
     private var knownMethods: Set<ByteString> = []
     /// Number of attempts to connect. Each begins with the next address.
     private var attempts = 0
-    /// Time of the next check of the connection, in monotonic nanoseconds. The check also serves as a heartbeat.
-    private var nextCheck: UInt64 = 0
+    /// Time of the next check of the connection. The check also serves as a heartbeat.
+    private var nextCheck = Instant.zero
 
     init(_ virtualHost: ByteString, _ host: any ForwarderHost, _ settings: SpoolSettings, _ file: SpoolFile) {
         (self.virtualHost, self.host, self.settings, self.file) = (virtualHost, host, settings, file)
@@ -67,9 +67,9 @@ final class OutboxSender: Sender {
     }
 
     func prepare(for work: Work) throws {
-        let now = host.monotonicNanoseconds
+        let now = host.now
         guard work.lanes.isEmpty, now >= nextCheck else { return }
-        nextCheck = now + Self.checkNanoseconds
+        nextCheck = now + Self.checkInterval
         try current().ask(.txCommit)
     }
 

@@ -17,9 +17,9 @@ final class SystemHost: ForwarderHost {
         (self.settings, self.calls, self.address) = (settings, calls, address)
     }
 
-    var monotonicNanoseconds: UInt64 { SystemClock.monotonicNanoseconds }
+    var now: Instant { SystemClock.now }
     func random() -> UInt64 { SystemEntropy().next() }
-    func pause(nanoseconds: UInt64) { SystemClock.sleep(nanoseconds: nanoseconds) }
+    func pause(for duration: Duration) { SystemClock.sleep(for: duration) }
 
     func clusterConnection() throws -> LeaderConnection {
         try LeaderConnection(bootstrap: settings.cluster, settings: settings.client)

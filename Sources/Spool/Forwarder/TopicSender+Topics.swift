@@ -1,22 +1,23 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastClient
 import HoldfastKafkaWire
 
 /// Keeps the topics of the spool and of the cluster alike.
 extension TopicSender {
-    private static let checkNanoseconds: UInt64 = 1_000_000_000
-    private static let copyNanoseconds: UInt64 = 30_000_000_000
+    private static let checkInterval = Duration.seconds(1)
+    private static let copyInterval = Duration.seconds(30)
 
     /// Copies the cluster's topics: those that clients ask for at once, and all from time to time, for the next outage.
     func prepare(for work: Work) throws {
-        let now = host.monotonicNanoseconds
+        let now = host.now
         if !work.wanted.isEmpty { try copy(Set(work.wanted.joined()).sorted(), for: work.wanted.count) }
         if now >= due.copy {
             try copy(nil, for: 0)
-            due.copy = now + Self.copyNanoseconds
+            due.copy = now + Self.copyInterval
         }
         guard work.lanes.isEmpty, now >= due.check else { return }
-        due.check = now + Self.checkNanoseconds
+        due.check = now + Self.checkInterval
         // Only a leader that a majority confirms answers this request.
         let request = OffsetFetchRequest(groups: [.init(groupId: name, topics: [])])
         let code = try cluster.ask(request, OffsetFetchResponse.self).groups.first?.errorCode ?? .none

@@ -37,8 +37,8 @@ final class TopicSender: Sender {
     var partitionCounts: [String: Int] = [:]
     /// Topics that have fewer partitions in the cluster than here, and for which a warning was logged.
     var narrowTopics: Set<String> = []
-    /// Times of the next check of the connection and of the next copy of all topics, in monotonic nanoseconds.
-    var due: (check: UInt64, copy: UInt64) = (0, 0)
+    /// Times of the next check of the connection and of the next copy of all topics.
+    var due: (check: Instant, copy: Instant) = (.zero, .zero)
 
     init(_ host: any ForwarderHost, _ file: SpoolFile, _ store: LocalStore, _ logger: any SpoolLog) throws {
         cluster = try host.clusterConnection()

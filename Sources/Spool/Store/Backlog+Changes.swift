@@ -27,14 +27,14 @@ extension Backlog {
         let letters = settlements.flatMap(\.deadLetters.batches)
         // Earlier deletions free their files with a delay. Waiting for ever could stop a spool that is really full.
         if !letters.isEmpty, waits < Self.maximumWaits, replica.diskSpace?.space.free ?? .max < settings.segmentBytes {
-            loop.after(nanoseconds: 100_000_000) { [unowned self] in
+            loop.after(.milliseconds(100)) { [unowned self] in
                 settle(settlements, waits: waits + 1, answer)
             }
             return
         }
         let deadTopic = broker.topicNumber(named: Self.deadLetterTopic)
         if !letters.isEmpty, deadTopic == nil {
-            return hub.propose([deadLetterTopicCreation], deadline: .max) { [unowned self] outcomes in
+            return hub.propose([deadLetterTopicCreation], deadline: .distantFuture) { [unowned self] outcomes in
                 if broker.topicNumber(named: Self.deadLetterTopic) != nil { return settle(settlements, answer) }
                 answer(SpoolProblem("the topic for dead letters cannot be created: \(outcomes[0])", isOutage: false))
             }
@@ -47,7 +47,7 @@ extension Backlog {
             return answer(SpoolProblem("a dead letter cannot be stored: \(reason)", isOutage: false))
         }
         let deletions = settlements.map { Command.records(.delete($0.key, before: $0.end)) }
-        hub.propose(deletions, deadline: .max) { [unowned self] outcomes in
+        hub.propose(deletions, deadline: .distantFuture) { [unowned self] outcomes in
             for case .notLeading in outcomes { return answer(SpoolProblem("the spool's node does not lead")) }
             for settlement in settlements { count(settlement) }
             answer(nil)
@@ -75,7 +75,7 @@ extension Backlog {
                     .topics(.create(name: name, id: newTopicID(), partitionCount: UInt32(partitions), configs: [])))
             }
         }
-        hub.propose(commands, deadline: .max) { [unowned self] _ in
+        hub.propose(commands, deadline: .distantFuture) { [unowned self] _ in
             proceedWithCreations(requests)
             answer(())
         }

@@ -16,8 +16,8 @@ struct SpoolMeter {
     fileprivate var refusedRecords: UInt64 = 0
     fileprivate var lastRefusal: String?
     fileprivate var refusals = RefusalFilter()
-    /// `time` is in monotonic nanoseconds. The other two count records.
-    fileprivate var samples: [(time: UInt64, delivered: UInt64, waiting: Int64)] = []
+    /// `delivered` and `waiting` count records.
+    fileprivate var samples: [(time: Instant, delivered: UInt64, waiting: Int64)] = []
     /// Oldest log entry with waiting records, and its time in milliseconds since 1970; nil while that is being read.
     fileprivate var oldest: (index: UInt64, time: Int64?) = (0, nil)
 }
@@ -70,7 +70,7 @@ extension Backlog: SpoolReporter {
             figures.oldestMilliseconds = max(SystemClock.wallMilliseconds - time, 0)
         }
         guard let first = meter.samples.first, hub.now > first.time else { return figures }
-        let seconds = Double(hub.now - first.time) / 1e9
+        let seconds = (hub.now - first.time).fractional(.seconds)
         figures.recordsPerSecond = Int64((Double(meter.deliveredRecords - first.delivered) / seconds).rounded())
         if first.waiting > figures.records {
             let fall = Double(first.waiting - figures.records) / seconds
@@ -129,7 +129,8 @@ extension Backlog: SpoolReporter {
             hub.holdsAcknowledgements ? 0 : 1)
         gauge("waiting_records", "records that are only on this machine's disk", figures.records)
         gauge("waiting_bytes", "approximate size of the waiting records", figures.bytes)
-        gauge("oldest_seconds", "time since the oldest waiting record was stored", figures.oldestMilliseconds / 1000)
+        let age = figures.oldestMilliseconds.converted(from: .milliseconds, to: .seconds)
+        gauge("oldest_seconds", "time since the oldest waiting record was stored", age)
         gauge("records_per_second", "records delivered, as an average over five seconds", figures.recordsPerSecond)
         gauge("seconds_until_empty", "estimate; -1 if the backlog does not shrink", figures.secondsUntilEmpty ?? -1)
         gauge("dead_letters", "refused records that are kept in \(Self.deadLetterTopic)", figures.deadLetters)

@@ -31,7 +31,7 @@ struct Work: Sendable {
 /// decides when acknowledgements are sent.
 package final class Backlog {
     package static let deadLetterTopic = "holdfast.spool.dead"
-    private static let tickNanoseconds: UInt64 = 250_000_000
+    private static let tickInterval = Duration.milliseconds(250)
     /// Largest number of partitions in one transaction.
     private static let maximumLanes = 256
 
@@ -43,8 +43,8 @@ package final class Backlog {
         /// Gets the next work; nil while the forwarder is busy.
         var idle: ((Work) -> Void)?
         var problem: SpoolProblem? = SpoolProblem("the first connection is being opened")
-        /// Time when the problems began, in monotonic nanoseconds; nil until the first attempt has ended.
-        var problemSince: UInt64?
+        /// Time when the problems began; nil until the first attempt has ended.
+        var problemSince: Instant?
         /// Reason why some partitions wait, while the others are delivered.
         var holdUp: String?
     }
@@ -104,10 +104,10 @@ package final class Backlog {
     /// Waits until the node leads, creates the outboxes, and calls `launch` for each route.
     package func start(_ launch: @escaping (Route) throws(SystemError) -> Void) {
         guard replica.admission != nil else {
-            loop.after(nanoseconds: 5_000_000) { [unowned self] in start(launch) }
+            loop.after(.milliseconds(5)) { [unowned self] in start(launch) }
             return
         }
-        hub.propose(preparations, deadline: .max) { [unowned self] _ in
+        hub.propose(preparations, deadline: .distantFuture) { [unowned self] _ in
             let outboxes = broker.topicNumbers.compactMap(route(ofTopic:)).filter { $0 != .topics }
             for route in [.topics] + outboxes {
                 routes[route] = RouteState()
@@ -222,7 +222,7 @@ package final class Backlog {
                 logger.log(problem.isOutage ? .warning : .error, "records wait", ["to": route, "reason": problem])
             }
             // A cluster that was never reached counts as away at once.
-            state.problemSince = state.problem == nil ? hub.now : state.problemSince ?? 0
+            state.problemSince = state.problem == nil ? hub.now : state.problemSince ?? .zero
         } else {
             logger.info("delivering", ["to": route, "cluster": file.cluster ?? "unknown"])
             state.problemSince = hub.now
@@ -236,8 +236,8 @@ package final class Backlog {
         routes[route]?.holdUp = holdUp
     }
 
-    private func isOverdue(_ since: UInt64?) -> Bool {
-        since.map { $0 == 0 || hub.now - $0 >= UInt64(settings.awayMilliseconds) * 1_000_000 } ?? false
+    private func isOverdue(_ since: Instant?) -> Bool {
+        since.map { $0 == .zero || hub.now - $0 >= .milliseconds(settings.awayMilliseconds) } ?? false
     }
 
     private func isAway(_ route: Route) -> Bool {
@@ -251,7 +251,7 @@ package final class Backlog {
         if let hold = hub.hold { steer(hold) }
         measure()
         tickIndex = replica.appliedIndex
-        loop.after(nanoseconds: Self.tickNanoseconds) { [unowned self] in tick() }
+        loop.after(Self.tickInterval) { [unowned self] in tick() }
     }
 
     /// Logs when the cluster begins to count as away, and when the spool has caught up after that.

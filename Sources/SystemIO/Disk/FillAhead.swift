@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastPorts
 
 /// Writes zeros after the end of a slowly growing log file, so that the next appends only overwrite existing data. For
@@ -21,12 +22,12 @@ struct FillAhead {
     private var decidedTo: UInt64 = 0
     /// Number of bytes by which the log has grown since `onWrite` last decided whether to write zeros.
     private var growth: UInt64 = 0
-    private var decidedAt: UInt64 = 0
+    private var decidedAt = Instant.zero
 
     /// Writes zeros after `newEnd`, the end of the last append, if that is useful now. Call this after each append and
-    /// before the file's sync, which then includes the zeros. `now` is in monotonic nanoseconds.
+    /// before the file's sync, which then includes the zeros.
     mutating func onWrite(
-        from offset: UInt64, to newEnd: UInt64, of id: DiskFile, _ open: OpenFile, at now: UInt64
+        from offset: UInt64, to newEnd: UInt64, of id: DiskFile, _ open: OpenFile, at now: Instant
     ) throws(DiskFailure) {
         if file != id { (file, end, decidedTo) = (id, offset, 0) }
         if newEnd > end {
@@ -34,7 +35,7 @@ struct FillAhead {
             end = newEnd
         }
         guard newEnd >= decidedTo, newEnd - offset <= Self.smallAppend else { return }
-        let milliseconds = max((now - decidedAt) / 1_000_000, 1)
+        let milliseconds = UInt64(max((now - decidedAt).wholeMilliseconds, 1))
         let isSlow = growth / milliseconds < Self.fastGrowth
         (growth, decidedAt) = (0, now)
         decidedTo = isSlow ? try open.fill(from: newEnd, count: Self.stretch) : newEnd + Self.stretch

@@ -126,7 +126,7 @@ final class LogWriter {
                 try file.write(offset: write.offset, write.pieces)
                 direct.noteCachedWrite(write.pieces, from: write.offset, to: write.end, of: write.file)
             }
-            let now = holdfast_monotonic_nanoseconds()
+            let now = SystemClock.now
             try ahead.onWrite(from: write.offset, to: write.end, of: write.file, file, at: now)
         } catch {
             throw StepFailure(step: write.firstStep, failure: error)
@@ -135,8 +135,8 @@ final class LogWriter {
     }
 
     private func sync(_ file: DiskFile) throws(DiskFailure) {
-        let start = holdfast_monotonic_nanoseconds()
+        let start = SystemClock.now
         try disk.sync(file)
-        metrics.syncNanoseconds.record(holdfast_monotonic_nanoseconds() - start)
+        metrics.syncTimes.record(SystemClock.now - start)
     }
 }

@@ -10,9 +10,9 @@ package struct HTTPServerSettings: Sendable {
     /// Higher limits for requests to some paths. The head alone still has at most `requestLimit` bytes.
     package var pathLimits: [String: Int] = [:]
     /// Time limit for a complete request, from its first byte. For the first request it starts with the connection.
-    package var requestNanoseconds: UInt64 = 5_000_000_000
+    package var requestTimeout = Duration.seconds(5)
     /// Time after which a connection that is kept open without a request is closed.
-    package var idleNanoseconds: UInt64 = 30_000_000_000
+    package var idleTimeout = Duration.seconds(30)
     /// Most bytes in answers that clients have not read completely, over all connections. One answer may be larger.
     package var unreadLimit = 128 << 20
 

@@ -24,15 +24,15 @@ final class HTTPSession: ConnectionHandler {
         self.unread = unread
         self.route = route
         connections.noteActivity(of: connection)
-        awaitRequest(within: settings.requestNanoseconds)
+        awaitRequest(within: settings.requestTimeout)
     }
 
     /// Whether the next request may be served. A client that does not read its answers is not served further.
     private var isIdle: Bool { connection.isOpen && request == nil && connection.queuedBytes == 0 }
 
-    private func awaitRequest(within nanoseconds: UInt64) {
+    private func awaitRequest(within timeout: Duration) {
         cancelDeadline()
-        deadline = loop.schedule(afterNanoseconds: nanoseconds) { [weak self] in
+        deadline = loop.schedule(after: timeout) { [weak self] in
             self?.deadline = nil
             self?.connection.close(.closedLocally("no request in time"))
         }
@@ -44,7 +44,7 @@ final class HTTPSession: ConnectionHandler {
     }
 
     func connection(_ connection: Connection, received bytes: ByteSlice) {
-        if buffer.isEmpty && request == nil { awaitRequest(within: settings.requestNanoseconds) }
+        if buffer.isEmpty && request == nil { awaitRequest(within: settings.requestTimeout) }
         bytes.withUnsafeBytes { buffer.append(contentsOf: $0) }
         serveNext()
     }
@@ -57,7 +57,7 @@ final class HTTPSession: ConnectionHandler {
     }
 
     func connectionDrained(_ connection: Connection) {
-        awaitRequest(within: buffer.isEmpty ? settings.idleNanoseconds : settings.requestNanoseconds)
+        awaitRequest(within: buffer.isEmpty ? settings.idleTimeout : settings.requestTimeout)
         connection.resumeReading()
         serveNext()
     }
@@ -106,9 +106,9 @@ final class HTTPSession: ConnectionHandler {
         connection.send(response.head(keepsAlive: answered.keepsAlive))
         if answered.method != "HEAD", response.status != 304 { connection.send(response.body) }
         guard answered.keepsAlive else {
-            return connection.closeAfterFlush(within: settings.idleNanoseconds)
+            return connection.closeAfterFlush(within: settings.idleTimeout)
         }
-        awaitRequest(within: settings.idleNanoseconds)
+        awaitRequest(within: settings.idleTimeout)
     }
 
     private func refuse(_ problem: HTTPProblem) {
@@ -116,6 +116,6 @@ final class HTTPSession: ConnectionHandler {
         let response = HTTPResponse.text(problem.reason + "\n", status: problem.status)
         connection.send(response.head(keepsAlive: false))
         connection.send(response.body)
-        connection.closeAfterFlush(within: settings.requestNanoseconds)
+        connection.closeAfterFlush(within: settings.requestTimeout)
     }
 }

@@ -51,15 +51,15 @@ package final class LineLogger: Sendable {
     /// Logs a request of an administrator, at the level `info`. Such a line is never left out.
     package func audit(_ event: String, _ fields: LogFields) { if level <= .info { write(.info, event, fields) } }
 
-    /// Logs how many lines were left out, if their period is over at `now` (monotonic nanoseconds). Call it regularly.
-    package func reportLeftOut(now: UInt64 = SystemClock.monotonicNanoseconds) {
+    /// Logs how many lines were left out, if their period is over at `now`. Call it regularly.
+    package func reportLeftOut(now: Instant = SystemClock.now) {
         for (event, count) in budget.withLock({ $0.advance(to: now) }) {
             write(max(level, .warning), "lines were left out", ["of": event, "count": count])
         }
     }
 
     /// Logs how many lines were left out so far. Call it before the process ends.
-    package func finish() { reportLeftOut(now: SystemClock.monotonicNanoseconds + LogBudget.periodNanoseconds) }
+    package func finish() { reportLeftOut(now: SystemClock.now + LogBudget.period) }
 
     private func write(_ level: LogLevel, _ event: String, _ fields: LogFields) {
         var line = [UInt8]()
@@ -98,11 +98,16 @@ package final class LineLogger: Sendable {
 
 extension LineLogger {
     static func timestamp(_ milliseconds: Int64) -> String {
-        let days = Int(floorDivide(milliseconds, 86_400_000))
-        let rest = Int(milliseconds - Int64(days) * 86_400_000)
-        let (year, month, day) = date(daysSince1970: days)
-        let clock = [pad(rest / 3_600_000, 2), pad(rest / 60_000 % 60, 2), pad(rest / 1000 % 60, 2)]
-        return "\(pad(year, 4))-\(pad(month, 2))-\(pad(day, 2))T\(clock.joined(separator: ":")).\(pad(rest % 1000, 3))Z"
+        let day = Duration.days(1).wholeMilliseconds
+        let days = floorDivide(milliseconds, day)
+        var rest = Int(milliseconds - days * day)
+        let clock = [TimeUnit.hours, .minutes, .seconds].map { unit in
+            let count = rest.converted(from: .milliseconds, to: unit)
+            rest -= count.converted(from: unit, to: .milliseconds)
+            return pad(count, 2)
+        }
+        let (year, month, dayOfMonth) = date(daysSince1970: Int(days))
+        return "\(pad(year, 4))-\(pad(month, 2))-\(pad(dayOfMonth, 2))T\(clock.joined(separator: ":")).\(pad(rest, 3))Z"
     }
 
     /// Gregorian date. The calculation lets a year begin on 1 March, so that a leap day is the last day of a year.

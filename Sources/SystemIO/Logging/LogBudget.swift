@@ -1,8 +1,10 @@
+import HoldfastBytes
+
 /// Limits the lines of the log, so that no client can fill a disk, or hide other events behind its own.
 ///
 /// Each event has a budget for a period. Lines about one subject, such as a host or a queue, get only a share of it.
 struct LogBudget {
-    static let periodNanoseconds: UInt64 = 10_000_000_000
+    static let period = Duration.seconds(10)
     static let linesPerEvent = 60
     static let linesPerSubject = 20
     /// Most events with a budget of their own in one period. Further ones share one.
@@ -17,8 +19,8 @@ struct LogBudget {
     /// Number of lines that were left out since the start.
     private(set) var leftOut: UInt64 = 0
     private var usages: [String: Usage] = [:]
-    /// End of the period, in monotonic nanoseconds.
-    private var periodEnd: UInt64 = 0
+    /// End of the period.
+    private var periodEnd = Instant.zero
 
     /// Counts a line. Returns false if it must be left out.
     mutating func admit(_ event: String, about subject: String) -> Bool {
@@ -36,9 +38,9 @@ struct LogBudget {
     }
 
     /// Begins a new period if the last one is over at `now`. Returns the events that have lost lines in it, by name.
-    mutating func advance(to now: UInt64) -> [(event: String, leftOut: Int)] {
+    mutating func advance(to now: Instant) -> [(event: String, leftOut: Int)] {
         guard now >= periodEnd else { return [] }
-        periodEnd = now + Self.periodNanoseconds
+        periodEnd = now + Self.period
         defer { usages = [:] }
         return usages.filter { $0.value.leftOut > 0 }.map { ($0.key, $0.value.leftOut) }.sorted { $0.0 < $1.0 }
     }

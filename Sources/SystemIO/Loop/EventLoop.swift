@@ -10,11 +10,11 @@ import HoldfastPorts
 /// 4. Call the `onTurnEnd` hooks.
 /// 5. Write the queued output of all connections.
 package final class EventLoop: Clock {
-    package private(set) var monotonicNanoseconds: UInt64
+    package private(set) var now: Instant
     package private(set) var wallMilliseconds: Int64
     package private(set) var turns: UInt64 = 0
     /// Durations of the turns, without the wait for events.
-    package let turnNanoseconds = LogLinearHistogram()
+    package let turnTimes = LogLinearHistogram()
 
     let waker: Waker
     private let epoll: Int32
@@ -33,7 +33,7 @@ package final class EventLoop: Clock {
     let pieces: UnsafeMutablePointer<holdfast_piece>
 
     /// Time after which a turn takes no more requests of clients.
-    private static let dispatchNanoseconds: UInt64 = 10_000_000
+    private static let dispatchLimit = Duration.milliseconds(10)
     private static let readyCapacity = 256
     static let pieceCapacity = 256
     private static let wakerTag = UInt64.max
@@ -50,7 +50,7 @@ package final class EventLoop: Clock {
         epoll = holdfast_epoll_create()
         readyEvents = .allocate(capacity: Self.readyCapacity)
         pieces = .allocate(capacity: Self.pieceCapacity)
-        monotonicNanoseconds = holdfast_monotonic_nanoseconds()
+        now = SystemClock.now
         wallMilliseconds = holdfast_wall_milliseconds()
         if epoll < 0 { throw SystemError("creating an epoll descriptor", errno: -epoll) }
         let added = holdfast_epoll_add(epoll, waker.descriptor, HOLDFAST_READABLE | HOLDFAST_EDGES, Self.wakerTag)
@@ -77,8 +77,8 @@ extension EventLoop {
     /// Ends `run` after the current iteration. For the loop thread only; other threads can post to a mailbox.
     package func stop() { stopRequested = true }
 
-    /// Runs one iteration: waits for events, for at most `maximumWait` nanoseconds (nil: no limit), and handles them.
-    package func turn(maximumWait: UInt64? = nil) {
+    /// Runs one iteration: waits for events, for at most `maximumWait` (nil: no limit), and handles them.
+    package func turn(maximumWait: Duration? = nil) {
         let count = wait(maximumWait)
         turns &+= 1
         for position in 0..<count { dispatch(readyEvents[position]) }
@@ -90,23 +90,21 @@ extension EventLoop {
         runSoonWork()
         for hook in turnEndHooks { hook() }
         flushConnections()
-        turnNanoseconds.record(holdfast_monotonic_nanoseconds() - monotonicNanoseconds)
+        turnTimes.record(SystemClock.now - now)
     }
 
-    private func wait(_ maximumWait: UInt64?) -> Int {
-        var limit = Int64(clamping: maximumWait ?? UInt64.max)
-        if maximumWait == nil { limit = -1 }
+    private func wait(_ maximumWait: Duration?) -> Int {
+        var limit = maximumWait.map { max($0, .zero).wholeNanoseconds } ?? -1
         if let deadline = timers.nextDeadline() {
-            // Read the clock again: `monotonicNanoseconds` may be old, and the wait would then be too long.
-            let now = holdfast_monotonic_nanoseconds()
-            let untilTimer = Int64(clamping: deadline > now ? deadline - now : 0)
+            // Read the clock again: `now` may be old, and the wait would then be too long.
+            let untilTimer = max(deadline - SystemClock.now, .zero).wholeNanoseconds
             limit = limit < 0 ? untilTimer : min(limit, untilTimer)
         }
         if !soonWork.isEmpty || !flushables.isEmpty || !postponed.isEmpty || stopRequested { limit = 0 }
         if limit != 0 && !waker.prepareToSleep() { limit = 0 }
         let count = holdfast_epoll_wait(epoll, readyEvents, Int32(Self.readyCapacity), limit)
         guard count >= 0 else { fatalError("epoll_wait: errno \(-count)") }
-        monotonicNanoseconds = holdfast_monotonic_nanoseconds()
+        now = SystemClock.now
         wallMilliseconds = holdfast_wall_milliseconds()
         return Int(count)
     }
@@ -120,7 +118,7 @@ extension EventLoop {
     }
 
     private func fireTimers() {
-        for timer in timers.due(at: monotonicNanoseconds) {
+        for timer in timers.due(at: now) {
             if let action = timers.takeAction(timer) { action() }
         }
     }
@@ -151,8 +149,8 @@ extension EventLoop {
     var isTurnSpent: Bool {
         var time = timespec()
         clock_gettime(CLOCK_MONOTONIC_COARSE, &time)
-        let now = UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
-        return now > monotonicNanoseconds + Self.dispatchNanoseconds
+        let coarse = Instant(sinceStart: .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec))
+        return coarse > now + Self.dispatchLimit
     }
 
     /// Whether a client with new input must queue behind others, or wait for the next turn.
@@ -172,11 +170,10 @@ extension EventLoop {
 // MARK: - Work for later
 
 extension EventLoop {
-    /// Calls `action` once, on the loop, when `afterNanoseconds` have passed since `monotonicNanoseconds`.
+    /// Calls `action` once, on the loop, when `delay` has passed since `now`.
     @discardableResult
-    package func schedule(afterNanoseconds: UInt64, _ action: @escaping () -> Void) -> TimerID {
-        let (deadline, overflow) = monotonicNanoseconds.addingReportingOverflow(afterNanoseconds)
-        return timers.schedule(at: overflow ? .max : deadline, action)
+    package func schedule(after delay: Duration, _ action: @escaping () -> Void) -> TimerID {
+        timers.schedule(at: now + max(delay, .zero), action)
     }
 
     /// Cancels a timer. Has no effect if it has fired or is cancelled already.

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Identity of a scheduled timer; never reused in one loop.
 package struct TimerID: Hashable, Sendable {
     let rawValue: UInt64
@@ -6,7 +8,7 @@ package struct TimerID: Hashable, Sendable {
 /// Binary heap of timers by deadline. Cancelled timers are removed later: when they come first, or when they are many.
 struct TimerHeap {
     private struct Entry {
-        let deadline: UInt64
+        let deadline: Instant
         let id: UInt64
 
         /// Timers with equal deadlines fire in the order of scheduling.
@@ -21,7 +23,7 @@ struct TimerHeap {
 
     var count: Int { actions.count }
 
-    mutating func schedule(at deadline: UInt64, _ action: @escaping () -> Void) -> TimerID {
+    mutating func schedule(at deadline: Instant, _ action: @escaping () -> Void) -> TimerID {
         let id = nextID
         nextID += 1
         actions[id] = action
@@ -35,14 +37,14 @@ struct TimerHeap {
         if heap.count > 64 && heap.count > actions.count * 2 { dropCancelled() }
     }
 
-    mutating func nextDeadline() -> UInt64? {
+    mutating func nextDeadline() -> Instant? {
         while let top = heap.first, actions[top.id] == nil { removeTop() }
         return heap.first?.deadline
     }
 
     /// Removes the timers due at `now` and returns them, earliest first. The caller runs them only after this call: a
     /// timer that starts itself again without delay would otherwise never let the loop continue.
-    mutating func due(at now: UInt64) -> [TimerID] {
+    mutating func due(at now: Instant) -> [TimerID] {
         var result: [TimerID] = []
         while let top = heap.first, top.deadline <= now {
             if actions[top.id] != nil { result.append(TimerID(rawValue: top.id)) }

@@ -158,7 +158,7 @@ extension PeerLinks {
         }
         watchForDeath(descriptor)
         guard let tls else { return open(descriptor, certifiedName: nil) }
-        let deadline = loop.schedule(afterNanoseconds: settings.handshakeNanoseconds) {
+        let deadline = loop.schedule(after: settings.handshakeTimeout) {
             tls.cancel(id, "no handshake in time")
         }
         tls.begin(id, descriptor, isDialled: peer != nil) { [loop] outcome in
@@ -194,7 +194,7 @@ extension PeerLinks {
         guard settings.key != nil || address.isLoopback else {
             return dialFailed(link, "this node has no cluster key, so it does not connect to \(address)")
         }
-        link.dialer = try Dialer(loop: loop, to: address, within: settings.handshakeNanoseconds) { [weak self] result in
+        link.dialer = try Dialer(loop: loop, to: address, within: settings.handshakeTimeout) { [weak self] result in
             guard let self else {
                 if case .success(let descriptor) = result { holdfast_close(descriptor) }
                 return
@@ -238,13 +238,13 @@ extension PeerLinks {
 
     private func retryLater(_ link: PeerLink) {
         guard !isShutDown, links[link.id] === link, link.address != nil, link.retryTimer == nil else { return }
-        var delay = settings.minimumBackoffNanoseconds
-        for _ in 0..<min(link.failures, 32) where delay < settings.maximumBackoffNanoseconds { delay *= 2 }
-        delay = max(min(delay, settings.maximumBackoffNanoseconds), 2)
-        if !dials(link) { delay = settings.reverseDialNanoseconds }
+        var delay = settings.minimumBackoff
+        for _ in 0..<min(link.failures, 32) where delay < settings.maximumBackoff { delay = delay * 2 }
+        delay = max(min(delay, settings.maximumBackoff), .nanoseconds(2))
+        if !dials(link) { delay = settings.reverseDialDelay }
         // Half of the pause is random, so that nodes that lost their links together do not reconnect together.
-        let jittered = delay / 2 + entropy.next() % (delay / 2)
-        link.retryTimer = loop.schedule(afterNanoseconds: jittered) { [weak self] in
+        let jittered = delay / 2 + .nanoseconds(entropy.next() % UInt64((delay / 2).wholeNanoseconds))
+        link.retryTimer = loop.schedule(after: jittered) { [weak self] in
             link.retryTimer = nil
             self?.dial(link)
         }
@@ -382,7 +382,7 @@ extension PeerLinks {
             logger?.debug(reason, ["address": address])
             return
         }
-        guard !isShutDown, refusals.shouldLog("\(withoutPort(address)) \(reason)", now: loop.monotonicNanoseconds)
+        guard !isShutDown, refusals.shouldLog("\(withoutPort(address)) \(reason)", now: loop.now)
         else { return }
         publish(.refusedIncoming(address: address, reason: reason))
     }

@@ -26,12 +26,12 @@ package struct PeerLinksSettings: Sendable {
     package var maximumFrame = 64 << 20
     /// Largest number of bytes queued for one peer. If a frame would exceed it, the link is closed.
     package var queueLimit = 128 << 20
-    package var handshakeNanoseconds: UInt64 = 2_000_000_000
-    package var minimumBackoffNanoseconds: UInt64 = 50_000_000
-    package var maximumBackoffNanoseconds: UInt64 = 1_000_000_000
+    package var handshakeTimeout = Duration.seconds(2)
+    package var minimumBackoff = Duration.milliseconds(50)
+    package var maximumBackoff = Duration.seconds(1)
     /// Time without a link after which the node with the higher id connects, too. Normally the one with the lower id
     /// connects. If that node has removed the other from its peers, the other can learn this only by connecting itself.
-    package var reverseDialNanoseconds: UInt64 = 5_000_000_000
+    package var reverseDialDelay = Duration.seconds(5)
     /// Largest number of links to outsiders: nodes that were removed from the cluster or are not members yet.
     package var maximumOutsiders = 32
     /// If sent data is not acknowledged for this time, the link is closed (TCP_USER_TIMEOUT).

@@ -31,7 +31,7 @@ final class PeerSession: ConnectionHandler {
     }
 
     private func startDeadline(_ links: PeerLinks) {
-        deadline = links.loop.schedule(afterNanoseconds: links.settings.handshakeNanoseconds) { [weak self] in
+        deadline = links.loop.schedule(after: links.settings.handshakeTimeout) { [weak self] in
             self?.deadline = nil
             self?.fail("no handshake in time")
         }

@@ -1,4 +1,5 @@
 import Glibc
+import HoldfastBytes
 import HoldfastCSystem
 
 /// Accepts TCP connections on one port and hands out their descriptors. For the event-loop thread only.
@@ -19,7 +20,7 @@ final class Acceptor {
     private static let acceptsPerTurn = 64
     /// Idle seconds before a TCP keepalive probe. After four times this period, a vanished client is disconnected.
     private static let keepaliveSeconds: Int32 = 60
-    private static let retryNanoseconds: UInt64 = 100_000_000
+    private static let retryDelay = Duration.milliseconds(100)
 
     /// Starts listening. Port 0 lets the operating system choose. The error names host, port and errno.
     init(loop: EventLoop, host: String, port: UInt16) throws(SystemError) {
@@ -57,7 +58,7 @@ final class Acceptor {
     private func pause(_ error: SystemError) {
         onFailure?(error)
         loop.setInterest(descriptor, [])
-        retryTimer = loop.schedule(afterNanoseconds: Self.retryNanoseconds) { [weak self] in
+        retryTimer = loop.schedule(after: Self.retryDelay) { [weak self] in
             guard let self, !isClosed else { return }
             retryTimer = nil
             loop.setInterest(descriptor, .readable)

@@ -51,7 +51,7 @@ package final class BlockingConnection {
         if descriptor >= 0 { holdfast_close(descriptor) }
     }
 
-    private func shakeHands(_ session: TLSSession, until limit: UInt64) throws(BlockingError) {
+    private func shakeHands(_ session: TLSSession, until limit: Instant) throws(BlockingError) {
         while true {
             switch session.shakeHands() {
             case .done: return
@@ -75,7 +75,7 @@ package final class BlockingConnection {
     }
 
     /// Sends some of `bytes` and returns their number. If the socket is full, waits for room and returns 0.
-    private func sendSome(_ bytes: ByteSlice, until limit: UInt64) throws(BlockingError) -> Int {
+    private func sendSome(_ bytes: ByteSlice, until limit: Instant) throws(BlockingError) -> Int {
         if let tls {
             let progress = bytes.withUnsafeBytes { tls.write($0) }
             // The server may have sent the reason before it closed the connection, for example a missing certificate.
@@ -121,7 +121,7 @@ package final class BlockingConnection {
 
     /// Reads bytes into `room` and returns their number; 0 if the server has closed the connection.
     private func receive(
-        into room: UnsafeMutableRawBufferPointer, until limit: UInt64
+        into room: UnsafeMutableRawBufferPointer, until limit: Instant
     ) throws(BlockingError) -> Int {
         while true {
             if let tls {
@@ -140,7 +140,7 @@ package final class BlockingConnection {
 
     /// Returns the number of bytes that TLS has transferred. If TLS must wait for the socket, waits and returns 0.
     private func moved(
-        _ tls: TLSSession, _ progress: TLSSession.Progress, _ operation: String, until limit: UInt64
+        _ tls: TLSSession, _ progress: TLSSession.Progress, _ operation: String, until limit: Instant
     ) throws(BlockingError) -> Int {
         switch progress {
         case .done(let count): return count
@@ -160,17 +160,17 @@ package final class BlockingConnection {
         return .system(SystemError(operation, target, errno: errno))
     }
 
-    private static func deadline(_ milliseconds: Int) -> UInt64 {
-        holdfast_monotonic_nanoseconds() + UInt64(max(milliseconds, 0)) * 1_000_000
+    private static func deadline(_ milliseconds: Int) -> Instant {
+        SystemClock.now + .milliseconds(max(milliseconds, 0))
     }
 
-    private func wait(_ events: UInt32, _ operation: String, until limit: UInt64) throws(BlockingError) {
+    private func wait(_ events: UInt32, _ operation: String, until limit: Instant) throws(BlockingError) {
         while true {
-            let now = holdfast_monotonic_nanoseconds()
+            let now = SystemClock.now
             if now >= limit {
                 throw .timedOut(operation: operation, target: target, milliseconds: timeoutMilliseconds)
             }
-            let milliseconds = Int32(clamping: (limit - now + 999_999) / 1_000_000)
+            let milliseconds = Int32(clamping: (limit - now).millisecondsRoundedUp)
             let result = holdfast_poll_one(descriptor, events, milliseconds)
             if result > 0 { return }
             if result < 0 { throw .system(SystemError(operation, target, errno: -result)) }

@@ -50,7 +50,7 @@ package final class Connection {
         case none, waiting, arriving
     }
 
-    private static let lingerNanoseconds: UInt64 = 1_000_000_000
+    private static let lingerTime = Duration.seconds(1)
 
     /// Takes over `descriptor`, a connected non-blocking socket. If this fails, the descriptor is closed.
     init(
@@ -147,11 +147,11 @@ extension Connection {
     }
 
     /// Sends the queued output, then closes, at the latest after the time limit. Ignores further output and input.
-    package func closeAfterFlush(within nanoseconds: UInt64 = 5_000_000_000) {
+    package func closeAfterFlush(within timeout: Duration = .seconds(5)) {
         guard state == .open else { return }
         state = .flushing
         endLargeFrame()
-        closeLater(nanoseconds)
+        closeLater(timeout)
         updateInterest()
         queueFlush()
     }
@@ -163,13 +163,13 @@ extension Connection {
         state = .lingering
         let result = holdfast_shutdown_writing(descriptor)
         if result < 0 { return close(.closedLocally("closed")) }
-        closeLater(Self.lingerNanoseconds)
+        closeLater(Self.lingerTime)
         updateInterest()
     }
 
-    private func closeLater(_ nanoseconds: UInt64) {
+    private func closeLater(_ delay: Duration) {
         if let closeTimer { loop.cancel(closeTimer) }
-        closeTimer = loop.schedule(afterNanoseconds: nanoseconds) { [weak self] in
+        closeTimer = loop.schedule(after: delay) { [weak self] in
             self?.close(.closedLocally("closed"))
         }
     }

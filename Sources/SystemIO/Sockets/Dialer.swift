@@ -1,4 +1,5 @@
 import Glibc
+import HoldfastBytes
 import HoldfastCSystem
 
 /// Non-blocking attempt to connect. Event-loop thread only. The loop keeps this object alive until the attempt ends.
@@ -11,7 +12,7 @@ final class Dialer: EventHandler {
 
     /// Starts to connect. Calls `done` once, later, unless `cancel` is called first. `done` takes over the descriptor.
     init(
-        loop: EventLoop, to address: SocketAddress, within nanoseconds: UInt64,
+        loop: EventLoop, to address: SocketAddress, within timeout: Duration,
         _ done: @escaping (Result<Int32, SystemError>) -> Void
     ) throws(SystemError) {
         self.loop = loop
@@ -26,7 +27,7 @@ final class Dialer: EventHandler {
             holdfast_close(descriptor)
             throw error
         }
-        deadline = loop.schedule(afterNanoseconds: nanoseconds) { [weak self] in self?.fail(ETIMEDOUT) }
+        deadline = loop.schedule(after: timeout) { [weak self] in self?.fail(ETIMEDOUT) }
     }
 
     func cancel() {

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastPorts
 
 /// Memory limit for arriving frames that are larger than a connection's receive buffer. Many connections share it. A
@@ -8,7 +9,7 @@ package final class ReceiveMemory {
 
     private let loop: EventLoop
     private let limit: Int
-    private let patience: UInt64
+    private let patience: Duration
     /// Total size of the frames that are arriving, in bytes.
     package private(set) var usedBytes = 0
     private var arriving: [UInt64: Claim] = [:]
@@ -19,13 +20,13 @@ package final class ReceiveMemory {
     private struct Claim {
         let connection: Connection
         let bytes: Int
-        /// Time at which the memory was granted, in monotonic nanoseconds.
-        var since: UInt64 = 0
+        /// Time at which the memory was granted.
+        var since = Instant.zero
     }
 
     /// `limit` is in bytes; a larger frame is received only if no other one is arriving. While connections wait for
-    /// memory, each frame must arrive within `patience` nanoseconds (default: Kafka's `request.timeout.ms`).
-    package init(loop: EventLoop, limit: Int, patience: UInt64 = 30_000_000_000) {
+    /// memory, each frame must arrive within `patience` (default: Kafka's `request.timeout.ms`).
+    package init(loop: EventLoop, limit: Int, patience: Duration = .seconds(30)) {
         self.loop = loop
         self.limit = limit
         self.patience = patience
@@ -71,15 +72,15 @@ package final class ReceiveMemory {
     private func grant(_ claim: Claim) {
         usedBytes += claim.bytes
         arriving[claim.connection.id] = Claim(
-            connection: claim.connection, bytes: claim.bytes, since: loop.monotonicNanoseconds)
+            connection: claim.connection, bytes: claim.bytes, since: loop.now)
     }
 
     /// Schedules a check for frames that take too long, while other connections wait.
     private func watch() {
         guard timer == nil, !waiting.isEmpty else { return }
-        let oldest = arriving.values.map(\.since).min() ?? loop.monotonicNanoseconds
-        let end = max(oldest + patience, loop.monotonicNanoseconds + patience / 10)
-        timer = loop.schedule(afterNanoseconds: end - loop.monotonicNanoseconds) { [weak self] in
+        let oldest = arriving.values.map(\.since).min() ?? loop.now
+        let end = max(oldest + patience, loop.now + patience / 10)
+        timer = loop.schedule(after: end - loop.now) { [weak self] in
             self?.timer = nil
             self?.endOverdue()
             self?.watch()
@@ -88,12 +89,12 @@ package final class ReceiveMemory {
 
     /// Closes connections whose frames take too long, oldest first, as long as others wait.
     private func endOverdue() {
-        let now = loop.monotonicNanoseconds
+        let now = loop.now
         // While `isHeldBack` is true, closing a connection helps nobody: waiting frames would not get its memory.
         while !waiting.isEmpty, !isHeldBack(), let oldest = arriving.values.min(by: { $0.since < $1.since }),
             oldest.since + patience <= now
         {
-            let seconds = (now - oldest.since) / 1_000_000_000
+            let seconds = (now - oldest.since).wholeSeconds
             oldest.connection.close(.closedLocally(
                 "\(oldest.bytes) bytes had not arrived after \(seconds) s, while others waited for memory"))
         }

@@ -16,8 +16,8 @@ final class TLSPipe {
     /// Size of each buffer in bytes: the largest TLS record.
     private static let bufferSize = 16 * 1024
     private static let roundsPerTurn = 64
-    private static let handshakeNanoseconds: UInt64 = 10_000_000_000
-    private static let farewellNanoseconds: UInt64 = 1_000_000_000
+    private static let handshakeTimeout = Duration.seconds(10)
+    private static let farewellTime = Duration.seconds(1)
 
     private let loop: EventLoop
     private let client: Int32
@@ -55,7 +55,7 @@ final class TLSPipe {
             holdfast_close(client)
             throw error
         }
-        timer = loop.schedule(afterNanoseconds: Self.handshakeNanoseconds) { [weak self] in
+        timer = loop.schedule(after: Self.handshakeTimeout) { [weak self] in
             self?.close("the handshake took too long")
         }
     }
@@ -169,7 +169,7 @@ final class TLSPipe {
         if clientHasEnded { return close(nil) }
         _ = holdfast_shutdown_writing(client)
         toNode.removeAll()
-        timer = loop.schedule(afterNanoseconds: Self.farewellNanoseconds) { [weak self] in self?.close(nil) }
+        timer = loop.schedule(after: Self.farewellTime) { [weak self] in self?.close(nil) }
     }
 
     func close(_ reason: String?) {

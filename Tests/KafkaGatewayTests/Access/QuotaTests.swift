@@ -149,9 +149,9 @@ struct QuotaTests {
         let client = try cluster.connect()
         try client.create("t")
         #expect(try set(client, [Self.client], [("request_percentage", 1)]) == .none)
-        var time: UInt64 = 0
+        var time = Instant.zero
         cluster.gateways[0].hub.stopwatch = {
-            time += 40_000_000
+            time += .milliseconds(40)
             return time
         }
         // The unused credit is 1 % of ten seconds: 100 ms.
@@ -164,15 +164,15 @@ struct QuotaTests {
 
     @Test func theRateIsKeptOverTime() {
         let bucket = QuotaBucket(perSecond: 1000)
-        var now: UInt64 = 50_000_000_000
+        var now = Instant(sinceStart: .seconds(50))
         let begin = now
         var bytes = 0.0
-        while now < begin + 100_000_000_000 {
+        while now < begin + .seconds(100) {
             bytes += 700
-            now += UInt64(bucket.charge(700, now: now)) * 1_000_000 + 1_000_000
+            now += .milliseconds(bucket.charge(700, now: now) + 1)
         }
         #expect(bytes <= 111_000 && bytes >= 109_000)
-        #expect(!bucket.isIdle(at: now) && bucket.isIdle(at: now + 11_000_000_000))
+        #expect(!bucket.isIdle(at: now) && bucket.isIdle(at: now + .seconds(11)))
         #expect(QuotaBucket(perSecond: 1e-300).charge(1e300, now: now) == .max)
     }
 

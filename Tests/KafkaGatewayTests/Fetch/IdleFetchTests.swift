@@ -68,9 +68,9 @@ struct IdleFetchTests {
     @Test(arguments: [false, true]) func aTurnAnswersOnlyWhatItHasTimeFor(atTheDeadline: Bool) throws {
         let clients = try (0..<40).map { _ in try cluster.connect() }
         for client in clients { try client.send(.one("t", from: 0, maxWaitMs: 10)) }
-        var time: UInt64 = 0
+        var time = Instant.zero
         consumer.link.hub.stopwatch = {
-            time += 10_000_000
+            time += .milliseconds(10)
             return time
         }
         if atTheDeadline { cluster.stall(milliseconds: 10) } else { try produce(to: 0) }

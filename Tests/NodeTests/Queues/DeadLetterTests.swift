@@ -74,10 +74,10 @@ struct DeadLetterTests {
         for number in 0..<1_000 {
             notices.add(.dropped(.expired), of: QueueName(host: "/", name: ByteString("\(number)")), count: 2)
         }
-        let lines = notices.take(now: 1)
+        let lines = notices.take(now: .zero + .nanoseconds(1))
         #expect(lines.count == 11 && lines.reduce(0) { $0 + $1.count } == 2_000)
         notices.add(.dropped(.expired), of: QueueName(host: "/", name: "q"), count: 1)
-        #expect(notices.take(now: 2).isEmpty)
+        #expect(notices.take(now: .zero + .nanoseconds(2)).isEmpty)
     }
 
     @Test func withAtLeastOnceDeadLettersWaitInOrderAndRaiseAnAlarm() throws {

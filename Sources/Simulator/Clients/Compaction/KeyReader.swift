@@ -173,7 +173,7 @@ final class KeyReader: KafkaClient {
                 .init(
                     name: SimulatedCompaction.topic,
                     partitions: [.init(partitionIndex: Int32(look.partition), offset: before)])
-            ], timeoutMs: Int32(timeout / 1000))
+            ], timeoutMs: timeoutMs)
         call(request, to: look.machine, as: DeleteRecordsResponse.self) { [unowned self] response in
             if let answer = response?.topics.first?.partitions.first {
                 switch answer.errorCode {

@@ -97,7 +97,7 @@ final class KeyWriter: KafkaClient {
                 isTombstone: random.chance(perMille: plan.tombstonesPerMille), in: transaction)
         }
         var request = ProduceRequest(
-            transactionalId: transactionalId, acks: -1, timeoutMs: Int32(timeout / 1000))
+            transactionalId: transactionalId, acks: -1, timeoutMs: timeoutMs)
         request.append(
             topic: ByteSlice(utf8: SimulatedCompaction.topic),
             partitions: [.init(index: Int32(partition), records: batch(numbers, partition))])
@@ -119,7 +119,7 @@ final class KeyWriter: KafkaClient {
     }
 
     private func batch(_ numbers: [Int], _ partition: Int) -> ByteSlice {
-        let timestamp = 1_700_000_000_000 + Int64(simulation.now / 1000)
+        let timestamp = 1_700_000_000_000 + Duration.microseconds(simulation.now).wholeMilliseconds
         var builder = RecordBatchBuilder(
             producerId: identity.id, producerEpoch: identity.epoch, baseSequence: sequences[partition],
             attributes: transactionalId == nil ? 0 : RecordBatch.transactionalBit)

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastSimulatedIO
 
@@ -26,7 +27,8 @@ final class ClassicMemberClient: GroupMemberClient {
             protocolType: "consumer",
             protocols: [.init(name: "range", metadata: ConsumerAssignment.subscription(to: group.topic))])
         let asked = history.stamp()
-        let patience = UInt64(2 * plan.rebalanceMilliseconds + 4 * plan.initialDelayMilliseconds) * 1000
+        let patience = UInt64(2 * plan.rebalanceMilliseconds + 4 * plan.initialDelayMilliseconds)
+            .converted(from: .milliseconds, to: .microseconds)
         ask(request, extraTime: patience, as: JoinGroupResponse.self) { [unowned self] response in
             let code = response?.errorCode ?? .networkException
             switch code {
@@ -54,7 +56,7 @@ final class ClassicMemberClient: GroupMemberClient {
         let request = SyncGroupRequest(
             groupId: group.name, generationId: generation, memberId: memberId, groupInstanceId: instance,
             protocolType: joined.protocolType, protocolName: joined.protocolName, assignments: assignments)
-        let patience = UInt64(2 * group.plan.rebalanceMilliseconds) * 1000
+        let patience = UInt64(2 * group.plan.rebalanceMilliseconds).converted(from: .milliseconds, to: .microseconds)
         ask(request, extraTime: patience, as: SyncGroupResponse.self) { [unowned self] response in
             let code = response?.errorCode ?? .networkException
             switch code {

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastSimulatedIO
 
@@ -107,7 +108,7 @@ final class ConsumerMemberClient: GroupMemberClient {
             random.chance(perMille: group.plan.slowRevocationPerMille)
         else { return }
         simulation.coverage[.slowRevocation] += 1
-        let patience = UInt64(group.plan.rebalanceMilliseconds) * 1000
+        let patience = UInt64(group.plan.rebalanceMilliseconds).converted(from: .milliseconds, to: .microseconds)
         keepsUntil = simulation.now + random.between(patience * 3 / 10...patience * 12 / 10)
     }
 

@@ -48,7 +48,7 @@ final class GroupWriter: KafkaClient {
                 writer.uint64(value.word)
                 builder.append(key: nil, value: writer.finish(), timestamp: 1_700_000_000_000)
             }
-            var request = ProduceRequest(acks: -1, timeoutMs: Int32(self.timeout / 1000))
+            var request = ProduceRequest(acks: -1, timeoutMs: self.timeoutMs)
             request.append(
                 topic: ByteSlice(utf8: self.group.topic),
                 partitions: [.init(index: Int32(partition), records: builder.finish())])

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastSimulatedIO
 
@@ -104,7 +105,7 @@ final class SimulatedGroup {
         switch random.below(1000) {
         case 0..<250: kill(process)
         case 250..<450:
-            let longest = UInt64(plan.sessionMilliseconds) * 3000
+            let longest = UInt64(3 * plan.sessionMilliseconds).converted(from: .milliseconds, to: .microseconds)
             simulation.coverage[.groupMemberPaused] += 1
             simulation.note(process.name, "is paused")
             process.pause(until: simulation.now + random.between(50_000...longest))

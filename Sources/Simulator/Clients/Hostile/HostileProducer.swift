@@ -27,7 +27,7 @@ final class HostileProducer: KafkaClient {
         var builder = RecordBatchBuilder()
         let headers = isTooLarge ? Array(repeating: RecordHeader(name: "", value: nil), count: 22_000) : forgedHeaders
         builder.append(key: nil, value: HostileWorkload.body(of: message), headers: headers, timestamp: 0)
-        var request = ProduceRequest(transactionalId: nil, acks: -1, timeoutMs: Int32(timeout / 1000))
+        var request = ProduceRequest(transactionalId: nil, acks: -1, timeoutMs: timeoutMs)
         let topic = ByteSlice(HostileWorkload.name(word).bytes)
         request.append(topic: topic, partitions: [.init(index: 0, records: builder.finish())])
         let code = { (response: ProduceResponse) in response.partitions.first?.errorCode ?? .unknownServerError }

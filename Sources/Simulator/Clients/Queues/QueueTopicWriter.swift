@@ -71,7 +71,7 @@ final class QueueTopicWriter: KafkaClient {
             simulation.note(name, "publishes", "message \(message)")
             builder.append(key: nil, value: queues.body(of: message), timestamp: 0)
         }
-        var request = ProduceRequest(transactionalId: Self.id, acks: -1, timeoutMs: Int32(timeout / 1000))
+        var request = ProduceRequest(transactionalId: Self.id, acks: -1, timeoutMs: timeoutMs)
         request.append(topic: ByteSlice(utf8: topic), partitions: [.init(index: 0, records: builder.finish())])
         let code = { (response: ProduceResponse) in response.partitions.first?.errorCode }
         ask(request, code: code) { [unowned self] _ in
