@@ -107,7 +107,7 @@ package final class AMQPGateway: Gateway {
     package func subscribers(
         of queue: QueueName, limit: Int
     ) -> [(tag: ByteString, acknowledges: Bool, link: ClientLink)] {
-        (replica.desk?.consumers(of: queue) ?? []).prefix(limit).compactMap { consumer in
+        (replica.leader?.queues?.consumers(of: queue) ?? []).prefix(limit).compactMap { consumer in
             (consumer as? Consumer).map { ($0.tag, $0.acknowledges, $0.channel.session.link) }
         }
     }
@@ -135,7 +135,7 @@ package final class AMQPGateway: Gateway {
     /// Desk for a session that opens now; nil if this node has none.
     func currentDesk() -> QueueDesk? {
         dismissIfDeposed()
-        desk = replica.desk
+        desk = replica.leader?.queues
         return desk
     }
 

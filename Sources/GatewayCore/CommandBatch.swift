@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastNode
 
 /// Commands that are proposed together and answered together, usually those of one request.
-package final class CommandBatch: ProposalWaiter {
+package final class CommandBatch: CommitWaiter {
     package enum Outcome {
         case applied(ApplyResult)
         /// This node does not lead, or no longer leads. The next leader may still carry the command out.
@@ -31,23 +31,23 @@ package final class CommandBatch: ProposalWaiter {
     func propose(_ commands: [Command], to replica: Replica) {
         if commands.isEmpty { return finish() }
         for (position, command) in commands.enumerated() {
-            note(position, replica.propose(command, waiter: self, ticket: UInt64(position)))
+            note(position, replica.leader?.propose(command, waiter: self, ticket: UInt64(position)))
         }
     }
 
     func propose(_ end: TransactionEnd, to replica: Replica) {
-        note(0, replica.endTransaction(end, waiter: self, ticket: 0))
+        note(0, replica.leader?.endTransaction(end, waiter: self, ticket: 0))
     }
 
-    private func note(_ position: Int, _ outcome: ProposeOutcome) {
+    private func note(_ position: Int, _ outcome: AppendResult?) {
         switch outcome {
-        case .accepted: break
-        case .notLeading: settle(position, .notLeading)
+        case .appended: break
+        case .notLeading, nil: settle(position, .notLeading)
         case .refused(let error): settle(position, .applied(.refused(error)))
         }
     }
 
-    package func proposalEnded(ticket: UInt64, _ outcome: ProposalOutcome) {
+    package func onCommitOutcome(ticket: UInt64, _ outcome: CommitOutcome) {
         switch outcome {
         case .applied(let result): settle(Int(ticket), .applied(result))
         case .unknown: settle(Int(ticket), .notLeading)

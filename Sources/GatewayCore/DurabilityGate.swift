@@ -31,7 +31,9 @@ package struct DurabilityGate {
 
     /// `appliedIndex` is the last applied entry that the waiting session knows of.
     package func state(appliedIndex: UInt64, _ replica: Replica) -> State {
-        if index <= appliedIndex { return copies == 0 || replica.hasCopies(copies, of: index) ? .open : .closed }
-        return isLeaderEnough && replica.hasOwnCopy(of: index) ? .openByLeader : .closed
+        if index <= appliedIndex {
+            return copies == 0 || replica.leader?.hasCopies(copies, of: index) == true ? .open : .closed
+        }
+        return isLeaderEnough && replica.leader?.hasOwnCopy(of: index) == true ? .openByLeader : .closed
     }
 }

@@ -200,7 +200,7 @@ package final class GatewayHub {
     }
 
     private func noteLeader() {
-        if replica.leader != nil {
+        if replica.leaderID != nil {
             leaderlessSince = nil
         } else if leaderlessSince == nil {
             leaderlessSince = now
@@ -209,7 +209,7 @@ package final class GatewayHub {
 
     /// Whether an election is probably under way. False if it takes too long: this node is then probably cut off.
     package var isElecting: Bool {
-        guard replica.leader == nil else { return false }
+        guard replica.leaderID == nil else { return false }
         guard let since = leaderlessSince else { return true }
         return now - since < .milliseconds(settings.leaderPatienceMilliseconds)
     }

@@ -13,7 +13,7 @@ package final class KafkaSession: ClientSession {
     /// Log index up to which this session knows whether its batches were accepted: they can still be refused when their
     /// entry is applied. It can be lower than `replica.appliedIndex`.
     var appliedIndex: UInt64 = 0
-    /// Last log index for which the replica calls `proposalEnded`, or has already called it; 0 if there is none.
+    /// Last log index for which the replica calls `onCommitOutcome`, or has already called it; 0 if there is none.
     var awaitedIndex: UInt64 = 0
     /// Whether the latest produce request had a transactional id.
     var isTransactional = false

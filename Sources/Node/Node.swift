@@ -17,8 +17,6 @@ package final class Node {
     var forwards: Forwards
     private var forwardHandlers: [ForwardChannel: ForwardHandler] = [:]
     package weak var relay: (any RelayReceiver)?
-    private let duties: LeaderDuties
-    private var ticks = 0
     package var onPeerEvent: ((PeerEvent) -> Void)?
     package private(set) var rejectedFrames: UInt64 = 0
     /// Peers whose impossible term was reported. It is reported once for each link.
@@ -32,11 +30,10 @@ package final class Node {
         clock = environment.clock
         entropy = environment.entropy
         forwards = Forwards(first: environment.entropy.next())
-        duties = LeaderDuties(environment.settings.duties)
         environment.queue.deliver = { [unowned self] in self.replica.onDisk($0) }
         environment.transport.deliver = { [unowned self] in self.onTransport($0) }
-        replica.applyCommitted()
-        replica.drain()
+        replica.applier.applyCommitted()
+        replica.consensus.drain()
     }
 
     /// Drops all requests and waiters without answering them. Called when a simulated process has ended.
@@ -47,29 +44,18 @@ package final class Node {
 
     package func tick() {
         replica.tick()
-        ticks += 1
-        if ticks % Self.ticksPerDuty == 0 { duties.tick(replica, now: clock.now) }
         for answer in forwards.takeExpired(now: clock.now) { answer(nil) }
     }
 
-    private static let ticksPerDuty = 5
-
-    /// Number of transactions that this node, as the leader, has aborted because they took too long.
-    package var timedOutTransactions: UInt64 { duties.timedOutTransactions }
-
     /// Proposes the log entry with the records of all produce requests in this turn of the event loop, and lets
     /// the queues do their work.
-    package func endTurn() {
-        replica.continueApply()
-        replica.sealTurn()
-        replica.desk?.endTurn()
-    }
+    package func endTurn() { replica.endTurn() }
 
     /// Gives the queues a new budget, and returns their work in the turn that has ended. Call it once in each turn of
     /// the event loop, after the last `endTurn`.
     package func renewBudget() -> TurnWork {
-        var work = replica.desk?.work.renew() ?? TurnWork()
-        if replica.coldApply == .paused, !replica.restart.hasReplacedLog { work.isCutShort = true }
+        var work = replica.leader?.queues?.work.renew() ?? TurnWork()
+        if replica.applier.isPaused { work.isCutShort = true }
         return work
     }
 
@@ -89,7 +75,9 @@ package final class Node {
         case .frame(let peer, let bytes):
             if replica.isForeign(peer) { return }
             onFrame(bytes, from: peer)
-            if !replica.members.foreigners.isEmpty { connectedPeers.subtract(replica.members.foreigners) }
+            if !replica.consensus.members.foreigners.isEmpty {
+                connectedPeers.subtract(replica.consensus.members.foreigners)
+            }
         }
     }
 
@@ -129,12 +117,12 @@ package final class Node {
 
     private func answerForward(id: UInt64, _ request: ByteSlice, on channel: ForwardChannel, from peer: NodeID) {
         guard let handler = forwardHandlers[channel] else {
-            return replica.send(.forwardReply(id: id, reply: .empty), to: peer)
+            return replica.consensus.send(.forwardReply(id: id, reply: .empty), to: peer)
         }
         handler(request) { [weak self] reply in
             guard let self else { return }
             let sent = transport.hasRoom(for: reply.count, to: peer) ? reply : .empty
-            replica.send(.forwardReply(id: id, reply: sent), to: peer)
+            replica.consensus.send(.forwardReply(id: id, reply: sent), to: peer)
         }
     }
 
@@ -144,7 +132,7 @@ package final class Node {
     package func forwardToLeader(
         _ request: ByteSlice, on channel: ForwardChannel, deadline: Instant, _ answer: @escaping (ByteSlice?) -> Void
     ) -> Bool {
-        replica.leader.map { forward(request, to: $0, on: channel, deadline: deadline, answer) } ?? false
+        replica.leaderID.map { forward(request, to: $0, on: channel, deadline: deadline, answer) } ?? false
     }
 
     /// Like `forwardToLeader`, for any other node.
@@ -155,7 +143,7 @@ package final class Node {
         guard peer != identity.node, connectedPeers.contains(peer), transport.hasRoom(for: request.count, to: peer)
         else { return false }
         let id = forwards.add(peer: peer, deadline: deadline, answer)
-        replica.send(.forward(channel, id: id, request: request), to: peer)
+        replica.consensus.send(.forward(channel, id: id, request: request), to: peer)
         return true
     }
 
@@ -164,7 +152,7 @@ package final class Node {
         guard replica.isLeader else { return }
         let others = replica.raft.membership.voters.filter { $0 != identity.node.rawValue }
         let connected = others.filter { connectedPeers.contains(NodeID($0)) }
-        let roomy = connected.filter { !replica.isLowOnSpace(NodeID($0)) }
+        let roomy = connected.filter { !replica.diskSpace.isLow(NodeID($0)) }
         guard let target = (roomy.isEmpty ? connected : roomy).max(by: { matched($0) < matched($1) }) else { return }
         replica.transferLeadership(to: NodeID(target))
     }

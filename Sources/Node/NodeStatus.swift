@@ -49,16 +49,16 @@ extension Node {
         }
         let isCaughtUp = !replica.lacksState && replica.appliedIndex >= replica.raft.commitIndex
         return NodeStatus(
-            node: identity.node, role: replica.raft.role, term: replica.raft.term, leader: replica.leader,
+            node: identity.node, role: replica.raft.role, term: replica.raft.term, leader: replica.leaderID,
             firstIndex: replica.log.firstIndex, lastIndex: replica.raft.lastPosition.index,
             flushedIndex: replica.raft.flushedIndex, commitIndex: replica.raft.commitIndex,
             appliedIndex: replica.appliedIndex, snapshotIndex: replica.log.newestSnapshot?.index ?? 0,
             voters: membership.voters.map { NodeID($0) }, learners: membership.learners.map { NodeID($0) },
             configurationIndex: replica.raft.membershipIndex, isMember: membership.contains(identity.node.rawValue),
             followers: followers,
-            isReady: replica.isAdvertised
-                && (replica.isLeader ? replica.admission != nil : replica.leader != nil && isCaughtUp),
-            isRejoining: replica.raft.isRejoining, diskSpace: replica.diskSpace,
-            isIntakeStopped: replica.isIntakeStopped)
+            isReady: replica.membership.isAdvertised
+                && (replica.isLeader ? replica.leader != nil : replica.leaderID != nil && isCaughtUp),
+            isRejoining: replica.raft.isRejoining, diskSpace: replica.diskSpace.lastReading,
+            isIntakeStopped: replica.diskSpace.isIntakeStopped)
     }
 }

@@ -134,6 +134,6 @@ package protocol RelayReceiver: AnyObject {
 extension Node {
     /// Sends a message, or drops it if the link is down. The relay itself limits the bytes on the link.
     package func send(_ message: RelayMessage, at position: RelayPosition, to peer: NodeID) {
-        replica.send(.relay(message, position: position), to: peer)
+        replica.consensus.send(.relay(message, position: position), to: peer)
     }
 }

@@ -132,7 +132,7 @@ extension HoldfastServer {
         let rest: Document = [
             "snapshot": status.snapshotIndex, "lastTerm": node.replica.log.lastTerm, "voters": status.voters,
             "learners": status.learners, "configuration": status.configurationIndex, "member": status.isMember,
-            "inTouch": node.replica.votersInTouch, "followers": followersDocument, "topics": topics,
+            "inTouch": node.replica.membership.votersInTouch, "followers": followersDocument, "topics": topics,
             "topicCount": broker.topicCount - broker.queueCount, "groups": groups, "groupCount": broker.groupCount,
             "queues": queuesDocument(queues), "spool": spool?.document,
         ]

@@ -27,18 +27,18 @@ extension HoldfastServer {
             case Self.backupIndexPath: passOn(path: request.path, .empty, answer)
             case "/backup/begin":
                 let (session, index) = (try number("session"), try number("index"))
-                replica.beginBackup(session, of: node.identity.cluster, including: index) { [logger] result in
+                replica.backups.begin(session, of: node.identity.cluster, including: index) { [logger] result in
                     if case .success(let begun) = result { logger.info("backup begins", ["index": begun.last.index]) }
                     send(result.map { $0.encoded() })
                 }
-            case "/backup/state": send(replica.backupState(try number("session"), from: try number("offset")))
+            case "/backup/state": send(replica.backups.state(try number("session"), from: try number("offset")))
             case "/backup/entries":
                 let (first, last) = (try number("first"), try number("last"))
                 guard first <= last else { throw .badRequest("first (\(first)) is after last (\(last))") }
                 let bytes = Int(clamping: try number("bytes"))
-                replica.backupEntries(try number("session"), first...last, maximumBytes: bytes, send)
+                replica.backups.entries(try number("session"), first...last, maximumBytes: bytes, send)
             case "/backup/end":
-                replica.endBackup(try number("session"))
+                replica.backups.end(try number("session"))
                 send(.success(.empty))
             default: answer(.notFound)
             }

@@ -19,23 +19,23 @@ extension HoldfastServer {
     }
 
     var knownMembers: [NodeID] {
-        let membership = node.replica.configuration.membership
+        let membership = node.replica.membership.configuration.membership
         let members = (membership.voters + membership.learners).map { NodeID($0) }
         return members.isEmpty ? configuration.peers.keys.sorted() : members.sorted()
     }
 
     func peerEndpoint(of id: NodeID) -> Endpoint? {
-        node.replica.configuration.record(of: id.rawValue).peer ?? configuration.peers[id]?.endpoint
+        node.replica.membership.configuration.record(of: id.rawValue).peer ?? configuration.peers[id]?.endpoint
     }
 
     private func kafkaEndpoint(of id: NodeID) -> Endpoint? {
-        node.replica.advertisement(of: id).endpoint(of: KafkaListener.plain.rawValue)
+        node.replica.membership.advertisement(of: id).endpoint(of: KafkaListener.plain.rawValue)
     }
 
     func membershipChanged() {
         refreshPeers()
         logSharedAddresses()
-        let configuration = node.replica.configuration
+        let configuration = node.replica.membership.configuration
         guard configuration.membership != loggedMembership else { return }
         loggedMembership = configuration.membership
         let list = { (members: [MemberID]) in
@@ -43,7 +43,7 @@ extension HoldfastServer {
         }
         logger.info("members", [
             "voters": list(configuration.membership.voters), "learners": list(configuration.membership.learners),
-            "index": node.replica.configurations.lastIndex,
+            "index": node.replica.membership.configurations.lastIndex,
         ])
         logUnreachableMembers()
     }
@@ -59,7 +59,7 @@ extension HoldfastServer {
     private func logSharedAddresses() {
         let door = configuration.doors[0]
         let own = door.advertised
-        for record in node.replica.configuration.records where record.id != configuration.node.rawValue {
+        for record in node.replica.membership.configuration.records where record.id != configuration.node.rawValue {
             guard record.advertisement.endpoint(of: door.kafka.rawValue) == own.endpoint else { continue }
             logger.error("another node tells clients the same address; set kafka-advertise on one of them", [
                 "node": record.id, "address": own,
@@ -89,7 +89,7 @@ extension HoldfastServer {
     }
 
     func passOn(path: String, _ body: ByteSlice, _ answer: @escaping (HTTPResponse) -> Void) {
-        let isPassedOn = ask(node.replica.leader, path, body, on: .admin, within: Self.answerTimeout) {
+        let isPassedOn = ask(node.replica.leaderID, path, body, on: .admin, within: Self.answerTimeout) {
             answer($0 ?? AdminProblem.noAnswer.response)
         }
         if !isPassedOn { answer(AdminProblem.noLeader("\(configuration.node)").response) }
@@ -186,7 +186,7 @@ extension HoldfastServer {
     /// Writes a configuration with the highest level that all members support, also if the cluster has it already.
     private func upgrade(_ answer: @escaping (HTTPResponse) -> Void) {
         do throws(UpgradeObstacle) {
-            let level = try node.replica.commonLevel()
+            let level = try node.replica.membership.commonLevel()
             logger.info("upgrade requested", ["from": node.replica.level, "to": level])
             node.replica.change(.restate, level: level, respond(about: configuration.node, answer))
         } catch {
@@ -232,7 +232,7 @@ extension HoldfastServer {
             let refusal = ChangeRefusal.notCaughtUp(matched: matched, last: last)
             return answer(AdminProblem(refusal, node: "\(target)", members: memberList).response)
         }
-        guard !node.replica.isLowOnSpace(target) || node.replica.isLowOnSpace(configuration.node) else {
+        guard !node.replica.diskSpace.isLow(target) || node.replica.diskSpace.isLow(configuration.node) else {
             let words = "node \(target) is low on disk space and would hand leadership back"
             return answer(AdminProblem(409, "disk-low", words).response)
         }

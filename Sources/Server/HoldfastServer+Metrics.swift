@@ -176,10 +176,10 @@ extension HoldfastServer {
             kafka.committedTransactions)
         page.counter(
             "holdfast_aborted_transactions_total", "transactions aborted by this node as the leader",
-            kafka.abortedTransactions + node.timedOutTransactions)
+            kafka.abortedTransactions + node.replica.metrics.timedOutTransactions)
         page.counter(
             "holdfast_timed_out_transactions_total", "transactions aborted because of their timeout",
-            node.timedOutTransactions)
+            node.replica.metrics.timedOutTransactions)
     }
 
     private func kafkaMetrics(into page: inout MetricsPage) {
@@ -219,11 +219,11 @@ extension HoldfastServer {
             "holdfast_kafka_not_enough_replicas_after_append_total",
             "record batches stored by a majority, but by too few nodes", kafka.notEnoughReplicasAfterAppend)
         if node.replica.isLeader {
-            let inTouch = node.replica.votersInTouch
+            let inTouch = node.replica.membership.votersInTouch
             page.gauge("holdfast_voters_in_touch", "voters that answer the leader, itself included", inTouch)
             page.gauge(
                 "holdfast_topics_under_min_isr", "topics that refuse acks=all because too few nodes answer",
-                node.replica.broker.topicCount { node.replica.copiesBeyondMajority($0) > inTouch })
+                node.replica.broker.topicCount { node.replica.membership.copiesBeyondMajority($0) > inTouch })
         }
         transactionMetrics(into: &page)
         page.gauge("holdfast_quotas", "entities with quotas", node.replica.broker.quotas.entries.count)

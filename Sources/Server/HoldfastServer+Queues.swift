@@ -28,7 +28,7 @@ extension HoldfastServer {
             return answer(AdminProblem(409, "level-too-low", words).response)
         }
         guard replica.isLeader else { return passOn(path: path, body, answer) }
-        guard let desk = replica.desk else { return answer(AdminProblem.notReady.response) }
+        guard let desk = replica.leader?.queues else { return answer(AdminProblem.notReady.response) }
         if !QueueRequest.isRead(path) { logger.audit("change requested", ["path": path, "parameters": body.text]) }
         // A deposed leader must not answer from an old state.
         desk.whenStored { [unowned self] isLeading in
@@ -125,7 +125,7 @@ extension HoldfastServer {
 
     /// Calls `done` with the sums of all queues; with nil if this node does not lead. Waiting requests share one count.
     func countQueues(_ done: @escaping (QueueTotals?) -> Void) {
-        guard let desk = node.replica.desk else { return done(nil) }
+        guard let desk = node.replica.leader?.queues else { return done(nil) }
         censusWaiters.append(done)
         if censusWaiters.count == 1 { proceed(QueueCensus(desk), at: desk) }
     }
@@ -141,7 +141,7 @@ extension HoldfastServer {
 
     /// Figures of all queues together and of the first ones by name; null on a node that does not lead.
     func queuesDocument(_ totals: QueueTotals?) -> JSONValue {
-        guard let totals, let desk = node.replica.desk else { return .null }
+        guard let totals, let desk = node.replica.leader?.queues else { return .null }
         let first = desk.reports(host: nil, from: "", limit: Self.queuesInStatus)
         return .object(
             [("count", .integer(Int64(totals.queues)))] + totals.figures
@@ -151,7 +151,7 @@ extension HoldfastServer {
 
     /// Adds the metrics of the queues, on the leader only. Sums cover all queues; only the first have their own series.
     func queueMetrics(_ totals: QueueTotals?, into page: inout MetricsPage) {
-        guard let totals, let desk = node.replica.desk else { return }
+        guard let totals, let desk = node.replica.leader?.queues else { return }
         page.gauge("holdfast_queues", "queues in all virtual hosts", totals.queues)
         let isHeld = node.replica.broker.hold != nil
         page.gauge("holdfast_expiry_held", "1 while the queues of a restored backup do not expire", isHeld ? 1 : 0)

@@ -196,7 +196,7 @@ extension HoldfastServer {
     private func continueStopping() {
         guard let since = stoppingSince else { return }
         let patienceIsOver = loop.now - since > Self.handOverTimeout
-        node.replica.tickSync()
+        node.replica.syncLog()
         guard isHandedOver || patienceIsOver || node.replica.raft.membership.voters.count == 1 else { return }
         guard queue.pendingBatches == 0 || patienceIsOver else { return }
         if !isSealed {
@@ -311,19 +311,19 @@ extension HoldfastServer {
     /// Passes the node's events on to the logger and the gateways.
     private func observe() {
         let replica = node.replica
-        replica.onFault = { [unowned self] in self.stop($0) }
-        replica.onApplied = { [unowned self] in self.gateways.onApplied($0) }
-        replica.onRoleChange = { [unowned self] change in
+        replica.callbacks.onFault = { [unowned self] in self.stop($0) }
+        replica.callbacks.onApplied = { [unowned self] in self.gateways.onApplied($0) }
+        replica.callbacks.onRoleChange = { [unowned self] change in
             self.logger.info("role changed", [
                 "role": "\(change.role)", "term": change.term, "leader": change.leader.map { "\($0)" } ?? "none",
             ])
             self.gateways.onRoleChange()
             self.api.onRoleChange()
         }
-        replica.onOwnCommit = { [unowned self] in self.commitTimes.record($0) }
-        replica.onEvent = { [unowned self] in self.log($0) }
-        replica.onConfiguration = { [unowned self] in self.membershipChanged() }
-        replica.onRemoved = { [unowned self] in self.leaveCluster($0) }
+        replica.callbacks.onOwnCommit = { [unowned self] in self.commitTimes.record($0) }
+        replica.callbacks.onEvent = { [unowned self] in self.log($0) }
+        replica.callbacks.onConfiguration = { [unowned self] in self.membershipChanged() }
+        replica.callbacks.onRemoved = { [unowned self] in self.leaveCluster($0) }
         node.serve(.admin) { [unowned self] in self.answerForwarded($0, $1) }
         node.serve(.api) { [api] in HoldfastServer.serve($0, $1, by: api.carryOut) }
         amqp.onWarning = { [logger] in logger.warning("error of an AMQP client", ["host": $0, "reason": $1]) }

@@ -114,7 +114,7 @@ struct DeadLetterRightsTests {
         }
         try cluster.connect(user: publisher).call(.publish(String(repeating: "x", count: 1000), to: "q0"))
         cluster.nodes.run(milliseconds: 1000)
-        let desk = try #require(cluster.leader.node?.replica.desk)
+        let desk = try #require(cluster.leader.node?.replica.leader?.queues)
         #expect(desk.totals.counters.published <= 11 && desk.totals.deadLettersWaiting > 0)
         cluster.nodes.run(milliseconds: 150_000)
         #expect(desk.totals.counters.published == 65)

@@ -154,7 +154,7 @@ struct DeclarationTests {
         late.send(.methods(.queueDeclare(name: "written")))
         cluster.turn()
         let number = try #require(replica.broker.topicNumber(named: "written"))
-        _ = replica.admit(.batch(["record"]), to: PartitionKey(topic: number, partition: 1))
+        _ = replica.leader?.admit(.batch(["record"]), to: PartitionKey(topic: number, partition: 1))
         #expect(try late.ending() == "channel 406")
 
         let racing = try cluster.connect()

@@ -73,7 +73,7 @@ extension FuzzTarget {
             let (metrics, fault) = (cluster.gateway.metrics, cluster.leader.fault)
             require(fault == nil, "no client stops a node: \(String(describing: fault))")
             require(metrics.heldBytes == 0 && metrics.channels == 0, "sessions keep nothing: \(metrics)")
-            let totals = cluster.gateway.hub.replica.desk?.totals
+            let totals = cluster.gateway.hub.replica.leader?.queues?.totals
             require(totals?.unacked == 0 && totals?.consumers == 0, "queues keep nothing for them")
         })
 

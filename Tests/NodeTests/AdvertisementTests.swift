@@ -7,7 +7,7 @@ import Testing
 /// The addresses of nodes, for clients of other nodes.
 @Suite struct AdvertisementTests {
     private func logged(_ member: SimulatedCluster.Member, at other: SimulatedCluster.Member) -> Advertisement? {
-        other.node?.replica.configuration.record(of: member.id.rawValue).advertisement
+        other.node?.replica.membership.configuration.record(of: member.id.rawValue).advertisement
     }
 
     /// Every node has the addresses of the others from the log: after a restart with another address, and also while
@@ -29,7 +29,7 @@ import Testing
             #expect(cluster.run(until: { moved.node?.status.isReady == true }))
             cluster.crash(moved, losesPower: false)
             let others = members.filter { $0.id != moved.id }
-            #expect(others.allSatisfy { $0.node?.replica.advertisement(of: moved.id) == next })
+            #expect(others.allSatisfy { $0.node?.replica.membership.advertisement(of: moved.id) == next })
             try cluster.start(moved, advertisement: next)
             #expect(cluster.run(until: { moved.node?.status.isReady == true }))
         }

@@ -19,12 +19,12 @@ import Testing
     @Test func theAgreedTimeIsTheOneThatAMajorityHasReached() throws {
         let (cluster, replica) = try leader(count: 5, seed: 1)
         let own = cluster.clock.wallMilliseconds
-        let others = replica.otherMembers
+        let others = replica.consensus.otherMembers
         let told: [Int64] = [own + 1 << 40, own + 2_000, own - 5_000, 0]
         for (other, time) in zip(others, told) { replica.onFrame(.clock(milliseconds: time), from: other) }
-        #expect(replica.agreedMilliseconds == own)
+        #expect(replica.clusterClock.agreedMilliseconds == own)
         replica.onFrame(.clock(milliseconds: own + 3_000), from: others[2])
-        #expect(replica.agreedMilliseconds == own + 2_000)
+        #expect(replica.clusterClock.agreedMilliseconds == own + 2_000)
     }
 
     @Test func theLatestTimeIsTheOneThatAllButAMinorityHaveNotPassed() throws {
@@ -32,38 +32,41 @@ import Testing
         // The readings that the followers have sent after the election become stale.
         cluster.clock.advance(milliseconds: 11_000)
         let own = cluster.clock.wallMilliseconds
-        let others = replica.otherMembers
+        let others = replica.consensus.otherMembers
         replica.onFrame(.clock(milliseconds: own - 7_000), from: others[0])
-        #expect(replica.latestMilliseconds == nil)
+        #expect(replica.clusterClock.latestMilliseconds == nil)
         replica.onFrame(.clock(milliseconds: own - 5_000), from: others[1])
-        #expect(replica.latestMilliseconds == own, "two of the three may be behind")
+        #expect(replica.clusterClock.latestMilliseconds == own, "two of the three may be behind")
         replica.onFrame(.clock(milliseconds: own + 1 << 40), from: others[2])
-        #expect(replica.latestMilliseconds == own)
+        #expect(replica.clusterClock.latestMilliseconds == own)
         replica.onFrame(.clock(milliseconds: own + 1 << 39), from: others[3])
-        #expect(replica.latestMilliseconds == own)
+        #expect(replica.clusterClock.latestMilliseconds == own)
     }
 
     /// Seed 703499: the slow clock of one of two voters made the leader refuse good timestamps.
     @Test func oneSlowClockOfTwoRefusesNoTimestamp() throws {
         let (cluster, replica) = try leader(count: 2, seed: 1)
-        replica.onFrame(.clock(milliseconds: 5), from: replica.otherMembers[0])
-        #expect(replica.plausibleMilliseconds?.lowerBound == 5)
-        #expect(replica.plausibleMilliseconds?.upperBound == cluster.clock.wallMilliseconds)
+        replica.onFrame(.clock(milliseconds: 5), from: replica.consensus.otherMembers[0])
+        #expect(replica.clusterClock.plausibleMilliseconds?.lowerBound == 5)
+        #expect(replica.clusterClock.plausibleMilliseconds?.upperBound == cluster.clock.wallMilliseconds)
     }
 
     @Test func withoutAMajorityThereIsNoTime() throws {
         let (cluster, replica) = try leader(count: 3, seed: 2)
-        #expect(cluster.run(until: { replica.agreedMilliseconds == cluster.clock.wallMilliseconds }, limit: 3_000))
-        for other in replica.otherMembers { cluster.network.setLink(replica.node, other, up: false) }
+        #expect(
+            cluster.run(
+                until: { replica.clusterClock.agreedMilliseconds == cluster.clock.wallMilliseconds }, limit: 3_000))
+        for other in replica.consensus.otherMembers { cluster.network.setLink(replica.node, other, up: false) }
         cluster.clock.advance(milliseconds: 5_000)
-        #expect(replica.agreedMilliseconds == cluster.clock.wallMilliseconds, "the last readings still count")
+        #expect(
+            replica.clusterClock.agreedMilliseconds == cluster.clock.wallMilliseconds, "the last readings still count")
         cluster.clock.advance(milliseconds: 6_000)
-        #expect(replica.agreedMilliseconds == nil)
+        #expect(replica.clusterClock.agreedMilliseconds == nil)
     }
 
     @Test func oneNodeAloneIsItsOwnMajority() throws {
         let (cluster, replica) = try leader(count: 1, seed: 3)
-        #expect(replica.agreedMilliseconds == cluster.clock.wallMilliseconds)
+        #expect(replica.clusterClock.agreedMilliseconds == cluster.clock.wallMilliseconds)
     }
 
     @Test(arguments: [-1, Int64.max, Int64.min]) func impossibleTimesAreRefused(_ time: Int64) throws {

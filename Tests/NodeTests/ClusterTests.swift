@@ -23,7 +23,7 @@ import Testing
     @Test(arguments: [1, 3, 5]) func electsOneLeaderThatTakesRequests(_ count: Int) throws {
         let cluster = try SimulatedCluster(count: count, seed: 1, settings: settings())
         #expect(cluster.run(until: { cluster.leader != nil }))
-        #expect(cluster.members.allSatisfy { $0.node?.replica.leader == cluster.leader?.id })
+        #expect(cluster.members.allSatisfy { $0.node?.replica.leaderID == cluster.leader?.id })
     }
 
     @Test func committedRecordsReachEveryNode() throws {
@@ -195,7 +195,7 @@ import Testing
             return
         }
         #expect(failure.operation == "sync" && !failure.path.isEmpty)
-        #expect(leader.node?.replica.admission == nil, "a node without a sound disk takes no requests")
+        #expect(leader.node?.replica.leader == nil, "a node without a sound disk takes no requests")
         #expect(writer.unknown == 1 && writer.acknowledged == 0)
     }
 

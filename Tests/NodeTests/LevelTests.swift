@@ -35,15 +35,17 @@ import Testing
     }
 
     @Test func theLevelRisesOnlyIfAllMembersSupportIt() throws {
-        #expect(try roll([], Self.old).commonLevel() == .first)
+        #expect(try roll([], Self.old).membership.commonLevel() == .first)
         var leader = try roll(Array(cluster.members.prefix(2)), ClusterLevel.supported)
-        #expect(throws: UpgradeObstacle.olderBuild(cluster.member(3).id, Self.old)) { try leader.commonLevel() }
+        #expect(throws: UpgradeObstacle.olderBuild(cluster.member(3).id, Self.old)) {
+            try leader.membership.commonLevel()
+        }
         leader = try roll([cluster.member(3)], ClusterLevel.supported)
-        #expect(try leader.commonLevel() == ClusterLevel.supported.upperBound)
+        #expect(try leader.membership.commonLevel() == ClusterLevel.supported.upperBound)
         #expect(cluster.members.allSatisfy { $0.node?.replica.broker.level == .first })
         let follower = try #require(cluster.members.first { $0.id != leader.node })
         cluster.crash(follower, losesPower: false)
-        #expect(throws: UpgradeObstacle.absent(follower.id)) { try leader.commonLevel() }
+        #expect(throws: UpgradeObstacle.absent(follower.id)) { try leader.membership.commonLevel() }
     }
 
     @Test func aCommandOfAHigherLevelIsNeitherWrittenNorApplied() throws {
@@ -51,12 +53,12 @@ import Testing
         let change = QuotaChange(kind: .producerByteRate, bits: Double(1_000).bitPattern)
         let command = Command.quotas(.set(QuotaEntity(user: .standard, client: nil), changes: [change]))
         let last = leader.log.lastIndex
-        _ = leader.propose(command, waiter: writer, ticket: 0)
+        _ = leader.leader?.propose(command, waiter: writer, ticket: 0)
         #expect(leader.log.lastIndex == last)
         #expect(leader.broker.preview(command) == .refused(.levelTooLow(needed: .quotas, current: .first)))
         leader.change(.restate, level: .quotas) { _ in }
         cluster.settle()
-        _ = leader.propose(command, waiter: writer, ticket: 0)
+        _ = leader.leader?.propose(command, waiter: writer, ticket: 0)
         cluster.settle()
         try roll(cluster.members, ClusterLevel.supported)
         #expect(cluster.members.allSatisfy { $0.node?.replica.broker.quotas.entries.count == 1 })

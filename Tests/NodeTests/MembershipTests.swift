@@ -89,7 +89,7 @@ import Testing
             try make(.promote(member.id.rawValue))
         }
 
-        var voters: [MemberID] { cluster.leader?.node?.replica.configuration.membership.voters ?? [] }
+        var voters: [MemberID] { cluster.leader?.node?.replica.membership.configuration.membership.voters ?? [] }
 
         /// Checks that all running members have the same log and state, with every acknowledged record.
         func checkEqual(_ context: String = "") throws {
@@ -100,7 +100,7 @@ import Testing
                     guard let replica = member.node?.replica else { return true }
                     let hasAll = replica.appliedIndex == leader.log.lastIndex
                         && replica.log.lastChain == leader.log.lastChain
-                    return hasAll || !leader.configuration.membership.contains(member.id.rawValue)
+                    return hasAll || !leader.membership.configuration.membership.contains(member.id.rawValue)
                 }
             })
             let states = cluster.members.map { member in
@@ -108,11 +108,13 @@ import Testing
             }
             try #require(isEqual, "\(context) \(states)")
             let leader = try #require(cluster.leader)
-            let membership = try #require(leader.node?.replica.configuration.membership)
+            let membership = try #require(leader.node?.replica.membership.configuration.membership)
             for member in cluster.members where member.node != nil && membership.contains(member.id.rawValue) {
                 #expect(member.node?.replica.broker.digest() == leader.node?.replica.broker.digest(), "\(context)")
                 #expect(try writer.readAll(at: member, cluster) == produced, "\(context) at \(member.id)")
-                #expect(member.node?.replica.configurations.newest == leader.node?.replica.configurations.newest)
+                #expect(
+                    member.node?.replica.membership.configurations.newest
+                        == leader.node?.replica.membership.configurations.newest)
             }
             #expect(writer.acknowledged == produced.count, "\(context)")
         }
@@ -122,17 +124,17 @@ import Testing
     @Test func directoriesAreRecordedOnce() throws {
         let story = try Story(seed: 1)
         let replica = try #require(story.cluster.leader?.node?.replica)
-        let records = replica.configuration.records
+        let records = replica.membership.configuration.records
         #expect(records.map(\.id) == [1, 2, 3])
         #expect(records.allSatisfy { $0.incarnation != 0 } && Set(records.map(\.incarnation)).count == 3)
-        let last = replica.configurations.lastIndex
+        let last = replica.membership.configurations.lastIndex
         for member in story.cluster.members {
             try story.cluster.restart(member)
             story.cluster.run(milliseconds: 1_000)
         }
         let now = try #require(story.cluster.leader?.node?.replica)
-        #expect(now.configuration.records == records)
-        #expect(now.configurations.lastIndex == last)
+        #expect(now.membership.configuration.records == records)
+        #expect(now.membership.configurations.lastIndex == last)
     }
 
     @Test func aClusterGrowsAndThenLivesWithoutTwo() throws {
@@ -142,7 +144,7 @@ import Testing
         for _ in 0..<2 {
             let machine = try cluster.addMachine()
             cluster.run(milliseconds: 50)
-            #expect(machine.node?.replica.leader == nil && machine.node?.replica.removedAt == nil)
+            #expect(machine.node?.replica.leaderID == nil && machine.node?.replica.membership.removedAt == nil)
             try story.add(machine)
             try story.produce(5)
         }
@@ -152,7 +154,7 @@ import Testing
         try story.produce(5)
         for member in [cluster.member(1), cluster.member(2)] { try cluster.start(member) }
         try story.checkEqual()
-        let record = try #require(cluster.member(1).node?.replica.configuration.record(of: 5))
+        let record = try #require(cluster.member(1).node?.replica.membership.configuration.record(of: 5))
         #expect(record.peer == Endpoint(host: "n5", port: 7) && record.advertisement == .simulated(NodeID(5)))
     }
 
@@ -276,16 +278,16 @@ import Testing
         var outcome: ChangeOutcome?
         leader.node?.replica.change(.addLearner(4)) { outcome = $0 }
         cluster.settle()
-        #expect(leader.node?.replica.configuration.membership.learners == [4])
-        #expect(machine.node?.replica.configuration.membership.learners == [4], "it hears of it")
+        #expect(leader.node?.replica.membership.configuration.membership.learners == [4])
+        #expect(machine.node?.replica.membership.configuration.membership.learners == [4], "it hears of it")
         try #require(cluster.run(until: { outcome != nil }))
         #expect(outcome == .unknown)
         try story.produce(5)
         #expect(story.voters == [1, 2, 3])
         for other in cluster.members { cluster.network.setLink(leader.id, other.id, up: other.id != leader.id) }
         try story.checkEqual()
-        #expect(leader.node?.replica.configuration.membership.learners == [])
-        #expect(machine.node != nil && machine.node?.replica.removedAt == nil)
+        #expect(leader.node?.replica.membership.configuration.membership.learners == [])
+        #expect(machine.node != nil && machine.node?.replica.membership.removedAt == nil)
         try story.add(machine)
         try story.checkEqual()
     }
@@ -326,12 +328,12 @@ import Testing
         let cluster = story.cluster
         try story.produce(5)
         let lost = try #require(cluster.members.first { $0.id != cluster.leader?.id })
-        let entry = try #require(cluster.leader?.node?.replica.configurations.entries.last)
+        let entry = try #require(cluster.leader?.node?.replica.membership.configurations.entries.last)
         cluster.crash(lost, losesPower: true)
         try cluster.replaceDisk(of: lost, founders: Membership(voters: [1, 2, 3]))
         try cluster.start(lost)
         let replica = try #require(lost.node?.replica)
-        replica.remember(entry.configuration, at: entry.index)
+        replica.consensus.remember(entry.configuration, at: entry.index)
         #expect(cluster.run(until: { lost.fault != nil }, limit: 1_000))
     }
 
@@ -344,24 +346,24 @@ import Testing
         let others = cluster.members.filter { $0.id != cluster.leader?.id }
         let (away, lost) = (others[0], others[1])
         let replica = try #require(away.node?.replica)
-        let former = try #require(replica.members.acquaintances.introductions[lost.id.rawValue])
+        let former = try #require(replica.consensus.members.acquaintances.introductions[lost.id.rawValue])
         story.cut(away)
         cluster.crash(lost, losesPower: true)
         try story.make(.remove(lost.id.rawValue))
-        let removal = try #require(cluster.leader?.node?.replica.configurations.lastIndex)
+        let removal = try #require(cluster.leader?.node?.replica.membership.configurations.lastIndex)
         for number in 0..<120 {
             if number % 60 == 0 { try story.writer.recreateTopic() }
             try story.writer.produce("later \(number)")
         }
         try #require(cluster.run(until: { cluster.leader?.node?.replica.log.firstIndex ?? 0 > removal }))
         try story.make(.addLearner(lost.id.rawValue))
-        replica.introduced(lost.id, as: former)
+        replica.membership.onIntroduction(former, from: lost.id)
         for other in cluster.members where ![away.id, lost.id].contains(other.id) {
             cluster.network.setLink(away.id, other.id, up: true)
         }
         #expect(cluster.run(until: { replica.log.firstIndex > removal }))
-        #expect(replica.configuration.membership.learners == [lost.id.rawValue])
-        #expect(replica.members.acquaintances.introductions[lost.id.rawValue]?.incarnation == 0)
+        #expect(replica.membership.configuration.membership.learners == [lost.id.rawValue])
+        #expect(replica.consensus.members.acquaintances.introductions[lost.id.rawValue]?.incarnation == 0)
     }
 
     /// Simulator seed 746356: the machine that has joined under the removed member's id is connected already. It has to
@@ -372,14 +374,15 @@ import Testing
         let member = try #require(cluster.leader)
         let replica = try #require(member.node?.replica)
         let peer = try #require(cluster.members.first { $0.id != member.id })
-        let known = try #require(replica.members.acquaintances.introductions[peer.id.rawValue])
+        let known = try #require(replica.consensus.members.acquaintances.introductions[peer.id.rawValue])
         // The configuration at index 0 does not record the directories of the founders.
         let rest = replica.raft.membership.voters.filter { $0 != peer.id.rawValue }
         let later = ConfigurationLog(base: Membership(voters: rest, learners: [peer.id.rawValue]))
-        replica.perform(replica.members.replace(later, applied: replica.appliedIndex, before: 0))
-        #expect(replica.members.acquaintances.introductions[peer.id.rawValue]?.incarnation == 0)
+        replica.consensus.perform(replica.consensus.members.replace(later, applied: replica.appliedIndex, before: 0))
+        #expect(replica.consensus.members.acquaintances.introductions[peer.id.rawValue]?.incarnation == 0)
         cluster.run(milliseconds: 100)
-        #expect(replica.members.acquaintances.introductions[peer.id.rawValue]?.incarnation == known.incarnation)
+        #expect(
+            replica.consensus.members.acquaintances.introductions[peer.id.rawValue]?.incarnation == known.incarnation)
     }
 
     /// Simulator seed 29609: a leader that is cut off removes itself, in vain. The others remove it by an earlier
@@ -390,9 +393,10 @@ import Testing
         let old = try #require(story.cluster.members.first { $0.id != story.cluster.leader?.id })
         let peer = try #require(story.cluster.leader?.id)
         let replica = try #require(old.node?.replica)
-        let others = Membership(voters: replica.configuration.membership.voters.filter { $0 != old.id.rawValue })
-        let known = replica.configurations.lastIndex
-        replica.remember(GroupConfiguration(membership: others), at: known + 10)
+        let others = Membership(
+            voters: replica.membership.configuration.membership.voters.filter { $0 != old.id.rawValue })
+        let known = replica.membership.configurations.lastIndex
+        replica.consensus.remember(GroupConfiguration(membership: others), at: known + 10)
         replica.onFrame(.notMember(configuration: known), from: peer)
         #expect(!old.isRemoved)
         replica.onFrame(.notMember(configuration: known + 5), from: peer)
@@ -429,8 +433,8 @@ import Testing
         #expect(story.writer.acknowledged == before + 61)
         // After a restart it knows all this from its own disk.
         try cluster.restart(lost)
-        #expect(lost.node?.replica.configuration.membership.voters == [1, 2, 3])
-        #expect(lost.node?.replica.configuration.record(of: lost.id.rawValue).peer != nil)
+        #expect(lost.node?.replica.membership.configuration.membership.voters == [1, 2, 3])
+        #expect(lost.node?.replica.membership.configuration.record(of: lost.id.rawValue).peer != nil)
     }
 
     /// A node that was away knows its leader by a directory that was replaced since. It follows the leader all the
@@ -453,8 +457,8 @@ import Testing
         try story.produce(5)
         cluster.network.setLink(away.id, lost.id, up: true)
         try story.checkEqual()
-        let known = away.node?.replica.configuration.record(of: lost.id.rawValue)
-        #expect(known != nil && known == lost.node?.replica.configuration.record(of: lost.id.rawValue))
+        let known = away.node?.replica.membership.configuration.record(of: lost.id.rawValue)
+        #expect(known != nil && known == lost.node?.replica.membership.configuration.record(of: lost.id.rawValue))
     }
 
     /// Simulator seed 9380: a node was seeded again while another one was away, and is the only one left that can lead.
@@ -532,7 +536,7 @@ import Testing
         try story.produce(5)
         cluster.run(milliseconds: 1_000)
         #expect(lost.fault == nil && lost.node?.replica.raft.lastPosition.index == 0)
-        #expect(cluster.leader?.node?.replica.members.acquaintances.strangers == [lost.id.rawValue])
+        #expect(cluster.leader?.node?.replica.consensus.members.acquaintances.strangers == [lost.id.rawValue])
         try story.make(.remove(lost.id.rawValue))
         try story.add(lost)
         try story.checkEqual()
@@ -559,10 +563,10 @@ import Testing
         try story.make(.restate)
         cluster.run(milliseconds: 1_000)
         let leader = try #require(cluster.leader)
-        let configuration = try #require(leader.node?.replica.configuration)
+        let configuration = try #require(leader.node?.replica.membership.configuration)
         for member in cluster.members where configuration.membership.contains(member.id.rawValue) {
             #expect(member.node?.replica.log.lastChain == leader.node?.replica.log.lastChain, "\(member.id)")
-            #expect(member.node?.replica.configuration == configuration, "\(member.id)")
+            #expect(member.node?.replica.membership.configuration == configuration, "\(member.id)")
         }
         #expect(story.writer.endOffset(at: leader) ?? 0 >= Int64(story.writer.acknowledged))
         #expect(story.changes > 0)
@@ -582,7 +586,7 @@ import Testing
         case 4, 5, 6:
             guard let replica = cluster.leader?.node?.replica else { return }
             let id = member.id.rawValue
-            let membership = replica.configuration.membership
+            let membership = replica.membership.configuration.membership
             // A removed process does not come back, so it is not added again.
             if !membership.contains(id), member.isRemoved { return }
             let change: MembershipChange = membership.learners.contains(id)

@@ -95,7 +95,7 @@ import Testing
         try member.disk.remove("group-0/" + names[10])
         try cluster.start(member)
         var damaged: [UInt64] = []
-        member.node?.replica.onEvent = { if case .indexDamaged(let first) = $0 { damaged.append(first) } }
+        member.node?.replica.callbacks.onEvent = { if case .indexDamaged(let first) = $0 { damaged.append(first) } }
         try #require(cluster.run(until: { cluster.leader != nil }))
         #expect(try writer.readAll(at: member, cluster) == expected)
         #expect(damaged.count == 9)
@@ -173,7 +173,7 @@ import Testing
         #expect(replica.log.flushedIndex == replica.log.lastIndex && replica.log.lastIndex > replica.appliedIndex)
         let place = SealedPlace(index: 1, lastIndex: replica.appliedIndex, offset: 0)
         var found: PartitionRows?
-        replica.loadRows(PartitionKey(topic: 0, partition: 0), at: place) { found = $0 }
+        replica.reader.loadRows(PartitionKey(topic: 0, partition: 0), at: place) { found = $0 }
         cluster.settle()
         #expect(found?.endOffset == 5)
     }
@@ -189,15 +189,15 @@ import Testing
         let replica = try #require(member.node?.replica)
         let key = PartitionKey(topic: 0, partition: 0)
         var ranges: [StoredRange] = []
-        guard case .missing(let place) = replica.locate(key, from: 3, maximumBytes: 1, into: &ranges) else {
+        guard case .missing(let place) = replica.reader.locate(key, from: 3, maximumBytes: 1, into: &ranges) else {
             Issue.record("the rows are in memory")
             return
         }
         var answers: [PartitionRows?] = []
-        replica.loadRows(key, at: place) { answers.append($0) }
+        replica.reader.loadRows(key, at: place) { answers.append($0) }
         #expect(member.queue.pendingReads == 1)
         let first = replica.log.firstIndex
-        _ = replica.propose(.records(.delete(key, before: 110)), waiter: writer, ticket: 0)
+        _ = replica.leader?.propose(.records(.delete(key, before: 110)), waiter: writer, ticket: 0)
         for number in 0..<70 {
             try writer.produce(value(number))
             while member.queue.runNextBatch() || member.queue.runNextJob() { member.node?.endTurn() }
@@ -206,7 +206,7 @@ import Testing
         #expect(answers.isEmpty && replica.log.firstIndex > max(first, place.index))
         cluster.settle()
         #expect(answers.count == 1 && answers[0] == nil)
-        guard case .outOfRange = replica.locate(key, from: 3, maximumBytes: 1, into: &ranges) else {
+        guard case .outOfRange = replica.reader.locate(key, from: 3, maximumBytes: 1, into: &ranges) else {
             Issue.record("the offset is still there")
             return
         }

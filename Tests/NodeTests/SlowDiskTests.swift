@@ -59,11 +59,11 @@ import Testing
 
     @Test func aFollowerThatCannotApplyDropsFlushedEntries() throws {
         let replica = try #require(follower.node?.replica)
-        replica.coldApply = .examining
+        replica.applier.state = .examining
         _ = try load(ticks: 150, stalled: nil)
-        #expect(replica.cache.bytes < Self.limit + 2_000)
-        replica.coldApply = .idle
-        replica.applyCommitted()
+        #expect(replica.storage.cache.bytes < Self.limit + 2_000)
+        replica.applier.state = .idle
+        replica.applier.applyCommitted()
         #expect(cluster.run(until: { writer.endOffset(at: follower) == 150 }))
     }
 }

@@ -31,11 +31,12 @@ import Testing
     private func replica(_ member: SimulatedCluster.Member) throws -> Replica { try #require(member.node?.replica) }
 
     private func low(_ cluster: SimulatedCluster, _ members: [SimulatedCluster.Member]) -> Bool {
-        cluster.run(until: { members.allSatisfy { $0.node?.replica.diskSpace?.isLow == true } }, limit: 2_000)
+        cluster.run(
+            until: { members.allSatisfy { $0.node?.replica.diskSpace.lastReading?.isLow == true } }, limit: 2_000)
     }
 
     private func isStopped(_ cluster: SimulatedCluster) -> Bool {
-        cluster.leader?.node?.replica.isIntakeStopped == true
+        cluster.leader?.node?.replica.diskSpace.isIntakeStopped == true
     }
 
     @Test func aDiskIsLowBelowTheMarkUntilAQuarterMoreIsFree() throws {
@@ -43,21 +44,21 @@ import Testing
         let member = cluster.member(1)
         let replica = try replica(member)
         var events: [String] = []
-        replica.onEvent = { events.append("\($0)") }
+        replica.callbacks.onEvent = { events.append("\($0)") }
         leave(Self.minimum, on: member)
         cluster.run(milliseconds: 1_000)
-        #expect(replica.diskSpace == SpaceReport(
+        #expect(replica.diskSpace.lastReading == SpaceReport(
             space: DiskSpace(free: Self.minimum, total: member.disk.capacity), isLow: false))
-        #expect(!replica.isIntakeStopped && events.isEmpty)
+        #expect(!replica.diskSpace.isIntakeStopped && events.isEmpty)
         leave(Self.minimum - 1, on: member)
         cluster.run(milliseconds: 1_000)
-        #expect(replica.diskSpace?.isLow == true && replica.isIntakeStopped)
+        #expect(replica.diskSpace.lastReading?.isLow == true && replica.diskSpace.isIntakeStopped)
         leave(Self.minimum * 5 / 4 - 1, on: member)
         cluster.run(milliseconds: 1_000)
-        #expect(replica.isIntakeStopped, "a little more is not enough")
+        #expect(replica.diskSpace.isIntakeStopped, "a little more is not enough")
         leave(Self.minimum * 5 / 4, on: member)
         cluster.run(milliseconds: 1_000)
-        #expect(replica.diskSpace?.isLow == false && !replica.isIntakeStopped)
+        #expect(replica.diskSpace.lastReading?.isLow == false && !replica.diskSpace.isIntakeStopped)
         #expect(events.count == 4, "one line for each change: \(events)")
     }
 
@@ -81,7 +82,7 @@ import Testing
         try #require(cluster.run(until: { cluster.leader != nil }))
         leave(0, on: cluster.member(1))
         cluster.run(milliseconds: 1_000)
-        #expect(try replica(cluster.member(1)).diskSpace?.space.free == 0)
+        #expect(try replica(cluster.member(1)).diskSpace.lastReading?.space.free == 0)
         #expect(!isStopped(cluster))
     }
 
@@ -92,7 +93,7 @@ import Testing
         #expect(low(cluster, [follower]))
         cluster.run(milliseconds: 500)
         let leader = try #require(cluster.leader)
-        #expect(try replica(leader).isLowOnSpace(follower.id) && !isStopped(cluster))
+        #expect(try replica(leader).diskSpace.isLow(follower.id) && !isStopped(cluster))
         try writer.produce("a")
         cluster.settle()
         #expect(writer.acknowledged == 1)

@@ -82,7 +82,7 @@ extension AMQPSession {
         intake.framesUntilCheck = 0
         var reading = link.hub.stopwatch?()
         defer { gateway.chargeTime(since: &reading) }
-        if intake.isBlocked, !gateway.replica.isIntakeStopped { setBlocked(false) }
+        if intake.isBlocked, !gateway.replica.diskSpace.isIntakeStopped { setBlocked(false) }
         while phase != .closed, link.isOpen, !intake.isWaiting, !intake.isStalled {
             if phase == .open, !gateway.hasBudget {
                 guard input.bufferedBytes + intake.deferredBytes > 0 else { return }
@@ -195,7 +195,7 @@ extension AMQPSession {
 
     /// Whether the log takes messages now. If not, `frame` is handled again when it does.
     func mayStore(_ frame: AMQPFrame) -> Bool {
-        if gateway.replica.isIntakeStopped {
+        if gateway.replica.diskSpace.isIntakeStopped {
             intake.putOff(frame, asFirst: true)
             setBlocked(true)
         } else if gateway.replica.isCongested {

@@ -33,8 +33,8 @@ extension GatewayHub {
     /// each other for the leader would send it back and forth.
     package func dispatch(_ request: any LeaderRequest) {
         if request.link.isClosed { return }
-        if replica.admission != nil { return confirm(request) }
-        if replica.isLeader || replica.leader == nil {
+        if replica.leader != nil { return confirm(request) }
+        if replica.isLeader || replica.leaderID == nil {
             if now < request.leaderDeadline { return parked.append(request) }
             return request.refuse(.noLeader)
         }
@@ -56,7 +56,7 @@ extension GatewayHub {
         replica.readBarrier { [unowned self] isCurrent in
             guard let position = confirming.firstIndex(where: { $0 === request }) else { return }
             confirming.remove(at: position)
-            if isCurrent, replica.admission != nil { return request.run() }
+            if isCurrent, replica.leader != nil { return request.run() }
             if now < request.leaderDeadline { parked.append(request) } else { request.refuse(.noLeader) }
         }
     }

@@ -44,7 +44,7 @@ final class Relay: RelayReceiver {
         let replica = hub.replica
         // Below this level, the leader may be a build without a relay. The session on this node refuses the client.
         if takesClients || replica.level < .queues { return client.openHere() }
-        guard let leader = replica.leader, !replica.isLeader, hub.node.connectedPeers.contains(leader) else {
+        guard let leader = replica.leaderID, !replica.isLeader, hub.node.connectedPeers.contains(leader) else {
             return keepWaiting(client)
         }
         // Both nodes of a link may open streams while leadership changes, so the number names the node.
@@ -55,10 +55,10 @@ final class Relay: RelayReceiver {
     func keepWaiting(_ client: LeaderClient) { waiting.append(client) }
 
     func leadsToLeader(_ stream: RelayStream) -> Bool {
-        stream.term == hub.replica.term && stream.link?.peer == hub.replica.leader
+        stream.term == hub.replica.term && stream.link?.peer == hub.replica.leaderID
     }
 
-    private var takesClients: Bool { hub.replica.admission != nil && !hub.replica.isHandingOver }
+    private var takesClients: Bool { hub.replica.leader != nil && !hub.replica.isHandingOver }
 
     private func placeWaiting() {
         let clients = waiting

@@ -19,7 +19,7 @@ extension KafkaGateway {
 
     /// Leader as far as this node knows; nil if it knows none. Kafka's leader epoch is the Raft term.
     var currentLeader: KafkaLeader? {
-        guard let leader = replica.leader else { return nil }
+        guard let leader = replica.leaderID else { return nil }
         return KafkaLeader(leaderId: brokerID(of: leader), leaderEpoch: leaderEpoch)
     }
 
@@ -30,20 +30,20 @@ extension KafkaGateway {
     var lastLeaderEpoch: Int32 { Int32(clamping: replica.raft.lastPosition.term) }
 
     /// Broker id of the leader, which executes all administrative requests, like Kafka's controller; -1 if unknown.
-    var controllerID: Int32 { replica.leader.map(brokerID) ?? -1 }
+    var controllerID: Int32 { replica.leaderID.map(brokerID) ?? -1 }
 
     /// Members that vote, in order of their ids. Each of them has a copy of every partition.
-    var voters: [NodeID] { replica.announcedConfiguration.membership.voters.map { NodeID($0) }.sorted() }
+    var voters: [NodeID] { replica.membership.announcedConfiguration.membership.voters.map { NodeID($0) }.sorted() }
 
     /// Nodes with an address for `listener`, sorted by id: the voters, and a leader that is about to leave the cluster.
     /// Learners are left out, because clients may not find the newest topics there.
     func brokers(by listener: ClientListener) -> [KafkaBroker] {
         let known = voters
-        let nodes = known.isEmpty ? replica.introducedNodes : known
-        let leaving = replica.leader.flatMap { nodes.contains($0) ? nil : $0 }
-        let offline = replica.voterStatus?.offline ?? []
+        let nodes = known.isEmpty ? replica.membership.introducedNodes : known
+        let leaving = replica.leaderID.flatMap { nodes.contains($0) ? nil : $0 }
+        let offline = replica.membership.voterStatus?.offline ?? []
         return (nodes + (leaving.map { [$0] } ?? [])).sorted().compactMap { node in
-            let advertisement = replica.advertisement(of: node)
+            let advertisement = replica.membership.advertisement(of: node)
             guard let endpoint = advertisement.endpoint(of: listener.name) else { return nil }
             return KafkaBroker(
                 id: brokerID(of: node), host: endpoint.host, port: Int32(endpoint.port),
@@ -53,7 +53,7 @@ extension KafkaGateway {
 
     /// Whether `member` could lead now: it is connected, has nearly all log entries, and is not low on disk space.
     func canTakeOver(_ member: NodeID) -> Bool {
-        if replica.isLowOnSpace(member) { return false }
+        if replica.diskSpace.isLow(member) { return false }
         let matched = replica.raft.progress(of: member.rawValue)?.matched ?? 0
         let lag = replica.raft.lastPosition.index - matched
         return node.connectedPeers.contains(member) && lag <= replica.raft.settings.promotionLag

@@ -12,7 +12,7 @@ extension KafkaSession {
         let (missing, refused) = topicsToCreate(request)
         let describer = MetadataDescriber(for: self, version: header.apiVersion, request: request)
         // Without a leader, answer with what this node knows. Clients soon ask again.
-        guard mayMissSomething(request), replica.leader != nil else {
+        guard mayMissSomething(request), replica.leaderID != nil else {
             return respond(header, describer.response(errors: refused, isCertain: false))
         }
         lead(
@@ -51,7 +51,7 @@ extension KafkaSession {
     /// Whether to close the connection, so that the client asks another node: this one may be cut off from the leader.
     /// The first response without a leader is still sent, because it names the other nodes.
     private func isToLookElsewhere() -> Bool {
-        guard !link.isForwarded, replica.leader == nil else {
+        guard !link.isForwarded, replica.leaderID == nil else {
             hasReportedNoLeader = false
             return false
         }

@@ -136,7 +136,7 @@ extension KafkaGateway {
         func replica(_ member: NodeID) -> DescribeQuorumResponse.Replica {
             let isOwn = member == status.node
             let matched = status.followers.first { $0.node == member }?.matchedIndex ?? 0
-            let behind = isOwn ? 0 : node.replica.millisecondsBehind(member)
+            let behind = isOwn ? 0 : node.replica.membership.millisecondsBehind(member)
             return .init(
                 replicaId: brokerID(of: member), directoryId: directory(of: member),
                 logEndOffset: Int64(clamping: isOwn ? status.lastIndex : matched) + 1,
@@ -151,7 +151,7 @@ extension KafkaGateway {
 
     /// Id of the member's data directory; zero if the log does not have the id yet.
     private func directory(of member: NodeID) -> KafkaUUID {
-        KafkaUUID(high: 0, low: node.replica.configuration.record(of: member.rawValue).incarnation)
+        KafkaUUID(high: 0, low: node.replica.membership.configuration.record(of: member.rawValue).incarnation)
     }
 }
 

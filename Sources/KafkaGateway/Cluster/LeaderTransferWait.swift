@@ -13,12 +13,12 @@ struct LeaderTransferWait {
 
     /// Result of the transfer; nil while it is in progress.
     func outcome(_ gateway: KafkaGateway) -> Outcome? {
-        if gateway.replica.leader == target { return .elected }
+        if gateway.replica.leaderID == target { return .elected }
         if gateway.hub.now >= call.deadline {
             return .refused(Refusal(.requestTimedOut, "node \(target) does not lead yet; it may still take over"))
         }
         let isOver = gateway.replica.isLeader
-            ? gateway.replica.raft.transferTarget == nil : gateway.replica.leader != nil
+            ? gateway.replica.raft.transferTarget == nil : gateway.replica.leaderID != nil
         return isOver ? .refused(Refusal(.preferredLeaderNotAvailable, "node \(target) did not take over")) : nil
     }
 

@@ -125,7 +125,7 @@ package struct Replicas {
     /// Every node gives the leader's view. Without a leader, no copy counts as in sync.
     package init(_ gateway: KafkaGateway) {
         let voters = gateway.voters
-        let status = gateway.replica.voterStatus
+        let status = gateway.replica.membership.voterStatus
         leader = gateway.currentLeader?.leaderId ?? -1
         leaderEpoch = gateway.currentLeader?.leaderEpoch ?? gateway.lastLeaderEpoch
         all = voters.map(gateway.brokerID)

@@ -46,7 +46,7 @@ package struct BrokerConfig {
     private static func node(_ gateway: KafkaGateway) -> [BrokerConfig] {
         let settings = gateway.settings
         let own = gateway.node.identity.node
-        let advertised = gateway.replica.advertisement(of: own)
+        let advertised = gateway.replica.membership.advertisement(of: own)
         let number = "\(gateway.brokerID(of: own))"
         return [
             fixed(

@@ -123,7 +123,7 @@ struct FetchReader {
             found.append(result)
         }
         if let refusal { return result.error = refusal }
-        guard readsOwnCopy || gateway.replica.admission != nil else { return result.error = .notLeaderOrFollower }
+        guard readsOwnCopy || gateway.replica.leader != nil else { return result.error = .notLeaderOrFollower }
         guard let topic else { return result.error = unknown }
         guard partition.index >= 0 else { return result.error = .unknownTopicOrPartition }
         let key = PartitionKey(topic: topic, partition: UInt32(partition.index))
@@ -137,7 +137,7 @@ struct FetchReader {
         if isCommitted { result.aborted = [] }
         let remaining = min(Int(partition.maxBytes), limit - bytes - expectedBytes)
         guard remaining > 0 || bytes + expectedBytes == 0 else { return checkOffset(partition, state, &result) }
-        let outcome = gateway.replica.locate(
+        let outcome = gateway.replica.reader.locate(
             key, from: partition.fetchOffset, before: isCommitted ? state.lastStableOffset : .max,
             maximumBytes: max(remaining, 0), held: loaded[key] ?? nil, into: &ranges)
         switch outcome {

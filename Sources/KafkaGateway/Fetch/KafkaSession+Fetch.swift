@@ -12,7 +12,7 @@ extension KafkaSession {
             return respond(header, FetchResponse(errorCode: .fetchSessionIdNotFound))
         }
         let mayWait = request.maxWaitMs > 0 && request.minBytes > 0 && !request.partitions.isEmpty
-        if mayWait, let watch = spareWatch, watch.isQuiet, replica.admission != nil,
+        if mayWait, let watch = spareWatch, watch.isQuiet, replica.leader != nil,
             watch.question == FetchQuestion(header, request, gateway.broker)
         {
             return wait(on: watch, header, request, frame: frame)
@@ -39,7 +39,7 @@ extension KafkaSession {
 
     /// Answers a fetch that may wait no longer. An idle consumer gets its last answer again, with a new correlation id.
     func completeAtDeadline(_ fetch: FetchWait, _ watch: FetchWatch) {
-        guard watch.isQuiet, replica.admission != nil, !link.hasFetchQuota else {
+        guard watch.isQuiet, replica.leader != nil, !link.hasFetchQuota else {
             return complete(fetch, fetch.searchAgain())
         }
         if let answer = watch.emptyAnswer {
@@ -51,7 +51,7 @@ extension KafkaSession {
         let reader = fetch.searchAgain()
         // Only an answer without records and errors may be repeated.
         if reader.bytes > 0 || reader.isSatisfied(by: fetch.request) { return complete(fetch, reader) }
-        replica.open([]) { [self] read in
+        replica.reader.open([]) { [self] read in
             let pieces = reader.response(to: fetch.header, fetch.request, read, throttleTimeMs: 0)
             if case .memory(let answer)? = pieces.first, answer.count <= FetchWatch.maximumAnswerBytes {
                 watch.emptyAnswer = answer.detached()
@@ -83,7 +83,7 @@ extension KafkaSession {
         }
         guard !isClosed else { return }
         responses.hold(ticket, bytes: reader.bytes)
-        replica.open(reader.ranges) { [self] read in
+        replica.reader.open(reader.ranges) { [self] read in
             guard !isClosed else { return }
             let throttle = link.chargeFetch(reader.bytes)
             fill(ticket, reader.response(to: header, request, read, throttleTimeMs: throttle))
@@ -99,7 +99,7 @@ extension KafkaSession {
         var loaded: [PartitionKey: PartitionRows?] = [:]
         var waiting = missing.count
         for item in missing {
-            gateway.replica.loadRows(item.key, at: item.place) { [self] rows in
+            gateway.replica.reader.loadRows(item.key, at: item.place) { [self] rows in
                 loaded.updateValue(rows, forKey: item.key)
                 waiting -= 1
                 guard waiting == 0, !isClosed else { return }

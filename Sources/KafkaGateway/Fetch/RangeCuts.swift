@@ -21,7 +21,7 @@ final class RangeCuts {
         defer { isRunning = false }
         while !isReading, let cut = reader.cuts.last {
             isReading = true
-            replica.read(reader.ranges[cut.range]) { [self] bytes in
+            replica.reader.read(reader.ranges[cut.range]) { [self] bytes in
                 reader.cut(bytes)
                 isReading = false
                 run()

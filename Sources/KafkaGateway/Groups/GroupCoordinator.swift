@@ -33,13 +33,13 @@ final class GroupCoordinator {
     /// no leader, the client must ask again: all nodes would list nothing.
     var codeOfEmptyList: KafkaErrorCode? {
         guard let refusal else { return nil }
-        let hasOtherLeader = refusal == .notCoordinator && gateway.replica.leader != nil
+        let hasOtherLeader = refusal == .notCoordinator && gateway.replica.leaderID != nil
         return hasOtherLeader ? KafkaErrorCode.none : .coordinatorLoadInProgress
     }
 
     /// Loads the stored groups if this node has become the leader, and drops all if it no longer is.
     func followLeadership() {
-        let leads = gateway.replica.admission != nil ? gateway.replica.term : nil
+        let leads = gateway.replica.leader != nil ? gateway.replica.term : nil
         if leads == term { return }
         let abandoned = groups
         groups = []

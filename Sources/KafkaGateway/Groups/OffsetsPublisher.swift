@@ -32,7 +32,7 @@ final class OffsetsPublisher {
     init(gateway: KafkaGateway) { self.gateway = gateway }
 
     func tick(now: Instant) {
-        guard gateway.settings.publishesOffsets, gateway.replica.admission != nil else {
+        guard gateway.settings.publishesOffsets, gateway.replica.leader != nil else {
             published = [:]
             return
         }
@@ -61,7 +61,7 @@ final class OffsetsPublisher {
                 key: Self.key(place, topic: change.topic), value: change.offset.map(Self.value), timestamp: time)
         }
         let count = batch.recordCount
-        guard case .accepted = gateway.replica.admit(batch.finish(), to: partition) else { return }
+        guard case .accepted = gateway.replica.leader?.admit(batch.finish(), to: partition) else { return }
         for (place, change) in changes.prefix(count) {
             published[place] = change.offset.map { Published(topic: change.topic, offset: $0) }
         }

@@ -36,8 +36,8 @@ extension KafkaSession {
 
     private func refusal(of request: ProduceRequest) -> KafkaErrorCode? {
         guard (-1...1).contains(request.acks) else { return .invalidRequiredAcks }
-        guard replica.admission != nil else { return .notLeaderOrFollower }
-        if replica.isIntakeStopped { return .kafkaStorageError }
+        guard replica.leader != nil else { return .notLeaderOrFollower }
+        if replica.diskSpace.isIntakeStopped { return .kafkaStorageError }
         return request.transactionalId.flatMap { rights.refusal(.write, .transactionalID, $0) }
     }
 
@@ -49,7 +49,7 @@ extension KafkaSession {
         guard first <= entries.upperBound else { return }
         for index in first...entries.upperBound {
             awaitedIndex = index
-            replica.wait(for: index, waiter: self, ticket: index)
+            replica.leader?.wait(for: index, waiter: self, ticket: index)
         }
     }
 
@@ -149,7 +149,7 @@ extension KafkaSession {
 
 // MARK: - Waiting responses
 
-extension KafkaSession: ProposalWaiter {
+extension KafkaSession: CommitWaiter {
     var hasGatedResponses: Bool { responses.gatedCount > 0 }
     /// Whether a response waits for more disks than a majority, or for the leader's disk alone.
     var awaitsDisks: Bool { responses.diskCount > 0 }
@@ -161,7 +161,7 @@ extension KafkaSession: ProposalWaiter {
     }
 
     /// Called when an entry with this session's batches is applied, or when leadership is lost before that.
-    package func proposalEnded(ticket index: UInt64, _ outcome: ProposalOutcome) {
+    package func onCommitOutcome(ticket index: UInt64, _ outcome: CommitOutcome) {
         guard !isClosed else { return }
         switch outcome {
         case .applied(let result):
@@ -199,7 +199,7 @@ extension KafkaSession: ProposalWaiter {
 
     /// Fails responses that wait for copies on more voters than are connected. Their entries are already committed.
     func failUncopied() {
-        let inTouch = replica.votersInTouch
+        let inTouch = replica.membership.votersInTouch
         failCommitted { $0.copies > inTouch ? .notEnoughReplicasAfterAppend : nil }
     }
 
@@ -230,8 +230,8 @@ extension KafkaSession: ProposalWaiter {
     private func hasCopies(_ topic: ByteSlice, _ index: UInt64) -> Bool {
         let number = gateway.broker.topicNumber(named: topic.text)
         let minimum = number.map { gateway.broker.settings(ofTopic: $0).minimumInsyncReplicas } ?? 1
-        let copies = replica.copiesBeyondMajority(minimum)
-        return copies == 0 || replica.hasCopies(copies, of: index)
+        let copies = replica.membership.copiesBeyondMajority(minimum)
+        return copies == 0 || replica.leader?.hasCopies(copies, of: index) == true
     }
 }
 

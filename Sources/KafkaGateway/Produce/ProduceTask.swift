@@ -5,7 +5,7 @@ import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastRecords
 
-/// One produce request on its way to the log. `Replica.admit` gives each batch its offset and adds it to a log entry.
+/// One produce request on its way to the log. `Leader.admit` gives each batch its offset and adds it to a log entry.
 struct ProduceTask {
     private let session: KafkaSession
     private let request: ProduceRequest
@@ -115,9 +115,11 @@ struct ProduceTask {
         let partition = Int32(key.partition)
         gateway.metrics.producedBytes += UInt64(records.count)
         let settings = gateway.broker.settings(ofTopic: key.topic)
-        let copies = request.acks == -1 ? replica.copiesBeyondMajority(settings.minimumInsyncReplicas) : 0
+        let copies = request.acks == -1 ? replica.membership.copiesBeyondMajority(settings.minimumInsyncReplicas) : 0
         if copies > 0 {
-            if replica.votersInTouch < copies { return .refused(session.failure(partition, .notEnoughReplicas)) }
+            if replica.membership.votersInTouch < copies {
+                return .refused(session.failure(partition, .notEnoughReplicas))
+            }
             gate.copies = max(gate.copies, copies)
         }
         if gate.isLeaderEnough { gate.isLeaderEnough = Self.isLeaderEnough(for: records, settings) }
@@ -133,10 +135,11 @@ struct ProduceTask {
         defer { if owner == nil, gate.index > 0 { gateway.hub.hold?.awaited[key] = gate.index } }
         // In transaction version 2, each transaction has its own epoch. Its sequence numbers begin at 0.
         let earlier = mayJoin ? .missing : session.earlierBatches(origin, topic, partition)
-        switch replica.admit(records, to: key, earlier: earlier, mayJoin: mayJoin) {
+        guard let leader = replica.leader else { return .refused(session.failure(partition, .notLeaderOrFollower)) }
+        switch leader.admit(records, to: key, earlier: earlier, mayJoin: mayJoin) {
         case nil: return .refused(session.failure(partition, .notLeaderOrFollower))
         case .accepted(let baseOffset, let appendTime, let logStart):
-            gate.index = replica.openEntryIndex
+            gate.index = leader.openEntryIndex
             gate.first = min(gate.first, gate.index)
             gateway.metrics.producedBatches += 1
             gateway.traffic.countIn(records, topic: key.topic)
@@ -145,7 +148,7 @@ struct ProduceTask {
             if duplicatesWait { gate.index = max(gate.index, replica.appliedIndex) }
             return .stored(.init(partition, baseOffset, appendTime, logStart))
         case .pendingDuplicate(let baseOffset, let appendTime, let logStart, _):
-            gate.index = max(gate.index, replica.tailIndex)
+            gate.index = max(gate.index, leader.tailIndex)
             return .stored(.init(partition, baseOffset, appendTime, logStart))
         case .rejected(let error):
             // Clients take `duplicateSequence` for success, so `copies` nodes must have the batch before the answer.
@@ -167,7 +170,7 @@ struct ProduceTask {
             }
             return true
         } catch {
-            // The batch is malformed. `Replica.admit` refuses it and reports the error.
+            // The batch is malformed. `Leader.admit` refuses it and reports the error.
             return false
         }
     }
@@ -180,7 +183,7 @@ struct BatchOrigin {
     let recordCount: Int32
     let epoch: Int16
 
-    /// Reads only the first batch; nil if no idempotent producer wrote it. `Replica.admit` checks all batches.
+    /// Reads only the first batch; nil if no idempotent producer wrote it. `Leader.admit` checks all batches.
     init?(_ records: ByteSlice) {
         guard records.count >= RecordBatchHeader.size else { return nil }
         let batch = RecordBatchFields(records)

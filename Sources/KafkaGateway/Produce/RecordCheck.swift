@@ -54,7 +54,7 @@ extension KafkaSession {
         if items.isEmpty || items == recordCheck?.items { return false }
         let fields = items.compactMap { request.partitions[$0.position].records }
         let size = fields.reduce(0) { $0 + $1.count }
-        let (now, plausible) = (gateway.node.clock.wallMilliseconds, replica.plausibleMilliseconds)
+        let (now, plausible) = (gateway.node.clock.wallMilliseconds, replica.clusterClock.plausibleMilliseconds)
         let check = { @Sendable in RecordCheck(items, of: request, now: now, plausible: plausible) }
         if size <= Self.inspectedAtOnce, !fields.contains(where: RecordBatch.hasCompressed) {
             recordCheck = check()
@@ -74,13 +74,13 @@ extension KafkaSession {
                 let settings = gateway.broker.settings(ofTopic: number)
                 let checksTime = mustCheckTimestamps(of: records, settings)
                 guard checksTime || settings.isQueue || settings.compacts && RecordBatch.hasCompressed(records),
-                    replica.admission != nil, !link.mustLogIn, !link.isForwarded,
+                    replica.leader != nil, !link.mustLogIn, !link.isForwarded,
                     rights.allow(.write, .topic, topic.name.text)
                 else { continue }
                 let maximumBytes = settings.maximumMessageBytes
                 items.append(RecordCheck.Item(
                     position: position, maximumBytes: maximumBytes,
-                    maximumBody: settings.isQueue ? replica.desk?.maximumMessageBytes ?? maximumBytes : nil,
+                    maximumBody: settings.isQueue ? replica.leader?.queues?.maximumMessageBytes ?? maximumBytes : nil,
                     needsKeys: settings.compacts, timestamps: checksTime ? settings.timestampLimits : nil))
             }
         }

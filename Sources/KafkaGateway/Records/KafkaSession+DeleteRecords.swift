@@ -7,14 +7,14 @@ import HoldfastNode
 extension KafkaSession {
     /// Confirms leadership first: a deposed leader may know an old end of the partition, and refuse a valid offset.
     func deleteRecords(_ header: KafkaRequestHeader, _ request: DeleteRecordsRequest) {
-        guard replica.admission != nil else {
+        guard replica.leader != nil else {
             return respond(header, DeleteRecordsResponse(failing: request, .notLeaderOrFollower))
         }
         let ticket = reserve(holding: 0)
         let timeout = Duration.milliseconds(max(request.timeoutMs, 1))
         let deadline = gateway.hub.now + timeout
         replica.readBarrier { [self] isCurrent in
-            guard isCurrent, !isClosed, replica.admission != nil else {
+            guard isCurrent, !isClosed, replica.leader != nil else {
                 return fill(ticket, header, DeleteRecordsResponse(failing: request, .notLeaderOrFollower))
             }
             let deletion = RecordDeletion(request, gateway, rights)

@@ -13,7 +13,7 @@ extension KafkaSession {
                 self.fill(ticket, header, response)
             }.run()
         }
-        guard replica.admission != nil else {
+        guard replica.leader != nil else {
             return respond(header, OffsetLookup.failing(request, .notLeaderOrFollower))
         }
         let ticket = reserve(holding: 0)
@@ -76,7 +76,7 @@ extension KafkaGateway {
     /// Finds a partition. Fails if the client's leader epoch is not the current one, or if this node does not lead and
     /// the request is not for its `ownCopy`.
     func find(_ partition: Int32, of topic: UInt32?, leaderEpoch: Int32, ownCopy: Bool = false) -> PartitionLookup {
-        guard ownCopy || replica.admission != nil else { return .failed(.notLeaderOrFollower) }
+        guard ownCopy || replica.leader != nil else { return .failed(.notLeaderOrFollower) }
         guard let topic, partition >= 0,
             let state = broker.partition(PartitionKey(topic: topic, partition: UInt32(partition)))
         else { return .failed(.unknownTopicOrPartition) }

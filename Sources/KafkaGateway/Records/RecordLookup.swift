@@ -45,14 +45,14 @@ final class RecordLookup {
             }
         }
         if let timestamp {
-            replica.search(key, reaching: timestamp, from: offset, onFound)
+            replica.reader.search(key, reaching: timestamp, from: offset, onFound)
         } else {
-            replica.searchMaximumTimestamp(key, from: offset, onFound)
+            replica.reader.searchMaximumTimestamp(key, from: offset, onFound)
         }
     }
 
     private func read(_ range: StoredRange, _ done: @escaping () -> Void) {
-        replica.read(range) { [self] bytes in
+        replica.reader.read(range) { [self] bytes in
             guard let bytes, let start = replica.broker.partition(key)?.logStartOffset else {
                 done()
                 return answer(.unreadable)

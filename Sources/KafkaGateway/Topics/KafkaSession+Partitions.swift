@@ -14,7 +14,7 @@ extension KafkaSession {
             var pages = PartitionPages(for: self, request, isCertain: isCertain)
             return pages.page()
         }
-        guard mayMissSomething(request), replica.leader != nil else { return respond(header, page(false)) }
+        guard mayMissSomething(request), replica.leaderID != nil else { return respond(header, page(false)) }
         lead(
             header, frame: frame, timeoutMs: nil, execute: { $0.answer(page(true)) },
             refusal: { $0.answer(page(false)) })
@@ -46,7 +46,7 @@ extension KafkaSession {
         } else {
             topics = broker.topics.map { .init($0, Array($0.partitions.indices)) }
         }
-        let space = replica.diskSpace?.space
+        let space = replica.diskSpace.lastReading?.space
         respond(header, DescribeLogDirsResponse(results: [
             .init(
                 logDir: gateway.settings.dataDirectory, topics: topics,

@@ -84,9 +84,9 @@ extension KafkaSession {
         let refusal = rights.refusal(.write, .transactionalID, request.transactionalId) ?? gateway.coordinator.refusal
         if let refusal { return respond(header, EndTxnResponse(errorCode: refusal)) }
         if request.transactionalId.isEmpty { return respond(header, EndTxnResponse(errorCode: .invalidRequest)) }
-        if let hold = gateway.hub.hold, request.committed {
+        if let hold = gateway.hub.hold, request.committed, let leader = replica.leader {
             for key in gateway.broker.transaction(named: request.transactionalId)?.partitions ?? [] {
-                hold.awaited[key] = replica.tailIndex
+                hold.awaited[key] = leader.tailIndex
             }
         }
         let ticket = reserve(holding: 0)

@@ -10,10 +10,10 @@ final class TransactionCoordinator {
     init(gateway: KafkaGateway) { self.gateway = gateway }
 
     /// Whether the end of this producer's transaction is proposed but not applied yet.
-    func isEnding(_ producer: Int64) -> Bool { gateway.replica.admission?.isEnding(producer) ?? false }
+    func isEnding(_ producer: Int64) -> Bool { gateway.replica.leader?.admission.isEnding(producer) ?? false }
 
     private func isOpen(_ transaction: Transaction) -> Bool {
-        gateway.replica.admission?.isOpen(transaction) ?? false
+        gateway.replica.leader?.admission.isOpen(transaction) ?? false
     }
 
     /// Answers InitProducerId: gives the producer its id and epoch for the transactional id `name`. If the previous
@@ -44,7 +44,7 @@ final class TransactionCoordinator {
     ) {
         let endIfOpen = { [unowned self] () -> Bool in
             guard let found = gateway.broker.transaction(named: name), found.producer == producer,
-                isOpen(found) || bumps && !commits && gateway.replica.admission != nil
+                isOpen(found) || bumps && !commits && gateway.replica.leader != nil
             else { return false }
             end(found, commits: commits, next: bumps ? .bump : .keep, completion: completion)
             return true
@@ -52,7 +52,7 @@ final class TransactionCoordinator {
         if endIfOpen() { return }
         // Confirm leadership first: a deposed leader may not know that the transaction has begun.
         gateway.replica.readBarrier { [unowned self] isCurrent in
-            guard isCurrent, gateway.replica.admission != nil else { return completion(.notLeading) }
+            guard isCurrent, gateway.replica.leader != nil else { return completion(.notLeading) }
             if endIfOpen() { return }
             guard let found = gateway.broker.transaction(named: name) else {
                 return completion(.applied(.refused(.unknownTransaction)))

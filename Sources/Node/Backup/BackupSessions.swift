@@ -4,7 +4,7 @@ import HoldfastBytes
 struct BackupSessions {
     /// A session ends if its backup asks for nothing during this time.
     static let leaseMilliseconds = 60_000
-    /// Most sessions at a time. Each may hold an encoded state and one answer in memory.
+    /// Maximum number of sessions at a time. Each may hold an encoded state and one answer in memory.
     static let limit = 4
 
     struct Session {

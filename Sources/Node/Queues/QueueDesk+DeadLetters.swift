@@ -85,7 +85,7 @@ extension QueueDesk {
         _ original: DeadLetter, of queue: LiveQueue, _ reason: DeathReason, isConverted: Bool
     ) -> Decision {
         var letter = original
-        letter.die(in: queue, reason, time: replica.clock.wallMilliseconds)
+        letter.die(in: queue, reason, time: replica.context.clock.wallMilliseconds)
         work.charge(Steps.command + 3 * Steps.coding(letter.properties, bytes: letter.message.properties.count))
         if let key = queue.settings.deadLetterKey {
             letter.history.keysAreDenied = !mayWrite(queue.user, to: queue.name.sibling(key))
@@ -106,7 +106,7 @@ extension QueueDesk {
         if !queue.hasDeadLetterQueue(for: reason) { return .drop(problem == .targetFull ? .targetFull : .noRoute) }
         letter.explain(problem)
         guard let fallback = deadLetterQueue(for: queue), hasRoom(in: fallback, for: letter.message) else {
-            return .wait(replica.isIntakeStopped ? .lowDisk : .noDeadLetterQueue)
+            return .wait(replica.diskSpace.isIntakeStopped ? .lowDisk : .noDeadLetterQueue)
         }
         return admit(letter, of: queue, to: [fallback], problem)
     }
@@ -149,7 +149,7 @@ extension QueueDesk {
     ) -> Decision {
         if targets.contains(where: { $0.owner == nil }) {
             if letter.publication(to: []).size > replica.settings.maximumQueueEntryBytes { return .wait(.tooLarge) }
-            if replica.isIntakeStopped { return .wait(.lowDisk) }
+            if replica.diskSpace.isIntakeStopped { return .wait(.lowDisk) }
         }
         if charge(bytes: 0, for: letter, of: queue) > 0 { return .wait(.overQuota) }
         return .store(letter, in: targets, problem)
@@ -184,7 +184,7 @@ extension QueueDesk {
             if let found = self.queue(named: name) {
                 if found.owner == nil { return found }
             } else if !isTakenByTopic(name) {
-                guard !replica.isIntakeStopped, hasRoom(for: declaration) else { return nil }
+                guard !replica.diskSpace.isIntakeStopped, hasRoom(for: declaration) else { return nil }
                 ownCommands += 1
                 create(declaration) { [self] result in
                     ownCommands -= 1

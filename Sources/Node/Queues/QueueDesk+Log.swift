@@ -4,7 +4,7 @@ import HoldfastRaft
 
 /// Writes to the log. All that clients do in one turn of the event loop becomes one `deliver` entry, unless it is
 /// large.
-extension QueueDesk: ProposalWaiter {
+extension QueueDesk: CommitWaiter {
     /// Ticket of a proposal that is not in `commits`.
     static let unwatchedTicket: UInt64 = 1
 
@@ -70,21 +70,22 @@ extension QueueDesk: ProposalWaiter {
     /// Proposes all closed entries. The open one goes too, unless it has only acknowledgements and can wait for more.
     func propose(isLast: Bool = false) {
         if isLast || open.isUrgent || commits.isIdle || commits.awaitsOpenEntry { closeEntry() }
-        while isOpen, !commits.unproposed.isEmpty, replica.raft.transferTarget == nil {
+        while isOpen, !commits.unproposed.isEmpty, leader.acceptsProposals {
             switch commits.takeUnproposed() {
             case .delivery(let delivery, let batches, let steps):
-                replica.deliver(batches, steps, waiter: self)
+                let result = leader.deliver(batches, steps, waiter: self)
+                guard case .appended = result else { fatalError("QueueDesk: \(result) in term \(leader.term)") }
                 for part in delivery.parts where part.queue.hasPriorities { rememberPriority(of: part) }
             case .command(let command, _):
-                let outcome = replica.propose(command, waiter: self, ticket: 0)
-                guard case .accepted = outcome else { fatalError("QueueDesk: \(outcome) for \(command)") }
+                let outcome = leader.propose(command, waiter: self, ticket: 0)
+                guard case .appended = outcome else { fatalError("QueueDesk: \(outcome) for \(command)") }
             }
         }
         guard isOpen, let round = commits.beginBarrier(forDeliveries: !agenda.hungry.isEmpty) else { return }
-        replica.readBarrier { [self] in if isOpen { commits.endBarrier(round, hasSucceeded: $0) } }
+        leader.readBarrier { [self] in if isOpen { commits.endBarrier(round, hasSucceeded: $0) } }
     }
 
-    package func proposalEnded(ticket: UInt64, _ outcome: ProposalOutcome) {
+    package func onCommitOutcome(ticket: UInt64, _ outcome: CommitOutcome) {
         guard isOpen, ticket != Self.unwatchedTicket, case .applied(let result) = outcome,
             case .delivery(let delivery, _, _) = commits.onApplied(result)
         else { return }
@@ -153,18 +154,5 @@ extension QueueDesk: ProposalWaiter {
         let place = open.place(of: queue)
         open.parts[place].step.handedOut = limit
         open.isUrgent = true
-    }
-}
-
-extension Replica {
-    /// Proposes a `deliver` entry, after the records of Kafka clients. The caller has checked that Raft takes it.
-    fileprivate func deliver(_ batches: [QueueBatch], _ steps: [Delivery.Step], waiter: any ProposalWaiter) {
-        sealTurn()
-        guard case .accepted(let position, _) = raft.propose(count: 1),
-            let payload = admission?.deliver(batches, steps, index: position.index, broker: broker)
-        else { fatalError("the queue desk is open in term \(raft.term), but Raft takes no proposal") }
-        waiters.add(.init(index: position.index, ticket: 0, target: waiter))
-        appendOwn(kind: .command, payload: payload, at: position)
-        drain()
     }
 }

@@ -20,7 +20,7 @@ extension QueueDesk {
     func rememberPriority(of part: OpenDelivery.Part) {
         let queue = part.queue
         guard let priority = part.priority, queue.knownPriorities.count < Self.maximumKnown,
-            let end = queue.key.flatMap({ replica.admission?.endOffset(of: $0, replica.broker) })
+            let end = queue.key.flatMap({ leader.admission.endOffset(of: $0, replica.broker) })
         else { return }
         queue.knownPriorities.append((end - part.added.count..<end, priority))
         queue.unsavedRanking += Int(part.added.count + part.added.bytes >> 10)

@@ -145,7 +145,7 @@ extension QueueDesk {
     func takesRecords(at key: PartitionKey) -> Bool {
         guard let queue = queue(QueueID(key.topic)), let applied = replica.broker.partition(key)?.endOffset
         else { return true }
-        let proposed = (replica.admission?.endOffset(of: key, replica.broker) ?? applied) - applied
+        let proposed = (leader.admission.endOffset(of: key, replica.broker) ?? applied) - applied
         return hasRoom(in: queue, for: 1 + Int(max(proposed - queue.arriving.count, 0)), bytes: 1, memory: 0)
     }
 
@@ -271,7 +271,7 @@ extension QueueDesk {
     /// Timestamp for new messages: the latest time that no majority of the clocks contradicts. So slow clocks on a
     /// minority cannot make messages expire early. Without new readings, the last result is carried forward.
     var arrivalTime: Int64 {
-        if let time = replica.plausibleMilliseconds?.upperBound { knownTime = (time, now) }
+        if let time = replica.clusterClock.plausibleMilliseconds?.upperBound { knownTime = (time, now) }
         return knownTime.milliseconds + (now - knownTime.at).wholeMilliseconds
     }
 }

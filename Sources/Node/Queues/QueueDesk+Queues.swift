@@ -91,7 +91,7 @@ extension QueueDesk {
         guard topic.id.isAutomatic, topic.overrides.isEmpty else { return true }
         work.charge(topic.partitions.count)
         return topic.partitions.indices.contains {
-            replica.admission?.endOffset(of: PartitionKey(topic: number, partition: UInt32($0)), replica.broker) != 0
+            leader.admission.endOffset(of: PartitionKey(topic: number, partition: UInt32($0)), replica.broker) != 0
         }
     }
 
@@ -99,7 +99,7 @@ extension QueueDesk {
     func create(_ declaration: QueueDeclaration, _ answer: @escaping QueueAnswer<Void>) {
         // The deletion of the empty topic goes into the log at once, so that no record can come before it.
         if let number = replica.broker.topicNumber(named: declaration.name.topicName) {
-            guard case .accepted = replica.propose(.topics(.delete(number)), waiter: self, ticket: Self.unwatchedTicket)
+            guard case .appended = leader.propose(.topics(.delete(number)), waiter: self, ticket: Self.unwatchedTicket)
             else { return answer(.failure(.notLeading)) }
         }
         let id = TopicID(high: entropy.next() | 1, low: entropy.next())
@@ -193,7 +193,7 @@ extension QueueDesk {
 
     /// Whether the queue has unsettled messages, or will have some before a deletion is applied.
     private func hasMessages(_ queue: LiveQueue) -> Bool {
-        let tail = queue.key.flatMap { replica.admission?.endOffset(of: $0, replica.broker) }
+        let tail = queue.key.flatMap { leader.admission.endOffset(of: $0, replica.broker) }
         return !queue.dispatch.ready.isEmpty || queue.held > 0 || !queue.backlogs.isEmpty || queue.arriving.count > 0
             || tail ?? 0 > queue.dispatch.end
     }

@@ -26,14 +26,17 @@ extension QueueDesk {
     package func redrive(_ name: QueueName, limit: Int, _ answer: @escaping QueueAnswer<(moved: Int, left: Int)>) {
         perform(on: [name], answer) { desk throws(QueueRefusal) in
             let queue = try desk.existing(queue: name, for: 0)
-            if desk.replica.isIntakeStopped { throw QueueRefusal(.conflict, DeadLetterProblem.lowDisk.rawValue) }
+            if desk.replica.diskSpace.isIntakeStopped {
+                throw QueueRefusal(.conflict, DeadLetterProblem.lowDisk.rawValue)
+            }
             desk.request(.redrive(Redrive(limit: limit, end: queue.dispatch.end, answer)), of: queue)
         }
     }
 
     /// Looks at the next message of a redrive. Returns false if the redrive must wait.
     func advance(_ redrive: Redrive, of queue: LiveQueue) -> Bool {
-        guard redrive.left > 0, !replica.isIntakeStopped, let offset = queue.dispatch.ready.first(from: redrive.next),
+        guard redrive.left > 0, !replica.diskSpace.isIntakeStopped,
+            let offset = queue.dispatch.ready.first(from: redrive.next),
             offset < redrive.end
         else {
             queue.requests.removeFirst()

@@ -22,7 +22,7 @@ package struct QueueReport: Sendable {
 extension Replica {
     /// State of a queue, on any node. Without a desk, all unsettled messages count as ready, and the rest is unknown.
     package func report(ofQueue name: QueueName) -> QueueReport? {
-        if let desk { return desk.report(of: name) }
+        if let desk = leader?.queues { return desk.report(of: name) }
         guard let number = broker.topicNumber(named: name.topicName), let queue = broker.queue(ofTopic: number) else {
             return nil
         }
@@ -122,7 +122,7 @@ extension QueueDesk {
             publishedPerSecond: queue.traffic.publishRate.perSecond(now: now),
             deliveredPerSecond: queue.traffic.deliveryRate.perSecond(now: now),
             oldestMilliseconds: (isEmpty ? nil : oldestTimestamp(of: queue, reads: reads))
-                .map { max(replica.clock.wallMilliseconds - $0, 0) })
+                .map { max(replica.context.clock.wallMilliseconds - $0, 0) })
     }
 
     /// Timestamp of the oldest unsettled message. For old log segments the index has only a later one. With `reads`,

@@ -244,7 +244,7 @@ extension QueueDesk {
     /// this leader has seen it wait for its whole lifetime.
     private func hasPassed(_ expiry: LiveQueue.Expiry?, _ visit: inout Visit) -> Bool {
         guard let expiry else { return false }
-        let (queue, time) = (visit.queue, visit.time ?? replica.agreedMilliseconds)
+        let (queue, time) = (visit.queue, visit.time ?? replica.clusterClock.agreedMilliseconds)
         visit.time = .some(time)
         if expiry.offset >= queue.witnessed.end { queue.witnessed = (queue.dispatch.end, now) }
         let age = max((now - queue.witnessed.at).wholeMilliseconds, time.map { $0 - expiry.timestamp } ?? 0)

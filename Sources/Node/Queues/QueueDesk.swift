@@ -13,6 +13,7 @@ package final class QueueDesk {
     private static let gracePeriod = Duration.seconds(60)
 
     unowned let replica: Replica
+    let leader: Leader
     let entropy: any Entropy
     /// False once leadership has ended. Requests are then refused, and other calls do nothing.
     package private(set) var isOpen = true
@@ -53,18 +54,19 @@ package final class QueueDesk {
     /// Queues that have an alarm.
     var alarmed: [QueueID: LiveQueue] = [:]
 
-    init(_ replica: Replica, entropy: any Entropy, time: Int64) {
+    init(_ replica: Replica, _ leader: Leader, entropy: any Entropy, time: Int64) {
         self.replica = replica
+        self.leader = leader
         self.entropy = entropy
         inheritedBelow = replica.broker.directoryStamp.numbers
-        startedAt = replica.clock.now
+        startedAt = replica.context.clock.now
         knownTime = (time, startedAt)
         router = Router(maximumSteps: replica.settings.maximumRoutingSteps)
         work = WorkBudget(limit: replica.settings.stepsPerTurn)
         agenda.unexamined = replica.broker.queueCount > 0 ? replica.broker.topicNumbers[...] : []
     }
 
-    var now: Instant { replica.clock.now }
+    var now: Instant { replica.context.clock.now }
 
     package var exclusiveCount: Int { exclusive.byName.count }
     /// Whether sessions must put their next frames off until the next turn of the event loop.
@@ -157,11 +159,11 @@ package final class QueueDesk {
     // MARK: Events
 
     func tick() {
-        if let ids = agenda.timers.removeValue(forKey: replica.ticks) { agenda.elapsed.append(contentsOf: ids) }
+        if let ids = agenda.timers.removeValue(forKey: replica.context.ticks) { agenda.elapsed.append(contentsOf: ids) }
         commits.mayAskMajority = true
         router.sweep(limit: Replica.bindingsSweptPerTick)
         if readAhead.readers.count > 2 * queues.count { readAhead.readers.removeAll(where: \.isGone) }
-        for notice in notices.take(now: now) { replica.onEvent?(.queues(notice)) }
+        for notice in notices.take(now: now) { replica.context.report(.queues(notice)) }
     }
 
     /// Looks at a queue whose messages a Kafka client is about to delete, so that they are counted as dropped.
@@ -216,7 +218,7 @@ package final class QueueDesk {
         (queues, queueOfName, alarmed, exclusive, agenda) = ([:], [:], [:], ExclusiveQueues(), QueueSchedule())
         (open, commits, readAhead, router) = (OpenDelivery(), CommitOrder(), ReadAhead(), Router(maximumSteps: 0))
         guard answers else { return asked.forEach { ($0.requests, $0.operations) = ([], []) } }
-        for notice in notices.take(now: nil) { replica.onEvent?(.queues(notice)) }
+        for notice in notices.take(now: nil) { replica.context.report(.queues(notice)) }
         last.end()
         unfinished.end()
         for queue in asked.sorted(by: { $0.id < $1.id }) { queue.refuseClients(.notLeading) }

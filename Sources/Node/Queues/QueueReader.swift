@@ -88,9 +88,10 @@ extension QueueDesk {
 
     private func isInMemory(_ key: PartitionKey, from offset: Int64) -> Bool {
         var ranges: [StoredRange] = []
-        guard case .found = replica.locate(key, from: offset, maximumBytes: 1, into: &ranges), let first = ranges.first
+        guard case .found = replica.reader.locate(key, from: offset, maximumBytes: 1, into: &ranges),
+            let first = ranges.first
         else { return false }
-        return !replica.cache.isEmpty && first.index >= replica.cache.firstIndex
+        return replica.reader.isInMemory(first)
     }
 
     /// Returns false if the queue must wait for a slot. It is looked at again when one is free.
@@ -119,7 +120,7 @@ extension QueueDesk {
     }
 
     private func read(_ queue: LiveQueue, _ key: PartitionKey, from offset: Int64) {
-        let reader = RangeReader(replica, key, from: offset, to: queue.dispatch.end)
+        let reader = RangeReader(replica.reader, key, from: offset, to: queue.dispatch.end)
         reader.needsOnlyRecords = true
         queue.reader.state = .reading
         var isInCall = true

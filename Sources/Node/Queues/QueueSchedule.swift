@@ -58,7 +58,7 @@ extension QueueDesk {
 
     /// Looks at the queue again, at the latest after this time. Ticks may come late, so a long wait is made in steps.
     func schedule(_ queue: LiveQueue, afterMilliseconds wait: some BinaryInteger) {
-        let tick = max(replica.tick(in: Int(min(wait, 80_000)) * 3 / 4), replica.ticks + 1)
+        let tick = max(replica.context.tick(in: Int(min(wait, 80_000)) * 3 / 4), replica.context.ticks + 1)
         guard tick < queue.timer ?? .max else { return }
         queue.timer = tick
         agenda.timers[tick, default: []].append(queue.id)
@@ -113,7 +113,9 @@ extension QueueDesk {
         for _ in 0..<min(agenda.elapsed.count, QueueSchedule.portion) {
             let id = agenda.elapsed.removeFirst()
             work.charge(1)
-            guard let queue = queues[id] ?? exclusive.ending[id], queue.timer ?? .max <= replica.ticks else { continue }
+            guard let queue = queues[id] ?? exclusive.ending[id], queue.timer ?? .max <= replica.context.ticks else {
+                continue
+            }
             queue.timer = nil
             markDue(queue)
         }

@@ -24,7 +24,7 @@ final class OutcomeSearch {
     /// Largest number of reads in one search. Each one is a job for the reader thread, however few bytes it reads.
     private static let maximumReads = 4096
 
-    private let replica: Replica
+    private let reader: PartitionReader
     private let name: RecordName
     /// The record's offset, if it is already known. The search then only finds the log entry that has the record.
     private let known: Int64?
@@ -38,10 +38,10 @@ final class OutcomeSearch {
     private var isReading = false
 
     init(
-        _ replica: Replica, _ name: RecordName, below offset: Int64, bytes: Int, known: Int64? = nil,
+        _ reader: PartitionReader, _ name: RecordName, below offset: Int64, bytes: Int, known: Int64? = nil,
         _ answer: @escaping (Result) -> Void
     ) {
-        self.replica = replica
+        self.reader = reader
         self.name = name
         self.offset = offset
         bytesLeft = bytes
@@ -61,7 +61,7 @@ final class OutcomeSearch {
     }
 
     private func step() {
-        guard let partition = replica.broker.partition(name.key) else {
+        guard let partition = reader.machine.broker.partition(name.key) else {
             return answer(.open(.deleted(logStart: offset)))
         }
         // Compaction may have removed records before offset `begun`. Below it, a missing record would prove nothing.
@@ -72,7 +72,7 @@ final class OutcomeSearch {
         }
         if known == nil, bytesLeft <= 0 || readsLeft == 0 { return answer(.open(.bound(offset: offset))) }
         var ranges: [StoredRange] = []
-        switch replica.locate(name.key, from: offset - 1, maximumBytes: 0, held: rows, into: &ranges) {
+        switch reader.locate(name.key, from: offset - 1, maximumBytes: 0, held: rows, into: &ranges) {
         case .found:
             if let known { return conclude(known, ranges[0].index) }
             read(ranges[0])
@@ -89,7 +89,7 @@ final class OutcomeSearch {
 
     private func load(_ place: SealedPlace) {
         readsLeft -= 1
-        replica.loadRows(name.key, at: place) { [self] loaded in
+        reader.loadRows(name.key, at: place) { [self] loaded in
             guard let loaded, loaded.holds(offset - 1) else {
                 return isDeleted ? goOn() : answer(.open(.unreadable(offset: offset)))
             }
@@ -101,14 +101,14 @@ final class OutcomeSearch {
     private func read(_ range: StoredRange) {
         readsLeft -= 1
         bytesLeft -= range.length
-        replica.read(range) { [self] bytes in
+        reader.read(range) { [self] bytes in
             guard let bytes else { return isDeleted ? goOn() : answer(.open(.unreadable(offset: offset))) }
             examine(bytes, range)
         }
     }
 
     private var isDeleted: Bool {
-        replica.broker.partition(name.key).map { $0.logStartOffset >= offset } ?? true
+        reader.machine.broker.partition(name.key).map { $0.logStartOffset >= offset } ?? true
     }
 
     private func examine(_ bytes: ByteSlice, _ range: StoredRange) {
@@ -136,11 +136,11 @@ final class OutcomeSearch {
 
     /// Whether no compaction has removed records from `offset` on.
     private func isWhole(from offset: Int64) -> Bool {
-        replica.broker.partition(name.key).map { offset >= $0.cleaning.begun } ?? false
+        reader.machine.broker.partition(name.key).map { offset >= $0.cleaning.begun } ?? false
     }
 
     private func conclude(_ found: Int64, _ index: UInt64) {
-        guard let term = replica.log.term(at: index) else { return answer(.open(.unreadable(offset: found))) }
+        guard let term = reader.term(at: index) else { return answer(.open(.unreadable(offset: found))) }
         answer(.found(offset: found, entry: Position(index: index, term: term)))
     }
 

@@ -7,26 +7,28 @@ extension Replica {
         topic: String, partition: UInt32, producer: ProducerIdentity, sequence: Int32, searchBytes: Int,
         _ answer: @escaping (OutcomeAnswer) -> Void
     ) {
-        metrics.outcomeQueries += 1
+        context.metrics.outcomeQueries += 1
         readBarrier { [unowned self] isCurrent in
-            guard isCurrent, let admission else { return answer(.notLeading) }
+            guard isCurrent, let leader else { return answer(.notLeading) }
             guard let number = broker.topicNumber(named: topic) else { return answer(.unknownPartition) }
             let name = RecordName(
                 key: PartitionKey(topic: number, partition: partition), producer: producer, sequence: sequence)
-            guard let trace = broker.trace(name, admission: admission) else { return answer(.unknownPartition) }
+            guard let trace = broker.trace(name, admission: leader.admission) else {
+                return answer(.unknownPartition)
+            }
             let commit = appliedIndex
             let done = { answer(.known($0, commit: commit)) }
             switch trace {
             case .stored(let offset):
-                OutcomeSearch(self, name, below: offset + 1, bytes: searchBytes, known: offset) {
+                OutcomeSearch(reader, name, below: offset + 1, bytes: searchBytes, known: offset) {
                     done(.stored($0, at: offset))
                 }.run()
             case .storedBefore(let offset):
-                OutcomeSearch(self, name, below: offset, bytes: searchBytes) { done(.stored($0, at: nil)) }.run()
-            case .inFlight(let index): done(.pending(entry: index ?? openEntryIndex))
+                OutcomeSearch(reader, name, below: offset, bytes: searchBytes) { done(.stored($0, at: nil)) }.run()
+            case .inFlight(let index): done(.pending(entry: index ?? leader.openEntryIndex))
             case .absent(let isExcluded): done(.absent(isExcluded))
             case .forgotten(let offset, let isExcluded):
-                OutcomeSearch(self, name, below: offset, bytes: searchBytes) {
+                OutcomeSearch(reader, name, below: offset, bytes: searchBytes) {
                     done(.forgotten($0, isExcluded))
                 }.run()
             }

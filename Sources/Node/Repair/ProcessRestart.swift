@@ -1,5 +1,4 @@
 import HoldfastLogStore
-import HoldfastPorts
 
 /// Whether the process will end and start again, because a repair replaces the log or the state on its disk. So Raft
 /// keeps the same log as long as it runs.
@@ -16,13 +15,5 @@ enum ProcessRestart {
     var hasReplacedLog: Bool { if case .writing(replacesLog: true) = self { true } else { false } }
 
     /// Whether messages and ticks are ignored.
-    var isDeaf: Bool { if case .waiting = self { true } else { hasReplacedLog } }
-}
-
-extension Replica {
-    /// Writes `operations`, then stops the process with `fault`. After such a fault, the process starts again at once.
-    func beginAgain(_ fault: NodeFault, after operations: [DiskOperation], replacesLog: Bool = false) {
-        restart = .writing(replacesLog: replacesLog || restart.hasReplacedLog)
-        submit(operations) { $0.stop(fault) }
-    }
+    var ignoresMessages: Bool { if case .waiting = self { true } else { hasReplacedLog } }
 }

@@ -49,8 +49,6 @@ struct Repair {
     }
 
     private var state = State.idle
-    /// Number of entries that are being read a second time, because the first read found damage.
-    var examinations = 0
 
     var request: Request? {
         switch state {
@@ -62,6 +60,7 @@ struct Repair {
     var isWriting: Bool { if case .writing = state { true } else { false } }
 
     func answer(of member: NodeID) -> Answer? { request?.answers[member] }
+    func isAbsent(at member: NodeID) -> Bool { if case .absent = answer(of: member) { true } else { false } }
 
     /// Forgets the copies and answers if the damaged range has changed, because it was repaired, cut or deleted.
     mutating func follow(_ log: LogStore) {

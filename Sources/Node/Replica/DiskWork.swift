@@ -1,11 +1,11 @@
 import HoldfastBytes
 import HoldfastPorts
 
-/// Closures that handle the results of disk work. The replica is passed to them, so they need not capture it.
+/// Closures that handle the results of disk work.
 struct DiskWork {
-    typealias BatchContinuation = (Replica) -> Void
-    typealias ReadContinuation = (Replica, ByteSlice?) -> Void
-    typealias JobContinuation = (Replica, DiskFailure?) -> Void
+    typealias BatchContinuation = () -> Void
+    typealias ReadContinuation = (ByteSlice?) -> Void
+    typealias JobContinuation = (DiskFailure?) -> Void
 
     /// Batches complete in the order in which they were submitted.
     private var batches = Deque<(token: UInt64, completed: BatchContinuation)>()

@@ -3,46 +3,48 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
+/// Frames from and to the other members.
 extension Replica {
     /// Handles a decoded frame of this group. The transport has identified `peer`.
     func onFrame(_ frame: PeerFrame, from peer: NodeID) {
-        guard fault == nil, !restart.isDeaf else { return }
+        guard context.fault == nil, !storage.restart.ignoresMessages else { return }
         switch frame {
         case .raft where isOldCopy, .snapshotOffer where isOldCopy: return
-        case .raft(let message, let entries):
-            if members.isStranger(peer), !Self.isHeardFromStrangers(message) { return }
-            if case .preVoteRequest = message { perform(members.notices(to: [peer.rawValue], applied: appliedIndex)) }
-            incoming = entries
-            raft.step(message, from: peer.rawValue)
-            drain()
-            incoming = []
-        case .snapshotOffer(let offer, let chain):
-            download.offeredChain = chain
-            raft.step(.snapshot(offer), from: peer.rawValue)
-            drain()
+        case .raft(let message, let entries): step(message, entries, from: peer)
+        case .snapshotOffer(let offer, let chain): snapshotTransfers.onOffer(offer, chain: chain, from: peer)
         case .snapshotRead(let snapshot, let offset, let length):
-            serveSnapshot(snapshot, offset: offset, length: length, to: peer)
+            snapshotTransfers.serve(snapshot, offset: offset, length: length, to: peer)
         case .snapshotPart(let term, let source, let offset, let total, let bytes):
             let part = SnapshotPart(term: term, source: source, offset: offset, total: total, bytes: bytes)
-            perform(download.onPart(part, from: peer))
-            drain()
-        case .repairRead(let first, let last): serveRepair(first: first, last: last, to: peer)
+            snapshotTransfers.onPart(part, from: peer)
+            consensus.drain()
+        case .repairRead(let first, let last): repair.serve(first: first, last: last, to: peer)
         case .repairAnswer(let first, let answer):
-            repairAnswered(first: first, answer, from: peer)
-            drain()
-        case .chain(let index, let chain): compareChain(index: index, chain: chain, of: peer)
-        case .clock(let milliseconds):
-            if !members.isStranger(peer) { clocks.note(milliseconds, of: peer, now: clock.now) }
-        case .space(let report): if !members.isStranger(peer) { room.note(report, of: peer) }
-        case .voters(let status): if peer == leader { voterMonitor.status = status }
-        case .introduction(let introduction): introduced(peer, as: introduction)
-        case .starts(let report): onStarts(report, from: peer)
-        case .level(let level): requireSupport(of: level)
-        case .notMember(let index): perform(members.onNotMember(by: peer, configuration: index))
-        case .otherData(let index): perform(members.onOtherData(configuration: index))
+            repair.onAnswer(first: first, answer, from: peer)
+            consensus.drain()
+        case .chain(let index, let chain): scrubber.compareChain(index: index, chain: chain, of: peer)
+        case .clock(let milliseconds): clusterClock.onReport(milliseconds, from: peer)
+        case .space(let report): diskSpace.onReport(report, from: peer)
+        case .voters(let status): membership.onVoterReport(status, from: peer)
+        case .introduction(let introduction): membership.onIntroduction(introduction, from: peer)
+        case .starts(let report): rollback.onReport(report, from: peer)
+        case .level(let level): consensus.requireSupport(of: level)
+        case .notMember(let index): consensus.perform(consensus.members.onNotMember(by: peer, configuration: index))
+        case .otherData(let index): consensus.perform(consensus.members.onOtherData(configuration: index))
         case .forward, .forwardReply, .relay:
             fatalError("clients' requests are the node's, not a group's")
         }
+    }
+
+    private func step(_ message: RaftMessage, _ entries: [LogEntry], from peer: NodeID) {
+        if consensus.members.isStranger(peer), !Self.isHeardFromStrangers(message) { return }
+        if case .preVoteRequest = message {
+            consensus.perform(consensus.members.notices(to: [peer.rawValue], applied: machine.appliedIndex))
+        }
+        incoming = entries
+        consensus.raft.step(message, from: peer.rawValue)
+        consensus.drain()
+        incoming = []
     }
 
     /// Whether a message counts even if the log records another data directory for the sender's id. The directory may
@@ -56,118 +58,36 @@ extension Replica {
     }
 
     /// Whether the peer belongs to another cluster with the same id. No frame passes between the two.
-    package func isForeign(_ peer: NodeID) -> Bool { !members.foreigners.isEmpty && members.foreigners.contains(peer) }
-
-    // MARK: Sending
+    package func isForeign(_ peer: NodeID) -> Bool { consensus.isForeign(peer) }
 
     func send(_ message: RaftMessage, to peer: MemberID) {
         switch message {
-        case .preVoteRequest, .voteRequest: if members.isOtherData { return }
-        default: break
-        }
-        switch message {
+        case .preVoteRequest where consensus.members.isOtherData, .voteRequest where consensus.members.isOtherData:
+            return
         case .append(let request):
-            guard let entries = entriesToSend(request, to: peer) else { return }
-            send(.raft(message, entries: entries), to: NodeID(peer))
-        case .snapshot(let offer): send(.snapshotOffer(offer, chain: log.base.chain), to: NodeID(peer))
-        default: send(.raft(message, entries: []), to: NodeID(peer))
+            guard let entries = followers.entries(for: request, to: peer) else { return }
+            consensus.send(.raft(message, entries: entries), to: NodeID(peer))
+        case .snapshot(let offer):
+            consensus.send(.snapshotOffer(offer, chain: storage.log.base.chain), to: NodeID(peer))
+        default: consensus.send(.raft(message, entries: []), to: NodeID(peer))
         }
     }
-
-    /// Sends a frame, or drops it if the link is down. Raft repeats the messages that matter.
-    func send(_ frame: PeerFrame, to peer: NodeID) {
-        if isForeign(peer) { return }
-        transport.send(frame.encode(group: group), to: peer)
-    }
-
-    /// The entries for an append request. Nil if memory no longer has all of them: the request then counts as lost.
-    private func entriesToSend(_ request: AppendRequest, to peer: MemberID) -> [LogEntry]? {
-        let first = request.previous.index + 1
-        let count = Int(request.last - request.previous.index)
-        if count == 0 { return [] }
-        if let loaded = followerReads.take(for: peer), loaded.first?.index == first, loaded.count == count,
-            log.holds(loaded)
-        {
-            return loaded
-        }
-        var entries: [LogEntry] = []
-        entries.reserveCapacity(count)
-        for index in first...request.last {
-            guard let entry = cache.entry(index) else { return nil }
-            entries.append(entry)
-        }
-        return entries
-    }
-
-    // MARK: Loading entries
-
-    func loadEntries(_ request: EntryRequest, for peer: MemberID) {
-        if cache.entry(request.first) != nil { return loadLocated(request, for: peer) }
-        withSlots(of: [request.first], followingBytes: request.maximumBytes) { replica, _ in
-            replica.loadLocated(request, for: peer)
-        }
-    }
-
-    private func loadLocated(_ request: EntryRequest, for peer: MemberID) {
-        let first = request.first
-        if cache.entry(first) != nil {
-            let (last, bytes) = cachedExtent(of: request)
-            return raft.onEntriesLoaded(peer: peer, first: first, last: last, bytes: bytes)
-        }
-        guard let run = coldRun(from: first, through: request.last, maximumBytes: request.maximumBytes) else {
-            if log.damagedRange(at: first) != nil { return followerReads.postpone(request, for: peer) }
-            return raft.onEntriesUnavailable(peer: peer, first: first)
-        }
-        metrics.coldReads += 1
-        readEntries(run) { $0.entriesRead($1, of: run, for: peer) }
-    }
-
-    /// The last entry in memory that fits into `maximumBytes`, and the total size up to it. The first one always fits.
-    private func cachedExtent(of request: EntryRequest) -> (last: UInt64, bytes: Int) {
-        var end = request.first
-        var bytes = 0
-        var index = request.first
-        while index <= request.last, let entry = cache.entry(index) {
-            if index > request.first, bytes + entry.payloadLength > request.maximumBytes { break }
-            bytes += entry.payloadLength
-            end = index
-            index += 1
-        }
-        return (end, bytes)
-    }
-
-    private func entriesRead(_ entries: [LogEntry]?, of run: EntryRun, for peer: MemberID) {
-        // Entries that were truncated or deleted during the read are not damaged.
-        if entries == nil, log.holds(run.start) {
-            onEvent?(.unreadable(first: run.start.index))
-            suspect(run)
-        }
-        guard let entries, log.holds(entries) else {
-            return raft.onEntriesUnavailable(peer: peer, first: run.start.index)
-        }
-        followerReads.add(entries, for: peer)
-        raft.onEntriesLoaded(
-            peer: peer, first: run.start.index, last: run.start.index + UInt64(run.count) - 1,
-            bytes: entries.reduce(0) { $0 + $1.payloadLength })
-    }
-
-    // MARK: Links
 
     func onConnected(_ peer: NodeID) {
-        perform([members.introduction(to: peer)])
-        reportStarts(to: peer)
-        perform(room.reports(to: [peer]))
-        raft.onPeerConnected(peer.rawValue)
-        drain()
+        consensus.perform([consensus.members.introduction(to: peer)])
+        rollback.report(to: peer)
+        diskSpace.report(to: [peer])
+        consensus.raft.onPeerConnected(peer.rawValue)
+        consensus.drain()
     }
 
     func onDisconnected(_ peer: NodeID) {
-        _ = followerReads.take(for: peer.rawValue)
-        members.remove(peer)
-        startReports.onDisconnected(peer.rawValue)
-        perform(download.interrupt(from: peer))
-        raft.onPeerDisconnected(peer.rawValue)
-        drain()
-        watchVoters()
+        followers.onDisconnected(peer.rawValue)
+        consensus.members.remove(peer)
+        rollback.onDisconnected(peer)
+        snapshotTransfers.onDisconnected(peer)
+        consensus.raft.onPeerDisconnected(peer.rawValue)
+        consensus.drain()
+        membership.watchVoters()
     }
 }

@@ -4,240 +4,274 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
-/// One Raft group on one node. It turns Raft's outputs into work for the disk and the peers, and the results of that
-/// work into Raft's inputs. It runs on the event loop, so no method blocks. Parts with a state of their own, such as
-/// `Members` or `Repair`, make decisions. The extensions of this class carry them out.
+/// One Raft group on one node. It owns the parts that do the work, and passes ticks, disk completions, frames and
+/// Raft's outputs on to them. It runs on the event loop, so no method blocks. A part knows only the parts that its
+/// initialiser gets; `connect` lists all calls in the other direction.
 package final class Replica {
-    package let group: GroupID
-    package let node: NodeID
-    let settings: NodeSettings
-    let disk: any DiskQueue
-    let transport: any Transport
-    let clock: any Clock
-    private let entropy: any Entropy
-
-    package internal(set) var raft: Raft
-    package internal(set) var log: LogStore
-    package internal(set) var broker: Broker
-    /// Accepts records from producers on the leader, and gives them offsets. Nil unless this node leads and has applied
-    /// the first entry of its term.
-    package internal(set) var admission: Admission?
-    /// Runs the queues. Nil without `admission`, and below `ClusterLevel.queues`.
-    package private(set) var desk: QueueDesk?
-    /// Rights and quotas for the desk's own work; nil if there are no clients.
-    /// Its owner resets it. A weak reference would slow down the owner's reference counting.
-    package unowned var queuePolicy: (any QueuePolicy)?
-    /// The last applied entry. It may be above the log's end while the leader still sends entries that a snapshot has.
-    package internal(set) var appliedIndex: UInt64
-    /// Largest timestamp of an entry so far, in milliseconds since 1970. New entries never get a smaller one.
-    var lastTimestamp: Int64
-    var ticks = 0
-
-    var cache = EntryCache()
-    var diskWork = DiskWork()
-    var backlog = WriteBacklog()
-    var coldApply = ColdApply.idle
-    /// Entries from the disk that wait for the next turn to be applied.
-    var pausedRead: (entries: [LogEntry], run: EntryRun)?
-    /// Whether the last entries of the log are written, but no sync for them was submitted yet.
-    var needsSync = false
-    /// Log entries that came with the message that Raft is processing now.
-    var incoming: [LogEntry] = []
-    var followerReads = FollowerReads()
-    /// Work that waits for all slots of a segment, by the segment's file.
-    var slotWaiters: [DiskFile: [SlotWaiter]] = [:]
-
-    var waiters = WaiterQueue()
-    var proposals = OwnProposals()
-    var readBarriers = ReadBarriers()
-    /// Ticks since this node began to transfer its leadership; nil without a transfer.
-    var handOverTicks: Int?
-
-    var members: Members
-    var startReports: StartReports
-    var rows: RowIndexes
-    var snapshots: SnapshotSchedule
-    var download: SnapshotDownload
-    var backups = BackupSessions()
-    var repair = Repair()
-    var replacement = StateReplacement()
-    var restart = ProcessRestart.notNeeded
-    var scrub = Scrub()
-    var clocks = PeerClocks()
-    var voterMonitor = VoterMonitor()
-    var room: DiskRoom
-    var idleness = Idleness()
-    private lazy var rewriter = Rewriter(self)
-
-    private var isDraining = false
-    /// Whether an entry that was just applied has changed metadata. The leader then sends the new commit index at once,
-    /// so that followers apply the entry soon: clients ask them for metadata, too.
-    var hasAppliedMetadata = false
-    /// Changes by applied entries that `onApplied` has not reported yet.
-    var changes = BrokerChanges()
-
-    package internal(set) var metrics = ReplicaMetrics()
-    /// Called when the role or the leader has changed.
-    package var onRoleChange: ((RoleChange) -> Void)?
-    /// Called after entries were applied, with everything that they have changed since the last call.
-    package var onApplied: ((BrokerChanges) -> Void)?
-    /// Called when an entry that this leader proposed was applied, with the time since the proposal.
-    package var onOwnCommit: ((Duration) -> Void)?
-    /// Called once, with the fault that stopped this replica; at once if it has stopped already.
-    package var onFault: ((NodeFault) -> Void)? {
-        didSet { if let fault { onFault?(fault) } }
-    }
-    /// Why this replica has stopped; nil while it runs. A stopped one does not vote, acknowledge or apply anything.
-    package private(set) var fault: NodeFault?
-    /// Called when the newest configuration in the log has changed.
-    package var onConfiguration: (() -> Void)?
-    /// Called when this node was removed from the cluster, with the log index of the configuration that removed it.
-    package var onRemoved: ((UInt64) -> Void)?
-    package var onEvent: ((ReplicaEvent) -> Void)?
-
-    init(group: GroupID, identity: NodeIdentity, environment: NodeEnvironment, restored: RestoredReplica) {
-        self.group = group
-        node = identity.node
-        settings = environment.settings
-        disk = environment.queue
-        transport = environment.transport
-        clock = environment.clock
-        entropy = environment.entropy
-        raft = Raft(
-            id: node.rawValue, settings: settings.raft, restored: restored.raft, seed: environment.entropy.next())
-        log = restored.log
-        broker = restored.broker
-        lastTimestamp = restored.lastTimestamp
-        appliedIndex = restored.appliedIndex
-        members = Members(identity, settings, restored)
-        startReports = StartReports(durable: restored.log.starts)
-        rows = RowIndexes(cacheBytes: settings.rowCacheBytes)
-        snapshots = SnapshotSchedule(settings, newest: restored.snapshot)
-        download = SnapshotDownload(pieceBytes: settings.snapshotPieceBytes)
-        room = DiskRoom(of: node, minimumFreeBytes: settings.minimumFreeBytes)
-        raft.lacksState = restored.lacksState
-        metrics.damagedEntries = log.damagedRanges.reduce(0) { $0 + $1.last - $1.first + 1 }
-        resetSealing()
-        damageChanged()
-    }
-
-    package var isLeader: Bool { raft.role == .leader }
-    package var leader: NodeID? { raft.leader.map { NodeID($0) } }
-    package var term: UInt64 { raft.term }
-
-    /// Carries out Raft's outputs until there are no more.
-    func drain() {
-        guard !isDraining, fault == nil else { return }
-        isDraining = true
-        defer { isDraining = false }
-        while true {
-            let outputs = raft.takeOutputs()
-            if outputs.isEmpty { break }
-            for output in outputs where fault == nil { perform(output) }
-        }
-        refreshAdmission()
-    }
-
     /// Number of bindings of deleted queues and exchanges that one tick frees.
     static let bindingsSweptPerTick = 1_000
 
-    package func tick() {
-        guard fault == nil, !restart.isDeaf else { return }
-        ticks += 1
-        desk?.tick()
-        broker.sweepBindings(limit: Self.bindingsSweptPerTick)
-        raft.mustNotCampaign = mustNotCampaign
-        raft.tick()
-        tickDownload()
-        drain()
-        tickSync()
-        tickHandOver()
-        recordIntroductions()
-        tickStarts()
-        restartLogIfPossible()
-        maintainLog()
-        tickUpkeep()
-        tickRepair()
-        fetchMissingState()
-        tickScrub()
-        tickClock()
-        watchVoters()
-        tickRoom()
-        tickBacklog()
-        rewriter.tick()
-        drain()
+    /// This node's leadership. Nil unless this node leads and has applied the first entry of its term.
+    package private(set) var leader: Leader?
+    /// Reads the records of partitions.
+    package let reader: PartitionReader
+    package let membership: MembershipManager
+    package let diskSpace: DiskSpaceMonitor
+    package let clusterClock: ClusterClock
+    package let backups: BackupServer
+    /// Rights and quotas for the queues' own work; nil if there are no clients.
+    /// Its owner resets it. A weak reference would slow down the owner's reference counting.
+    package unowned var queuePolicy: (any QueuePolicy)?
+
+    let context: ReplicaContext
+    let storage: Storage
+    let consensus: Consensus
+    let machine: StateMachine
+    let appender: LogAppender
+    let applier: Applier
+    let transfer: LeadershipTransfer
+    let followers: FollowerFeed
+    let snapshots: Snapshotter
+    let snapshotTransfers: SnapshotTransfers
+    let repair: LogRepair
+    let scrubber: Scrubber
+    let rollback: RollbackDetector
+    private let maintenance: LogMaintenance
+    private let slowDisk: SlowDiskMonitor
+    private let schedule = TaskSchedule()
+    /// Log entries that came with the message that Raft is processing now.
+    var incoming: [LogEntry] = []
+
+    init(group: GroupID, identity: NodeIdentity, environment: NodeEnvironment, restored: RestoredReplica) {
+        let settings = environment.settings
+        var raft = Raft(
+            id: identity.node.rawValue, settings: settings.raft, restored: restored.raft,
+            seed: environment.entropy.next())
+        raft.lacksState = restored.lacksState
+        context = ReplicaContext(group: group, node: identity.node, environment: environment)
+        storage = Storage(restored.log, environment.queue, context)
+        consensus = Consensus(raft, Members(identity, settings, restored), environment.transport, context)
+        machine = StateMachine(broker: restored.broker, appliedIndex: restored.appliedIndex)
+
+        let entries = LogReader(context, storage)
+        reader = PartitionReader(context, storage, machine, entries)
+        appender = LogAppender(context, storage, consensus, lastTimestamp: restored.lastTimestamp)
+        applier = Applier(context, storage, consensus, machine, entries)
+        followers = FollowerFeed(context, storage, consensus, entries)
+        transfer = LeadershipTransfer(context, consensus)
+        membership = MembershipManager(context, consensus, machine, transfer)
+        rollback = RollbackDetector(context, storage, consensus, appender)
+        clusterClock = ClusterClock(context, consensus)
+        diskSpace = DiskSpaceMonitor(context, storage, consensus, transfer)
+        backups = BackupServer(context, storage, consensus, machine, entries)
+        snapshots = Snapshotter(context, storage, consensus, machine, diskSpace, backups, newest: restored.snapshot)
+        scrubber = Scrubber(context, storage, consensus, machine, entries, snapshots)
+        snapshotTransfers = SnapshotTransfers(context, storage, consensus, machine, appender, snapshots, scrubber)
+        let recovery = StateRecovery(context, storage, consensus, machine, transfer, snapshots, snapshotTransfers)
+        repair = LogRepair(context, storage, consensus, entries, snapshots, recovery)
+        maintenance = LogMaintenance(context, storage, consensus, machine, entries, snapshots)
+        slowDisk = SlowDiskMonitor(context, storage, consensus, appender, transfer, diskSpace)
+
+        connect()
+        context.metrics.damagedEntries = storage.log.damagedRanges.reduce(0) { $0 + $1.last - $1.first + 1 }
+        reader.onStateLoaded()
+        repair.onDamageChanged()
     }
 
-    /// Whether periodic work is due in this tick. With `atOnce`, it is due for the first time in the first tick.
-    func isDue(every milliseconds: Int, atOnce: Bool = false) -> Bool {
-        let period = max(milliseconds / settings.tickMilliseconds, 1)
-        return ticks % period == (atOnce ? 1 % period : 0)
-    }
-
-    func tick(in milliseconds: Int) -> Int { ticks + milliseconds / settings.tickMilliseconds }
-
-    private func refreshAdmission() {
-        if raft.isReady, admission == nil {
-            admission = Admission(leading: broker, term: raft.term)
-            judgeIntake()
-            onEvent?(.admitting(term: raft.term))
-        } else if !raft.isReady {
-            endAdmission()
+    private func connect() {
+        context.onStop = { [unowned self] in endLeadership(answers: true) }
+        consensus.onOutput = { [unowned self] in perform($0) }
+        consensus.onDrained = { [unowned self] in refreshLeadership() }
+        applier.onEntry = { [unowned self] in onApplied($0, $1) }
+        applier.onProgress = { [unowned self] in onApplyProgress() }
+        transfer.flush = { [unowned self] includingQueues in
+            if includingQueues { leader?.queues?.propose(isLast: true) }
+            leader?.sealTurn()
         }
-        guard admission != nil, desk == nil, fault == nil, broker.level >= .queues else { return }
-        // Messages expire by their timestamps, so the desk needs a time that does not rest on this node's clock alone.
-        desk = plausibleMilliseconds.map { QueueDesk(self, entropy: entropy, time: $0.upperBound) }
-    }
-
-    func endAdmission() {
-        admission = nil
-        let last = desk
-        desk = nil
-        last?.close(answers: true)
-    }
-
-    func perform(_ actions: [ReplicaAction]) {
-        for action in actions {
-            switch action {
-            case .send(let frame, let peer): send(frame, to: peer)
-            case .report(let event): onEvent?(event)
-            case .leave(let index): onRemoved?(index)
-            case .stop(let fault): stop(fault)
-            }
+        reader.entries.onSuspect = { [unowned self] in repair.suspect($0) }
+        diskSpace.onLow = { [unowned self] in snapshots.freeSpace() }
+        maintenance.onJobEnded = { [unowned self] in snapshotTransfers.restartLogIfPossible() }
+        snapshotTransfers.onStateReplaced = { [unowned self] in reader.onStateLoaded() }
+        snapshotTransfers.onFetched = { [unowned self] in repair.onSnapshotFetched($0) }
+        snapshotTransfers.onLogRestarted = { [unowned self] in
+            repair.onDamageChanged()
+            applier.applyCommitted()
+        }
+        repair.onExamined = { [unowned self] in applier.onExamined() }
+        repair.onReadable = { [unowned self] in followers.resumeLoads() }
+        repair.onRepaired = { [unowned self] in
+            reader.forgetFailures()
+            // A leader's repaired entries count for a majority again, so Raft may have new outputs.
+            consensus.drain()
+            applier.applyCommitted()
         }
     }
+
+    // MARK: Ticks and turns
+
+    func tick() {
+        guard context.fault == nil, !storage.restart.ignoresMessages else { return }
+        context.countTick()
+        leader?.queues?.tick()
+        machine.broker.sweepBindings(limit: Self.bindingsSweptPerTick)
+        consensus.raft.mustNotCampaign = mustNotCampaign
+        consensus.raft.tick()
+        snapshotTransfers.tick()
+        consensus.drain()
+        appender.sync()
+        transfer.tick()
+        if let leader { membership.recordIntroductions(leader) }
+        rollback.tick()
+        snapshotTransfers.restartLogIfPossible()
+        tickMaintenance()
+        repair.tick()
+        scrubber.tick()
+        clusterClock.tick()
+        membership.watchVoters()
+        diskSpace.tick()
+        slowDisk.tick()
+        leader?.runTasks()
+        consensus.drain()
+    }
+
+    private func tickMaintenance() {
+        maintenance.startJobs()
+        reader.indexSegments()
+        if context.isDue(every: LogMaintenance.retryMilliseconds) {
+            // Most background jobs fail because the disk is full. It may have room by now.
+            storage.log.retryMaintenance()
+            reader.forgetFailures()
+            backups.expireSessions()
+        }
+        // An entry that is being examined may need its slot for a repair.
+        maintenance.tick(mayReleaseSlots: !repair.isExamining)
+    }
+
+    /// Whether this node must not stand for election: its id belongs to another data directory, it is an old copy, or
+    /// its log lacks applied entries. Such a log may lack the newest configuration, and so count votes wrongly.
+    private var mustNotCampaign: Bool {
+        consensus.members.isOtherData || isOldCopy || machine.appliedIndex > storage.log.lastIndex
+    }
+
+    func endTurn() {
+        applier.resume()
+        leader?.sealTurn()
+        leader?.queues?.endTurn()
+    }
+
+    func onDisk(_ completion: DiskCompletion) {
+        guard context.fault == nil else { return }
+        switch completion {
+        case .finished(let token):
+            storage.onBatchFinished(token)
+            snapshotTransfers.restartLogIfPossible()
+            repair.onDiskProgress()
+        case .failed(_, let failure): context.stop(.disk(failure))
+        // The results belong to a log that was replaced.
+        case _ where storage.restart.hasReplacedLog: return
+        case .read(let token, let bytes): storage.onRead(token, bytes)
+        case .readFailed(let token, _): storage.onRead(token, nil)
+        case .job(let token, let failure): storage.onJobEnded(token, failure)
+        }
+        consensus.drain()
+    }
+
+    /// Syncs the entries that were written without a sync.
+    package func syncLog() { appender.sync() }
+
+    /// Writes to disk that the last entries of the log are durable; see `LogMaintenance.saveFlushedMark`.
+    package func saveFlushedMark() { maintenance.saveFlushedMark() }
 
     /// Forgets all waiters, and does not answer them. Called when a simulated process has ended.
     func abandon() {
-        desk?.close(answers: false)
-        desk = nil
-        _ = waiters.takeAll()
-        readBarriers = ReadBarriers()
-        diskWork = DiskWork()
-        slotWaiters = [:]
+        endLeadership(answers: false)
+        storage.abandon()
+        reader.abandon()
     }
 
-    func stop(_ fault: NodeFault) {
-        guard self.fault == nil else { return }
-        self.fault = fault
-        endAdmission()
-        endWaiters()
-        onFault?(fault)
+    // MARK: Raft's outputs
+
+    private func perform(_ output: RaftOutput) {
+        switch output {
+        case .saveHardState(let term, let vote):
+            storage.submit(storage.log.saveHardState(term: term, vote: vote)) { [unowned self] in
+                consensus.raft.onHardStateSaved(term: term, vote: vote)
+            }
+        case .truncateSuffix(let after): appender.truncate(after: after, applied: machine.appliedIndex)
+        case .acceptEntries(let first, let last):
+            let skipped = Int(first - incoming[0].index)
+            appender.accept(Array(incoming[skipped...(skipped + Int(last - first))]))
+        case .appendNoop(let position): diskSpace.onAppended(bytes: appender.append(.noop, payload: [], at: position))
+        case .loadEntries(let peer, let first, let last, let maximumBytes):
+            followers.load(EntryRequest(first: first, last: last, maximumBytes: maximumBytes), for: peer)
+        case .send(let message, let peer): send(message, to: peer)
+        case .receiveSnapshot(let offer, let leader): snapshotTransfers.receive(offer, from: NodeID(leader))
+        case .commit: applier.applyCommitted()
+        case .readReady(let id, let index): onReadReady(id: id, index: index)
+        case .readFailed(let id): leader?.takeReadBarrier(id)?(false)
+        case .rejoined:
+            // This node may have lost entries again since Raft decided that it has caught up.
+            if consensus.raft.isRejoining { return }
+            context.report(.rejoined)
+            storage.submit(storage.log.endRejoining())
+        case .role(let change): onRoleChange(change)
+        }
     }
 
-    /// Answers all waiters with `.unknown`: leadership or the disk is lost, but their entries may still be committed.
-    func endWaiters() {
-        for waiter in waiters.takeAll() { waiter.target.proposalEnded(ticket: waiter.ticket, .unknown) }
+    private func onReadReady(id: UInt64, index: UInt64) {
+        guard let answer = leader?.takeReadBarrier(id) else { return }
+        guard index <= consensus.raft.commitIndex else {
+            fatalError("read barrier \(id) at \(index) above commit \(consensus.raft.commitIndex)")
+        }
+        applier.applyCommitted()
+        answer(machine.appliedIndex >= index)
     }
-}
 
-/// Decision of one of the replica's parts, such as `Members`. `Replica` carries it out.
-enum ReplicaAction {
-    case send(PeerFrame, to: NodeID)
-    case report(ReplicaEvent)
-    /// This node was removed from the cluster, by the configuration at this log index.
-    case leave(UInt64)
-    case stop(NodeFault)
+    private func onApplied(_ entry: LogEntry, _ result: ApplyResult?) {
+        snapshots.onApplied(payloadBytes: entry.payloadLength)
+        if entry.kind == .configuration { membership.onApplied(configuration: entry.index) }
+        leader?.onApplied(entry, result)
+    }
+
+    private func onApplyProgress() {
+        leader?.onProgress()
+        context.callbacks.onApplied?(machine.changes)
+        machine.changes = BrokerChanges()
+        reader.sealRows()
+        snapshots.takeIfDue()
+    }
+
+    // MARK: Leadership
+
+    private func onRoleChange(_ change: RoleChange) {
+        context.metrics.roleChanges += 1
+        slowDisk.onRoleChange()
+        transfer.onRoleChange()
+        endLeadership(answers: true)
+        // A new leader runs its queues only when it knows the clocks of a majority.
+        if level >= .queues { clusterClock.report() }
+        context.callbacks.onRoleChange?(change)
+    }
+
+    private func refreshLeadership() {
+        guard consensus.raft.isReady, context.fault == nil else { return endLeadership(answers: true) }
+        if leader == nil {
+            let new = Leader(context, consensus, machine, appender, diskSpace, clusterClock)
+            new.start(LeaderTasks(new, self, schedule))
+            (leader, applier.isLeading) = (new, true)
+            diskSpace.checkWrites()
+            context.report(.admitting(term: new.term))
+        }
+        guard let leader, leader.queues == nil, machine.broker.level >= .queues else { return }
+        // Messages expire by their timestamps, so queues need a time that does not rest on this node's clock alone.
+        guard let time = clusterClock.plausibleMilliseconds else { return }
+        leader.start(QueueDesk(self, leader, entropy: context.entropy, time: time.upperBound))
+    }
+
+    private func endLeadership(answers: Bool) {
+        applier.isLeading = false
+        leader.take()?.end(answers: answers)
+    }
 }
 
 struct RestoredReplica {

@@ -80,5 +80,7 @@ package struct ReplicaMetrics: Sendable {
     package var indexLookUps: UInt64 = 0
     package var snapshotsWritten: UInt64 = 0
     package var outcomeQueries: UInt64 = 0
+    /// Transactions that this node, as the leader, has aborted because they took too long.
+    package var timedOutTransactions: UInt64 = 0
     package var roleChanges: UInt64 = 0
 }

@@ -7,7 +7,7 @@ import HoldfastRecords
 /// 1. Note the last offset of each key among the records written since the last compaction.
 /// 2. Read the partition up to the last noted record, and keep only the last record of each key in new batches.
 final class Cleaning: RewriteTask {
-    private unowned let rewriter: Rewriter
+    private let rewriter: Rewriter
     private unowned let replica: Replica
     private let plan: Broker.CleaningPlan
     private let keys = KeyMap()
@@ -26,7 +26,7 @@ final class Cleaning: RewriteTask {
         self.replica = replica
         self.plan = plan
         generation = plan.generation
-        reader = RangeReader(replica, plan.key, from: max(plan.dirtyFrom, plan.from), to: plan.end)
+        reader = RangeReader(replica.reader, plan.key, from: max(plan.dirtyFrom, plan.from), to: plan.end)
     }
 
     func goOn() {
@@ -37,7 +37,7 @@ final class Cleaning: RewriteTask {
     /// Begins the second pass, up to offset `end`: the keys of all records before it are noted.
     private func beginReplacing(to end: Int64) {
         isNoting = false
-        reader = RangeReader(replica, plan.key, from: plan.from, to: end)
+        reader = RangeReader(replica.reader, plan.key, from: plan.from, to: end)
     }
 
     private func read() {
@@ -110,7 +110,7 @@ final class Cleaning: RewriteTask {
                     pieces: [empty], byteCount: empty.count, nextOffset: part.nextOffset, maxTimestamp: -1))
         }
         guard part.rows.last?.nextOffset == part.nextOffset else { return rewriter.finish() }
-        guard let time = replica.agreedMilliseconds else { return rewriter.finish() }
+        guard let time = replica.clusterClock.agreedMilliseconds else { return rewriter.finish() }
         let summary = Replacement.Cleaning(
             through: reader.end, time: time, hasTombstones: hasTombstones, usedMark: plan.tombstonesBefore > 0)
         step.close(part, by: isOver ? .endOfCleaning(summary) : .cleaning)
@@ -119,7 +119,7 @@ final class Cleaning: RewriteTask {
     }
 
     func replaced(refused: [PartitionKey]) {
-        if isOver, refused.isEmpty { replica.onEvent?(.cleaned(plan.key, through: reader.end)) }
+        if isOver, refused.isEmpty { replica.context.report(.cleaned(plan.key, through: reader.end)) }
         // The topic's settings may have changed, so that it is no longer compacted.
         if isOver || !refused.isEmpty || !replica.broker.isCompacted(topic: plan.key.topic) { return rewriter.finish() }
         generation += 1

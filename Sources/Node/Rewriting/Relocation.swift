@@ -5,7 +5,7 @@ import HoldfastRecords
 /// Moves batches to the end of the log, without changing them. Batches of a queue whose messages are all settled are
 /// left behind, and not even read.
 final class Relocation: RewriteTask {
-    private unowned let rewriter: Rewriter
+    private let rewriter: Rewriter
     private unowned let replica: Replica
     /// Finds the batches of a partition to be moved next; nil if there are none.
     private let next: (Broker, PartitionKey) -> Broker.Movable?
@@ -54,7 +54,7 @@ final class Relocation: RewriteTask {
             }
             generation = movable.generation
             disposable = replica.broker.disposable(in: key)
-            reader = RangeReader(replica, key, from: movable.from, to: movable.end)
+            reader = RangeReader(replica.reader, key, from: movable.from, to: movable.end)
         }
         if rewriter.mayRead() { read() }
     }
@@ -119,7 +119,7 @@ final class Relocation: RewriteTask {
     }
 
     private func finish() {
-        if movedBytes > 0 { replica.onEvent?(.rewritten(bytes: movedBytes)) }
+        if movedBytes > 0 { replica.context.report(.rewritten(bytes: movedBytes)) }
         rewriter.finish()
     }
 

@@ -26,7 +26,7 @@ struct RewriteSurvey {
         lastIndexes = segments.map(\.last)
         liveBytes = Array(repeating: 0, count: segments.count)
         topics = replica.broker.topicNumbers
-        time = replica.settings.isSpool ? nil : replica.agreedMilliseconds
+        time = replica.settings.isSpool ? nil : replica.clusterClock.agreedMilliseconds
     }
 
     /// Does the work of one tick. True when all partitions are done.

@@ -4,10 +4,10 @@ import HoldfastPorts
 
 /// Rewrites parts of the log while this node leads: moves needed batches out of old segments, so that these can be
 /// deleted, and compacts topics. One task runs at a time, at a limited rate. See `Broker`'s page on compaction.
-final class Rewriter: ProposalWaiter {
+final class Rewriter: CommitWaiter {
     private unowned let replica: Replica
-    /// Time when the next search for work begins.
-    private var nextRound = Instant.zero
+    private let leader: Leader
+    private let schedule: TaskSchedule
     /// Whether disk space is low. Only the oldest segment is then emptied: rewriting takes space before it frees any.
     private var isShortOfSpace = false
     private var survey: RewriteSurvey?
@@ -16,9 +16,7 @@ final class Rewriter: ProposalWaiter {
     private var current: (any RewriteTask)?
     /// Number of the current task. An answer with another number belongs to an earlier task, and is ignored.
     private(set) var epoch: UInt64 = 0
-    /// Number of bytes that may be read now without exceeding the rate.
-    private var credit = 0
-    /// Whether the current task waits to read, because `credit` is used up or producers have to wait (`mayGoOn`).
+    /// Whether the current task waits to read, because it has exceeded its rate or producers have to wait (`mayGoOn`).
     private var isShort = false
 
     private enum Plan {
@@ -27,18 +25,20 @@ final class Rewriter: ProposalWaiter {
         case empty(through: UInt64)
     }
 
-    init(_ replica: Replica) { self.replica = replica }
+    init(_ leader: Leader, _ replica: Replica, _ schedule: TaskSchedule) {
+        (self.leader, self.replica, self.schedule) = (leader, replica, schedule)
+    }
 
     func tick() {
-        guard replica.admission != nil, replica.fault == nil else { return stop() }
-        if isShortOfSpace != replica.isIntakeStopped {
+        if isShortOfSpace != replica.diskSpace.isIntakeStopped {
             isShortOfSpace.toggle()
             stop()
         }
         let settings = replica.settings
-        let ticksPerSecond = Int(Duration.seconds(1).wholeMilliseconds) / settings.tickMilliseconds
-        let perTick = settings.rewriteBytesPerSecond / max(ticksPerSecond, 1)
-        credit = min(credit + max(perTick, 1), settings.rewriteBytesPerSecond)
+        let perTick =
+            settings.rewriteBytesPerSecond
+            / max(1.converted(from: .seconds, to: .milliseconds) / settings.tickMilliseconds, 1)
+        schedule.rewriteCredit = min(schedule.rewriteCredit + max(perTick, 1), settings.rewriteBytesPerSecond)
         if isShort, mayGoOn {
             isShort = false
             current?.goOn()
@@ -47,7 +47,7 @@ final class Rewriter: ProposalWaiter {
     }
 
     /// Gives up all work, because this node no longer leads, or because `isShortOfSpace` has changed.
-    private func stop() {
+    func stop() {
         if current == nil, survey == nil, plans.isEmpty { return }
         epoch += 1
         current = nil
@@ -57,14 +57,14 @@ final class Rewriter: ProposalWaiter {
     }
 
     private func lookAround() {
-        let now = replica.clock.now
+        let now = replica.context.clock.now
         if survey == nil {
-            guard now >= nextRound else { return }
+            guard now >= schedule.rewrite else { return }
             survey = RewriteSurvey(replica)
         }
         guard survey?.step(replica) == true, let finished = survey else { return }
         survey = nil
-        nextRound = now + .milliseconds(replica.settings.rewriteCheckMilliseconds)
+        schedule.rewrite = now + .milliseconds(replica.settings.rewriteCheckMilliseconds)
         if !isShortOfSpace {
             if !finished.scattered.isEmpty { plans.append(.merge(finished.scattered)) }
             plans += finished.cleanings.sorted { $0.dirtyBytes > $1.dirtyBytes }.map { .clean($0) }
@@ -79,7 +79,7 @@ final class Rewriter: ProposalWaiter {
         case .merge(let keys): task = Relocation.merging(keys, self, replica)
         case .clean(let plan):
             // The plan is made again, because the topic's settings may have changed meanwhile.
-            guard let time = replica.agreedMilliseconds,
+            guard let time = replica.clusterClock.agreedMilliseconds,
                 let plan = replica.broker.cleaning(of: plan.key, at: time)
             else { return }
             task = Cleaning(self, replica, plan)
@@ -92,7 +92,7 @@ final class Rewriter: ProposalWaiter {
     // MARK: For the current task
 
     /// Whether the current task may go on. It waits if it has exceeded its rate, and while producers have to wait.
-    var mayGoOn: Bool { credit > 0 && !replica.isCongested }
+    var mayGoOn: Bool { schedule.rewriteCredit > 0 && !leader.isCongested }
 
     /// Whether the task may read now. If not, its `goOn` is called later.
     func mayRead() -> Bool {
@@ -101,7 +101,7 @@ final class Rewriter: ProposalWaiter {
         return false
     }
 
-    func charge(_ bytes: Int) { credit -= bytes }
+    func charge(_ bytes: Int) { schedule.rewriteCredit -= bytes }
 
     func finish() {
         epoch += 1
@@ -111,13 +111,15 @@ final class Rewriter: ProposalWaiter {
     /// Proposes `step`. When it is applied, the task's `replaced` is called.
     func propose(_ step: inout ReplacementStep) {
         let (replacement, batches) = step.take()
-        if !replica.propose(replacement, batches, waiter: self, ticket: epoch) { finish() }
+        guard case .appended = leader.replace(replacement, batches, waiter: self, ticket: epoch) else {
+            return finish()
+        }
     }
 
-    func proposalEnded(ticket: UInt64, _ outcome: ProposalOutcome) {
+    func onCommitOutcome(ticket: UInt64, _ outcome: CommitOutcome) {
         guard ticket == epoch else { return }
         guard case .applied(.replaced(let refused)) = outcome else { return finish() }
-        if !refused.isEmpty { replica.onEvent?(.replacementRefused(refused)) }
+        if !refused.isEmpty { replica.context.report(.replacementRefused(refused)) }
         current?.replaced(refused: refused)
     }
 }

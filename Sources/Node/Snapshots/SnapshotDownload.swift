@@ -65,8 +65,6 @@ struct SnapshotDownload {
     private(set) var count: UInt64 = 0
     /// Chain checksum of the log entry that the leader's newest snapshot offer names.
     var offeredChain: UInt64 = 0
-    /// Set while a received snapshot waits to replace the log. That happens as soon as no write is under way.
-    var restart: LogRestart?
 
     init(pieceBytes: Int) { self.pieceBytes = UInt32(pieceBytes) }
 

@@ -34,7 +34,7 @@ struct SnapshotSchedule {
     private var begun: (index: UInt64, peers: Set<NodeID>, isChecked: Bool) = (0, [], false)
     /// Tick until which the newest snapshot is kept for a peer that fetches it.
     private var servedUntil = 0
-    /// Tick from which the leader may take another snapshot for a peer with damage (see `renewSnapshotForDamaged`).
+    /// Tick from which the leader may take another snapshot for a peer with damage (see `renewForDamagedPeer`).
     var nextRenewal = 0
 
     init(_ settings: NodeSettings, newest: SnapshotMetadata?) {

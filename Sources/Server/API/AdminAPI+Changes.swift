@@ -70,7 +70,7 @@ extension AdminAPI {
     private func begin(_ path: String, _ name: String, _ given: Parameters) throws(AdminProblem) {
         try given.finish()
         guard replica.isLeader else { throw .noLeader("\(own)") }
-        guard replica.admission != nil else { throw .notReady }
+        guard replica.leader != nil else { throw .notReady }
         server.logger.audit("change requested", ["path": Self.prefix + path, "name": name])
     }
 

@@ -157,12 +157,12 @@ extension AdminAPI {
     private func isMarker(_ place: Place) -> Bool {
         if let known = markers[place] { return known }
         var ranges: [StoredRange] = []
-        _ = replica.locate(place.key, from: place.offset, maximumBytes: 0, into: &ranges)
+        _ = replica.reader.locate(place.key, from: place.offset, maximumBytes: 0, into: &ranges)
         guard let range = ranges.first, range.length == RecordBatch.markerBytes, lagLookUps < Self.maximumLagLookUps
         else { return false }
         if markers.count >= Self.maximumMarkers { markers = [:] }
         lagLookUps += 1
-        replica.read(range) { [self] batch in
+        replica.reader.read(range) { [self] batch in
             lagLookUps -= 1
             markers[place] = batch.map { RecordBatchFields($0).isControl }
         }
@@ -183,10 +183,10 @@ extension AdminAPI {
     /// Age in milliseconds. If the index is on disk, this begins to read it for the next caller, and returns nil.
     private func age(ofBatchAt offset: Int64, _ key: PartitionKey) -> Int64? {
         var ranges: [StoredRange] = []
-        let outcome = replica.locate(key, from: offset, maximumBytes: 0, into: &ranges)
+        let outcome = replica.reader.locate(key, from: offset, maximumBytes: 0, into: &ranges)
         if case .missing(let place) = outcome, lagLookUps < Self.maximumLagLookUps {
             lagLookUps += 1
-            replica.loadRows(key, at: place) { [self] _ in lagLookUps -= 1 }
+            replica.reader.loadRows(key, at: place) { [self] _ in lagLookUps -= 1 }
         }
         // Records without a timestamp have -1.
         return ranges.first.map { $0.maxTimestamp < 0 ? 0 : max(server.loop.wallMilliseconds - $0.maxTimestamp, 0) }

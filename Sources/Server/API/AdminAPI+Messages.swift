@@ -62,7 +62,7 @@ extension AdminAPI {
         guard !isDeleted, offset < partition.endOffset else {
             return trace(nil, head + ["transaction": String?.none], answer)
         }
-        replica.browse(key, offset..<offset + 1, fromEnd: false, count: 1) { [self] found in
+        replica.reader.browse(key, offset..<offset + 1, fromEnd: false, count: 1) { [self] found in
             guard let found, let batches = found.split(), let transactions = broker.partition(key)?.transactions else {
                 return answer(AdminProblem(503, "refused", "offset \(offset) cannot be read now; ask again").response)
             }

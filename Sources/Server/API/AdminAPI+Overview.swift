@@ -18,7 +18,7 @@ extension AdminAPI {
                 .max { $0["source"]?["term"]?.int ?? 0 < $1["source"]?["term"]?.int ?? 0 }
             // A leader of an older build does not answer, but this node knows of it.
             // Reports may be a second old, so this node's own role counts more than its report.
-            let known = replica.leader.flatMap { server.node.connectedPeers.contains($0) ? $0.jsonValue : nil }
+            let known = replica.leaderID.flatMap { server.node.connectedPeers.contains($0) ? $0.jsonValue : nil }
             let reported = leader?["source"]?["node"].flatMap { $0 == own.jsonValue ? nil : $0 }
             let leaderID = replica.isLeader ? own.jsonValue : reported ?? known
             let members = zip(nodes, documents).map { node, document in
@@ -52,19 +52,20 @@ extension AdminAPI {
 
     /// This node's part of the overview.
     var report: Document {
-        let (broker, inTouch) = (broker, replica.votersInTouch)
+        let (broker, inTouch) = (broker, replica.membership.votersInTouch)
         let lacksVoters = replica.isLeader && inTouch < replica.raft.membership.voters.count
         let counts: Document = [
             "topics": broker.topicCount - broker.queueCount, "partitions": broker.partitionCount - broker.queueCount,
-            "queues": broker.queueCount + (replica.desk?.exclusiveCount ?? 0), "groups": broker.groupCount,
+            "queues": broker.queueCount + (replica.leader?.queues?.exclusiveCount ?? 0), "groups": broker.groupCount,
         ]
         return [
             "source": source, "status": server.nodeDocument, "since": roleSince, "followers": server.followersDocument,
             "counts": counts, "traffic": server.traffic, "commits": commits(),
-            "queueAlarms": replica.desk?.alarmsDocument,
+            "queueAlarms": replica.leader?.queues?.alarmsDocument,
             "damaged": !replica.log.damagedRanges.isEmpty, "admin": "\(server.configuration.adminListen)",
             "expiryHeld": broker.hold != nil,
-            "blockedTopics": lacksVoters ? broker.topicCount { replica.copiesBeyondMajority($0) > inTouch } : 0,
+            "blockedTopics": lacksVoters
+                ? broker.topicCount { replica.membership.copiesBeyondMajority($0) > inTouch } : 0,
         ]
     }
 

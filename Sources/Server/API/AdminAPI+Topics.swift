@@ -87,7 +87,8 @@ extension AdminAPI {
         let (paging, search) = (try Paging(&given), try NameSearch(&given))
         let isByName = try given.choice("sort", "name", "messages") == "name"
         try given.finish()
-        replica.compute({ [all = replica.desk?.exclusiveDepths ?? []] in all.sorted { $0.id < $1.id } }) { [self] in
+        replica.compute({ [all = replica.leader?.queues?.exclusiveDepths ?? []] in all.sorted { $0.id < $1.id } }) {
+            [self] in
             listQueues(exclusive: $0, paging, search, isByName: isByName, answer)
         }
     }
@@ -114,7 +115,7 @@ extension AdminAPI {
         } row: { [self] position in
             name(position).flatMap(replica.report(ofQueue:)).map(\.listing)
         } then: { [self] total, rows in
-            let drops = replica.desk?.drops ?? [:]
+            let drops = replica.leader?.queues?.drops ?? [:]
             send(["total": total, "messages": messages, "drops": drops.json, "queues": rows], answer)
         }
     }
@@ -130,7 +131,7 @@ extension AdminAPI {
             ]
         }
         let bytes = broker.topicNumber(named: name.topicName).map { broker.size(ofTopic: $0).bytes }
-        let bindings = replica.desk?.bindings(to: name, rows: 0..<1000) ?? BindingPage()
+        let bindings = replica.leader?.queues?.bindings(to: name, rows: 0..<1000) ?? BindingPage()
         let head = source + Document(report.members) + ["bytes": bytes ?? 0, "subscribers": subscribers]
         replica.compute({ (head + bindings.document).response }, answer)
     }

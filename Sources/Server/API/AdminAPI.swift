@@ -138,14 +138,14 @@ final class AdminAPI {
     }
 
     private func read(_ path: String, _ body: ByteSlice, _ answer: @escaping Answer) {
-        let isAsked = server.ask(replica.leader, path, body, on: .api, within: Self.peerTimeout * 2) { [self] in
+        let isAsked = server.ask(replica.leaderID, path, body, on: .api, within: Self.peerTimeout * 2) { [self] in
             $0.map(answer) ?? carryOut(path, body, answer)
         }
         if !isAsked { carryOut(path, body, answer) }
     }
 
     private func change(_ path: String, _ body: ByteSlice, _ answer: @escaping Answer) {
-        let isAsked = server.ask(replica.leader, path, body, on: .api, within: Self.changeTimeout) {
+        let isAsked = server.ask(replica.leaderID, path, body, on: .api, within: Self.changeTimeout) {
             answer($0 ?? AdminProblem.noAnswer.response)
         }
         if !isAsked { carryOut(path, body, answer) }
@@ -158,7 +158,7 @@ final class AdminAPI {
                 shared = [:]
                 answer(response)
             }
-            guard response.status == 200, let leader = replica.leader, leader != own else { return finish() }
+            guard response.status == 200, let leader = replica.leaderID, leader != own else { return finish() }
             ask([leader], "/entry", [:]) { [self] documents in
                 wait(forEntry: documents[0]?["applied"]?.int ?? 0, attempts: 100, finish)
             }

@@ -85,7 +85,7 @@ final class MessageSearch {
             cutoff: best.count == query.limit ? best.last?.rank : nil)
         if decodedBytes >= Self.limit { return merge(scan) }
         guard let time = query.time, !offsets.isEmpty else { return proceed(scan) }
-        replica.search(key, reaching: time, from: offsets.lowerBound) { [self] outcome in
+        replica.reader.search(key, reaching: time, from: offsets.lowerBound) { [self] outcome in
             switch outcome {
             case .found(let range): scan.skip(before: range.baseOffset)
             case .none: scan.skip(before: .max)
@@ -100,7 +100,7 @@ final class MessageSearch {
         scan.skip(before: replica.broker.partition(scan.key)?.logStartOffset ?? .max)
         if scan.rest.isEmpty || scan.isOver { return merge(scan) }
         let count = query.isSelective ? .max : query.limit
-        replica.browse(scan.key, scan.rest, fromEnd: query.isNewestFirst, count: count) { [self, scan] batches in
+        replica.reader.browse(scan.key, scan.rest, fromEnd: query.isNewestFirst, count: count) { [self, scan] batches in
             guard let batches, let transactions = replica.broker.partition(scan.key)?.transactions else {
                 unreadable += 1
                 return merge(scan)

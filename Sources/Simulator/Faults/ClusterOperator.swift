@@ -125,7 +125,7 @@ final class ClusterOperator {
         simulation.machines.allSatisfy { other in
             guard other !== machine, membership.voters.contains(other.id.rawValue) else { return true }
             guard let replica = other.node?.replica else { return false }
-            let durable = replica.configurations.entry(at: replica.view.flushedIndex).configuration
+            let durable = replica.membership.configurations.entry(at: replica.view.flushedIndex).configuration
             return durable.record(of: machine.id.rawValue).incarnation != 0
         }
     }
@@ -167,12 +167,12 @@ final class ClusterOperator {
         let number = nextQuestion()
         let peer = Endpoint(host: "n\(subject.id)", port: 7)
         let record = steps.first == .add ? MemberRecord(id: subject.id.rawValue, peer: peer) : nil
-        let before = leader.node?.replica.configurations.lastIndex
+        let before = leader.node?.replica.membership.configurations.lastIndex
         leader.node?.replica.change(change, record: record) { [unowned self] outcome in
             guard number == self.question else { return }
             self.answered(change, outcome)
         }
-        let isUnderWay = leader.node?.replica.configurations.lastIndex != before
+        let isUnderWay = leader.node?.replica.membership.configurations.lastIndex != before
         if fault == .twoChanges, number == question, isUnderWay { askMeanwhile(leader) }
         simulation.finishTurn(leader)
     }
@@ -228,7 +228,8 @@ final class ClusterOperator {
             guard number == self.question else { return }
             self.question += 1
             guard isSure, let replica = leader.node?.replica else { return self.again() }
-            self.found(replica.configurations.entry(at: replica.appliedIndex).configuration.membership, change)
+            self.found(
+                replica.membership.configurations.entry(at: replica.appliedIndex).configuration.membership, change)
         }
         simulation.finishTurn(leader)
     }

@@ -59,7 +59,7 @@ package final class Machine {
     // MARK: Processes
 
     var isUp: Bool { node != nil }
-    var isLeader: Bool { node?.replica.admission != nil }
+    var isLeader: Bool { node?.replica.leader != nil }
 
     /// Formats the data directory. Without `founders`, the node joins an existing cluster.
     func format(
@@ -87,8 +87,8 @@ package final class Machine {
         let environment = NodeEnvironment(
             settings: settings, disk: disk, queue: queue, transport: transport, clock: clock, entropy: entropy)
         let (node, findings) = try Node.open(environment, identity: identity)
-        node.replica.onFault = { [unowned self] in fault = $0 }
-        node.replica.onRemoved = { [unowned self] _ in isRemoved = true }
+        node.replica.callbacks.onFault = { [unowned self] in fault = $0 }
+        node.replica.callbacks.onRemoved = { [unowned self] _ in isRemoved = true }
         self.node = node
         self.transport = transport
         return (node, bad + findings)
@@ -101,8 +101,8 @@ package final class Machine {
         guard let node else { fatalError("node \(id) is down") }
         let gateways = GatewayHub(node: node, settings: settings)
         let kafka = KafkaGateway(gateways, settings: kafkaSettings)
-        node.replica.onApplied = { [unowned gateways] in gateways.onApplied($0) }
-        node.replica.onRoleChange = { [unowned gateways] _ in gateways.onRoleChange() }
+        node.replica.callbacks.onApplied = { [unowned gateways] in gateways.onApplied($0) }
+        node.replica.callbacks.onRoleChange = { [unowned gateways] _ in gateways.onRoleChange() }
         (self.gateways, self.kafka) = (gateways, kafka)
         return (gateways, kafka)
     }

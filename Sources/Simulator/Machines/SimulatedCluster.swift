@@ -131,7 +131,7 @@ package final class SimulatedCluster {
 
     /// Member that leads and accepts requests; nil if there is not exactly one.
     package var leader: Member? {
-        let leaders = members.filter { $0.node?.replica.admission != nil }
+        let leaders = members.filter { $0.node?.replica.leader != nil }
         return leaders.count == 1 ? leaders[0] : nil
     }
 }

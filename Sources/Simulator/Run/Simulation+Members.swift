@@ -66,7 +66,7 @@ extension Simulation {
     var haveRemovedEnded: Bool {
         machines.allSatisfy { machine in
             !machine.isUp || machine.data != .own || !clusterOperator.hasRemoved(machine)
-                || machine.node?.replica.awaitsMembership == true
+                || machine.node?.replica.membership.awaitsMembership == true
         }
     }
 }

@@ -150,7 +150,9 @@ extension Simulation {
     private func compareMembers() {
         let expected = clusterOperator.membership
         for machine in members {
-            guard let found = machine.node?.replica.configuration.membership, found != expected else { continue }
+            guard let found = machine.node?.replica.membership.configuration.membership, found != expected else {
+                continue
+            }
             return fail("I14: node \(machine.id) has the members \(found), the operator was told \(expected)")
         }
     }

@@ -173,7 +173,7 @@ package final class Simulation {
         if work.isCutShort { takeAnotherTurn(machine) }
         if machine.disk.isWithoutPower { return crash(machine, .power) }
         if let fault = machine.node?.replica.fault { return processEnded(machine, fault) }
-        if machine.node?.replica.removedAt != nil { leave(machine) }
+        if machine.node?.replica.membership.removedAt != nil { leave(machine) }
         if let reason = observer.look(at: machine) { fail(reason) }
     }
 
@@ -240,13 +240,13 @@ package final class Simulation {
     private func install(_ node: Node, on machine: Machine) {
         machine.serve(kafka: plan.kafka)
         if plan.queues != nil || guest != nil { machine.serveQueues() }
-        node.replica.onRoleChange = { [unowned self, unowned machine] change in
+        node.replica.callbacks.onRoleChange = { [unowned self, unowned machine] change in
             machine.gateways?.onRoleChange()
             self.trace.mix(change.term)
             self.note("node \(machine.id)", "\(change.role)", "term \(change.term)")
             if change.role == .leader { self.observer.becameLeader(machine, term: change.term) }
         }
-        node.replica.onEvent = { [unowned self, unowned machine] event in
+        node.replica.callbacks.onEvent = { [unowned self, unowned machine] event in
             switch event {
             case .intakeStopped: self.coverage[.lowSpace] += 1
             case .rejoined: self.coverage[.rejoined] += 1

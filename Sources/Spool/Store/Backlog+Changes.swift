@@ -26,7 +26,9 @@ extension Backlog {
     func settle(_ settlements: [Settlement], waits: Int = 0, _ answer: @escaping (SpoolProblem?) -> Void) {
         let letters = settlements.flatMap(\.deadLetters.batches)
         // Earlier deletions free their files with a delay. Waiting for ever could stop a spool that is really full.
-        if !letters.isEmpty, waits < Self.maximumWaits, replica.diskSpace?.space.free ?? .max < settings.segmentBytes {
+        if !letters.isEmpty, waits < Self.maximumWaits,
+            replica.diskSpace.lastReading?.space.free ?? .max < settings.segmentBytes
+        {
             loop.after(.milliseconds(100)) { [unowned self] in
                 settle(settlements, waits: waits + 1, answer)
             }
@@ -41,7 +43,7 @@ extension Backlog {
         }
         // Dead letters are taken even if the spool is full: the deletion that follows makes room for them.
         for batch in letters {
-            let outcome = replica.admit(batch, to: PartitionKey(topic: deadTopic ?? 0, partition: 0))
+            let outcome = replica.leader?.admit(batch, to: PartitionKey(topic: deadTopic ?? 0, partition: 0))
             if case .accepted = outcome { continue }
             let reason = outcome.map { "\($0)" } ?? "the node does not lead"
             return answer(SpoolProblem("a dead letter cannot be stored: \(reason)", isOutage: false))

@@ -51,7 +51,9 @@ extension Backlog: SpoolReporter {
         guard let index = oldestEntries.map(\.index).min() else { return meter.oldest = (0, nil) }
         guard index != meter.oldest.index else { return }
         meter.oldest.index = index
-        replica.readTime(ofEntry: index) { [unowned self] in if meter.oldest.index == index { meter.oldest.time = $0 } }
+        replica.reader.readTime(ofEntry: index) { [unowned self] in
+            if meter.oldest.index == index { meter.oldest.time = $0 }
+        }
     }
 
     private func size(of keys: [PartitionKey]) -> (records: Int64, bytes: Int64) {
@@ -112,8 +114,8 @@ extension Backlog: SpoolReporter {
             ("deliveredRecords", .integer(Int64(clamping: meter.deliveredRecords))),
             ("recordsPerSecond", .integer(figures.recordsPerSecond)),
             ("secondsUntilEmpty", figures.secondsUntilEmpty.map { .integer($0) } ?? .null),
-            ("logBytes", .integer(Int64(clamping: replica.logBytes))),
-            ("maxBytes", .integer(Int64(settings.maximumBytes))), ("full", .bool(replica.isIntakeStopped)),
+            ("logBytes", .integer(Int64(clamping: replica.diskSpace.logBytes))),
+            ("maxBytes", .integer(Int64(settings.maximumBytes))), ("full", .bool(replica.diskSpace.isIntakeStopped)),
         ]
         return .object(members)
     }
@@ -134,9 +136,9 @@ extension Backlog: SpoolReporter {
         gauge("records_per_second", "records delivered, as an average over five seconds", figures.recordsPerSecond)
         gauge("seconds_until_empty", "estimate; -1 if the backlog does not shrink", figures.secondsUntilEmpty ?? -1)
         gauge("dead_letters", "refused records that are kept in \(Self.deadLetterTopic)", figures.deadLetters)
-        gauge("log_bytes", "size of the log's files", Int64(clamping: replica.logBytes))
+        gauge("log_bytes", "size of the log's files", Int64(clamping: replica.diskSpace.logBytes))
         gauge("max_bytes", "bound for the size of the log's files", Int64(settings.maximumBytes))
-        gauge("full", "1 while producers are refused for lack of space", replica.isIntakeStopped ? 1 : 0)
+        gauge("full", "1 while producers are refused for lack of space", replica.diskSpace.isIntakeStopped ? 1 : 0)
         page.counter("holdfast_spool_delivered_records_total", "records delivered", meter.deliveredRecords)
         page.counter("holdfast_spool_delivered_bytes_total", "bytes of record batches delivered", meter.deliveredBytes)
         page.counter("holdfast_spool_refused_records_total", "records that the cluster refused", meter.refusedRecords)

@@ -86,8 +86,8 @@ package final class Backlog {
             }
             return false
         }
-        let before = replica.onApplied
-        replica.onApplied = { [unowned self] changes in
+        let before = replica.callbacks.onApplied
+        replica.callbacks.onApplied = { [unowned self] changes in
             before?(changes)
             note(changes.parts.contains(.topics) ? nil : changes.changedPartitions)
         }
@@ -103,7 +103,7 @@ package final class Backlog {
 
     /// Waits until the node leads, creates the outboxes, and calls `launch` for each route.
     package func start(_ launch: @escaping (Route) throws(SystemError) -> Void) {
-        guard replica.admission != nil else {
+        guard replica.leader != nil else {
             loop.after(.milliseconds(5)) { [unowned self] in start(launch) }
             return
         }

@@ -17,7 +17,7 @@ struct ClockCheckTests {
         cluster.run(milliseconds: 1_500)
         #expect(cluster.gateways.allSatisfy { $0.broker.doubtedSince == nil })
         let before = replica.broker.clock
-        for other in replica.otherMembers {
+        for other in replica.consensus.otherMembers {
             replica.onFrame(.clock(milliseconds: cluster.cluster.clock.wallMilliseconds + 3_600_000), from: other)
         }
         cluster.run(milliseconds: 100)

@@ -140,7 +140,7 @@ struct QuorumTests {
         let replica = cluster.gateways[leader].node.replica
         replica.change(.remove(UInt32(leaving) + 1)) { _ in }
         cluster.isolate(leader)
-        #expect(replica.configuration.membership.voters.count == 2)
+        #expect(replica.membership.configuration.membership.voters.count == 2)
         #expect(try brokers(leader) == [1, 2, 3])
         cluster.isolate(leader, false)
         cluster.run(milliseconds: 500)
@@ -237,7 +237,7 @@ struct QuorumTests {
         let client = try cluster.connect(to: late)
         cluster.isolate(late)
         cluster.run(milliseconds: 700)
-        #expect(cluster.gateways[late].node.replica.leader == nil)
+        #expect(cluster.gateways[late].node.replica.leaderID == nil)
         try client.send(MetadataRequest(topics: [.init(name: "t")]))
         try client.send(ApiVersionsRequest())
         cluster.settle()
@@ -255,7 +255,7 @@ struct QuorumTests {
         let (cluster, leader, client) = try begin()
         cluster.isolate(leader)
         cluster.run(milliseconds: 2200)
-        #expect(cluster.gateways[leader].node.replica.leader == nil)
+        #expect(cluster.gateways[leader].node.replica.leaderID == nil)
         // The first response names the other nodes.
         let response: MetadataResponse = try client.call(MetadataRequest(topics: [.init(name: "t")]))
         #expect(response.brokers.count == 3 && response.topics[0].partitions[0].leaderId == -1)
@@ -362,7 +362,7 @@ struct QuorumTests {
         while Int32(replica.term) == epoch, cluster.cluster.step() {}
         for position in 0..<3 { cluster.isolate(position) }
         cluster.run(milliseconds: 2000)
-        #expect(replica.leader == nil && Int32(replica.term) > epoch)
+        #expect(replica.leaderID == nil && Int32(replica.term) > epoch)
         #expect(try leaders(try cluster.connect(to: candidate)) == [KafkaLeader(leaderId: -1, leaderEpoch: epoch)])
     }
 

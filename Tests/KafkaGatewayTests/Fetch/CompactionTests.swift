@@ -251,7 +251,7 @@ struct CompactionTests {
         let capacity = disk.capacity
         disk.capacity = disk.usedBytes + (64 << 10) - 1
         cluster.run(milliseconds: 20_000)
-        #expect(cluster.gateways[0].node.replica.isIntakeStopped)
+        #expect(cluster.gateways[0].node.replica.diskSpace.isIntakeStopped)
         #expect(try read(client, "t").count == 10)
         disk.capacity = capacity
         cluster.run(milliseconds: 20_000)

@@ -124,7 +124,7 @@ struct DeleteRecordsTests {
         cluster.isolate(leader)
         cluster.run(milliseconds: 3000)
         let heir = try #require(cluster.gateways.indices.first {
-            $0 != leader && cluster.gateways[$0].node.replica.admission != nil
+            $0 != leader && cluster.gateways[$0].node.replica.leader != nil
         })
         let next = try cluster.connect(to: heir)
         #expect(try next.offset(of: -2, in: "t", partition: 1).offset == 4)

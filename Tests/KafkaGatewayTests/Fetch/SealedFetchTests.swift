@@ -80,7 +80,8 @@ struct SealedFetchTests {
         for trimmed in [Int64(0), 5, 37, 119] {
             if trimmed > 0 {
                 let waiter = IgnoringWaiter()
-                _ = try replica(cluster).propose(.records(.delete(key, before: trimmed)), waiter: waiter, ticket: 0)
+                _ = try replica(cluster).leader?.propose(
+                    .records(.delete(key, before: trimmed)), waiter: waiter, ticket: 0)
                 cluster.settle()
             }
             for wanted in stride(from: Int64(990), to: 1_250, by: 7) {
@@ -104,7 +105,7 @@ struct SealedFetchTests {
         let key = PartitionKey(topic: 0, partition: 1)
         for trimmed in 0..<Int64(5) {
             let waiter = IgnoringWaiter()
-            _ = try replica(cluster).propose(.records(.delete(key, before: trimmed)), waiter: waiter, ticket: 0)
+            _ = try replica(cluster).leader?.propose(.records(.delete(key, before: trimmed)), waiter: waiter, ticket: 0)
             cluster.settle()
             let rest = timestamps[Int(trimmed)...]
             let expected = rest.firstIndex(of: rest.max() ?? 0)
@@ -123,7 +124,7 @@ struct SealedFetchTests {
         try client.send(.one("t", partition: 1, from: 10))
         let waiter = IgnoringWaiter()
         for partition in UInt32(0)..<2 {
-            _ = replica.propose(
+            _ = replica.leader?.propose(
                 .records(.delete(PartitionKey(topic: 0, partition: partition), before: 110)), waiter: waiter, ticket: 0)
         }
         for _ in 0..<steps { cluster.cluster.step() }

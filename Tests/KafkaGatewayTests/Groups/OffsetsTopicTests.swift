@@ -79,7 +79,7 @@ struct OffsetsTopicTests {
         cluster.isolate(old)
         cluster.run(milliseconds: 4_000)
         let leader = try #require(cluster.gateways.indices.first {
-            $0 != old && cluster.gateways[$0].node.replica.admission != nil
+            $0 != old && cluster.gateways[$0].node.replica.leader != nil
         })
         #expect(try published(try cluster.connect(to: leader), from: 3) == ["h t-0=1 note"])
     }

@@ -62,7 +62,7 @@ struct OutcomeTests {
         let replica = cluster.gateways[0].node.replica
         var early: OutcomeAnswer?
         replica.outcome(topic: "t", partition: 0, producer: Self.producer, sequence: 0, searchBytes: 0) { early = $0 }
-        let entry = replica.openEntryIndex
+        let entry = try #require(replica.leader).openEntryIndex
         #expect(early == .known(.pending(entry: entry), commit: replica.appliedIndex))
         cluster.turn()
         replica.outcome(topic: "t", partition: 0, producer: Self.producer, sequence: 0, searchBytes: 0) { early = $0 }

@@ -395,7 +395,7 @@ struct ProduceTests {
             Command.topics(.delete(number)),
             .topics(.create(name: "t", id: TopicID(high: 5, low: 5), partitionCount: 1, configs: [])),
         ]
-        for command in commands { _ = replica.propose(command, waiter: IgnoringWaiter(), ticket: 0) }
+        for command in commands { _ = replica.leader?.propose(command, waiter: IgnoringWaiter(), ticket: 0) }
         try client.send(.one(.batch(["a"]), to: "t"))
         cluster.settle()
         #expect(replica.broker.topicNumber(named: "t") != number)

@@ -100,6 +100,6 @@ final class TestCluster {
 }
 
 /// Ignores the result of a proposal.
-final class IgnoringWaiter: ProposalWaiter {
-    func proposalEnded(ticket: UInt64, _ outcome: ProposalOutcome) {}
+final class IgnoringWaiter: CommitWaiter {
+    func onCommitOutcome(ticket: UInt64, _ outcome: CommitOutcome) {}
 }

@@ -116,7 +116,7 @@ struct TransactionVersion2Tests {
         let replica = one.cluster.gateways[0].node.replica
         let renew = Command.transactions(.initialize(name: "x", timeoutMilliseconds: 60_000, expected: nil))
         for number in 1...Int16.max - 2 {
-            _ = replica.propose(renew, waiter: IgnoringWaiter(), ticket: 0)
+            _ = replica.leader?.propose(renew, waiter: IgnoringWaiter(), ticket: 0)
             if number % 64 == 0 { one.cluster.settle() }
         }
         try one.initialize()

@@ -55,7 +55,7 @@ struct DeadLetterTests {
     @Test func limitsHoldForDeadLettersAndEachDropIsCounted() throws {
         let rig = try QueueRig()
         var notices: [QueueNotice] = []
-        try rig.replica.onEvent = { if case .queues(let notice) = $0 { notices.append(notice) } }
+        try rig.replica.callbacks.onEvent = { if case .queues(let notice) = $0 { notices.append(notice) } }
         try rig.declare("readings", ["x-max-length": .int32(1), "x-dead-letter-exchange": .text("amq.fanout")])
         try rig.declare("dead", Self.holdsTwo)
         try rig.declare("offers", .deadLetters(to: "dead", ["x-message-ttl": .int32(10)]))
@@ -110,7 +110,7 @@ struct DeadLetterTests {
     @Test func neitherATopicNorAnExclusiveQueueIsInTheWayOfDeadLetters() throws {
         let rig = try QueueRig()
         let topic = TopicCommand.create(name: "dlq.q", id: TopicID(high: 7, low: 7), partitionCount: 1, configs: [])
-        _ = try rig.replica.propose(.topics(topic), waiter: LeaderDuties(DutySettings()), ticket: .max)
+        _ = try rig.replica.leader?.propose(.topics(topic), waiter: Writer(rig.cluster), ticket: .max)
         try rig.declare("dlq2.q", exclusiveTo: try rig.desk.newClient())
         try rig.declare("q", ["x-dead-letter-exchange": .text("not declared yet")])
         try rig.publish(["a"], to: "q", expiration: "10")

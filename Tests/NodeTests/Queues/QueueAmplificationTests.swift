@@ -104,14 +104,16 @@ struct QueueAmplificationTests {
         #expect(try rig.drain("q") == ["d"])
     }
 
-    private final class Waiter: ProposalWaiter {
-        func proposalEnded(ticket: UInt64, _ outcome: ProposalOutcome) {}
+    private final class Waiter: CommitWaiter {
+        func onCommitOutcome(ticket: UInt64, _ outcome: CommitOutcome) {}
     }
 
     /// Returns false if the leader refuses to propose the command.
     private static func propose(_ command: Command, _ rig: QueueRig) throws -> Bool {
         defer { rig.cluster.settle() }
-        guard case .accepted = try rig.replica.propose(command, waiter: Waiter(), ticket: 0) else { return false }
+        guard case .appended = try rig.replica.leader?.propose(command, waiter: Waiter(), ticket: 0) else {
+            return false
+        }
         return true
     }
 

@@ -136,7 +136,7 @@ import Testing
         let handout = try rig.get("q")
         let target = try #require(try rig.replica.broker.topicNumber(named: "target"))
         // A Kafka client's deletion comes before the move in the log, and is not applied when the move is routed.
-        _ = try rig.replica.propose(.topics(.delete(target)), waiter: LeaderDuties(DutySettings()), ticket: .max)
+        _ = try rig.replica.leader?.propose(.topics(.delete(target)), waiter: Writer(rig.cluster), ticket: .max)
         try rig.settle([handout], .reject)
         #expect(try rig.drain("dlq.q") == ["a"] && rig.drain("q").isEmpty)
     }
@@ -212,7 +212,7 @@ import Testing
         try rig.declare("q")
         let key = PartitionKey(queue: try #require(try rig.replica.broker.topicNumber(named: "q")))
         for batch in [ByteSlice.batch(["x", "y"], attributes: 1), .batch(["next"])] {
-            _ = try rig.replica.admit(batch, to: key)
+            _ = try rig.replica.leader?.admit(batch, to: key)
         }
         #expect(try rig.drain("q") == ["next"])
         let unreadable = try #require(try rig.get("dlq.q", acknowledges: false)).message

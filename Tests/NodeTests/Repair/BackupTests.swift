@@ -39,14 +39,14 @@ import Testing
     }
 
     private func begin(_ session: UInt64 = 1, including index: UInt64 = 1) throws -> BackupManifest {
-        try answer { replica.beginBackup(session, of: ClusterID(high: 1, low: 2), including: index, $0) }
+        try answer { replica.backups.begin(session, of: ClusterID(high: 1, low: 2), including: index, $0) }
     }
 
     /// Copies what session 1 offers and `disk` lacks, each entry into a file of its own.
     private func copy(_ manifest: BackupManifest, to disk: SimulatedDisk) throws {
         var files = try BackupWriter(disk)
-        for index in try files.begin(manifest, state: [try replica.backupState(1, from: 0).get()]).joined() {
-            let piece = try answer { replica.backupEntries(1, index...index, maximumBytes: 1, $0) }
+        for index in try files.begin(manifest, state: [try replica.backups.state(1, from: 0).get()]).joined() {
+            let piece = try answer { replica.backups.entries(1, index...index, maximumBytes: 1, $0) }
             try files.store(index..<index + 1, [piece])
         }
         try files.finish(manifest)
@@ -59,7 +59,7 @@ import Testing
     private func startAndRead(_ cluster: SimulatedCluster) throws -> [String] {
         cluster.settings.levels = ClusterLevel.supported
         try cluster.start(cluster.member(1))
-        #expect(cluster.member(1).node?.replica.configuration.level == .first)
+        #expect(cluster.member(1).node?.replica.membership.configuration.level == .first)
         try #require(cluster.run(until: { cluster.leader != nil }))
         #expect(cluster.member(1).node?.replica.broker.level == .first)
         return try writer.readAll(at: cluster.member(1), cluster)
@@ -87,14 +87,14 @@ import Testing
         cluster.run(milliseconds: isLow ? 1_000 : BackupSessions.leaseMilliseconds + 11_000)
         #expect(replica.log.firstIndex > first)
         #expect(throws: BackupError.self) {
-            try answer { replica.backupEntries(1, first...first, maximumBytes: 1, $0) }
+            try answer { replica.backups.entries(1, first...first, maximumBytes: 1, $0) }
         }
     }
 
     @Test func aNodeRefusesAnIndexThatItLacksAndKeepsFewSessions() throws {
         #expect(throws: BackupError.self) { try begin(including: replica.appliedIndex + 1) }
         for session in 0...UInt64(BackupSessions.limit) { _ = try begin(session) }
-        #expect(replica.backups[0] == nil && replica.backups[1] != nil)
+        #expect(replica.backups.sessions[0] == nil && replica.backups.sessions[1] != nil)
     }
 
     @Test func aBackupWithoutRecordsIsRestored() throws {

@@ -178,7 +178,7 @@ import Testing
         cluster.run(milliseconds: 200)
         try scene.produce(3)
         cluster.run(milliseconds: 1_500)
-        leader.snapshots.nextRenewal = .max
+        leader.snapshots.schedule.nextRenewal = .max
         let snapshot = try #require(leader.log.newestSnapshot).index
         try #require(leader.log.firstIndex > 12 && snapshot < leader.log.lastIndex)
         try crash(member, losingHeadersOf: [12, snapshot], scene)
@@ -196,14 +196,14 @@ import Testing
         let leader = try #require(cluster.leader?.node?.replica)
         let member = try #require(firstFollower(cluster))
         let snapshot = try #require(leader.log.newestSnapshot).index
-        leader.snapshots.nextRenewal = .max
-        for other in others(than: member, cluster) { other.node?.replica.deleteObsoleteSegments() }
+        leader.snapshots.schedule.nextRenewal = .max
+        for other in others(than: member, cluster) { other.node?.replica.snapshots.deleteObsoleteSegments() }
         try #require(leader.log.firstIndex > 12 && member.node?.replica.log.firstIndex == 1)
-        if isNextLate { leader.snapshots.nextRenewal = leader.tick(in: 2_000) }
+        if isNextLate { leader.snapshots.schedule.nextRenewal = leader.context.tick(in: 2_000) }
         try damage(member, 12)
         try cluster.restart(member)
         if isNextLate {
-            #expect(cluster.run(until: { member.node?.replica.replacement.awaited != nil }))
+            #expect(cluster.run(until: { member.node?.replica.repair.recovery.awaited != nil }))
             #expect(leader.log.newestSnapshot?.index == snapshot)
         }
         #expect(try mend(member, scene) == 1)
@@ -229,7 +229,7 @@ import Testing
             try scene.produce(1)
             cluster.run(milliseconds: 200)
         }
-        other.node?.replica.deleteObsoleteSegments()
+        other.node?.replica.snapshots.deleteObsoleteSegments()
         try #require((other.node?.replica.log.firstIndex ?? 0) > 12 && member.node?.replica.log.firstIndex == 1)
         for peer in [leader, member] { cluster.network.setLink(other.id, peer.id, up: false) }
         try scene.produce(3)
@@ -253,13 +253,13 @@ import Testing
         let member = try #require(cluster.members.first { $0.id != cluster.leader?.id })
         try leaveBehind(member, &scene, 1)
         let replica = try #require(member.node?.replica)
-        for _ in 0..<10_000 where !replica.restart.isUnderWay {
+        for _ in 0..<10_000 where !replica.storage.restart.isUnderWay {
             cluster.tick()
-            while !replica.restart.isUnderWay, cluster.step() {}
+            while !replica.storage.restart.isUnderWay, cluster.step() {}
         }
-        try #require(replica.restart.isUnderWay && member.fault == nil)
+        try #require(replica.storage.restart.isUnderWay && member.fault == nil)
         let applied = replica.appliedIndex
-        replica.applyCommitted()
+        replica.applier.applyCommitted()
         #expect(replica.appliedIndex == applied && replica.raft.commitIndex > applied)
         cluster.settle()
         guard case .damagePassed = member.fault else {

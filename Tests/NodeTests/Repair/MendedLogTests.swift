@@ -43,7 +43,7 @@ import Testing
         writer = try Writer(cluster)
         replica = try #require(cluster.member(1).node?.replica)
         for (number, value) in values.enumerated() {
-            if number == 25 { replica.takeSnapshot() }
+            if number == 25 { replica.snapshots.take() }
             try writer.produce(value)
             indexes.append(replica.log.lastIndex)
             cluster.run(milliseconds: 20)
@@ -56,7 +56,7 @@ import Testing
     }
 
     private func propose(_ command: Command) -> UInt64 {
-        _ = replica.propose(command, waiter: writer, ticket: 0)
+        _ = replica.leader?.propose(command, waiter: writer, ticket: 0)
         cluster.settle()
         return replica.log.lastIndex
     }
@@ -106,7 +106,7 @@ import Testing
     }
 
     @Test func theOtherBatchesOfAnEntryStay() throws {
-        for value in ["first", "second", "third"] { _ = replica.admit(.batch([value], timestamp: 1), to: key) }
+        for value in ["first", "second", "third"] { _ = replica.leader?.admit(.batch([value], timestamp: 1), to: key) }
         cluster.settle()
         let (path, location) = try cluster.member(1).place(of: replica.log.lastIndex)
         let byte = Int(location.payloadOffset) + location.payloadLength - 80
@@ -120,7 +120,7 @@ import Testing
         for sequence in Int32(0)..<3 {
             var builder = RecordBatchBuilder(producerId: 0, producerEpoch: 0, baseSequence: sequence)
             builder.append(key: nil, value: ByteSlice(utf8: "\(sequence)"), timestamp: 1)
-            _ = replica.admit(builder.finish(), to: key)
+            _ = replica.leader?.admit(builder.finish(), to: key)
             cluster.settle()
             entries.append(replica.log.lastIndex)
         }
@@ -194,7 +194,7 @@ import Testing
         let replica = try rig.replica
         try #require(rig.cluster.run(until: { replica.broker.partition(PartitionKey(queue: 0))?.generation != 0 }))
         rig.cluster.run(milliseconds: 1_000)
-        replica.takeSnapshot()
+        replica.snapshots.take()
     }
 
     @Test func anAcknowledgedMessageIsNoLoss() throws {

@@ -68,7 +68,9 @@ import Testing
 
     @Test func aLeaderRecognisesALogThatIsShorterThanAcknowledged() throws {
         var losses: [NodeID] = []
-        leader.node?.replica.onEvent = { if case .followerLostEntries(let peer, _, _) = $0 { losses.append(peer) } }
+        leader.node?.replica.callbacks.onEvent = {
+            if case .followerLostEntries(let peer, _, _) = $0 { losses.append(peer) }
+        }
         let copy = restored.disk.duplicate(seed: 1)
         try writer.produce(["a", "b"])
         try restore(restored, copy, asImage: true)
@@ -155,11 +157,11 @@ import Testing
         var refused: [UInt64] = []
         node.onPeerEvent = { if case .refusedTerm(_, let term) = $0 { refused.append(term) } }
         let beat = PeerFrame.raft(.heartbeat(Heartbeat(term: term, commit: 0, round: 0)), entries: [])
-        for _ in 0..<3 { leader.node?.replica.send(beat, to: restored.id) }
+        for _ in 0..<3 { leader.node?.replica.consensus.send(beat, to: restored.id) }
         cluster.settle()
         #expect(node.replica.term == before && refused == [term])
 
-        node.replica.submit(node.replica.log.saveHardState(term: term, vote: nil))
+        node.replica.storage.submit(node.replica.storage.log.saveHardState(term: term, vote: nil))
         cluster.settle()
         let fault = #expect(throws: NodeFault.self) { try cluster.restart(restored) }
         #expect(fault?.description.hasPrefix("term-and-vote has term \(term),") == true)

@@ -109,7 +109,7 @@ import Testing
                 #expect(member.node?.replica.log.damagedRanges.isEmpty == false)
             }
             var repaired: UInt64 = 0
-            member.node?.replica.onEvent = {
+            member.node?.replica.callbacks.onEvent = {
                 if case .repaired(let first, let last, _) = $0 { repaired += last - first + 1 }
             }
             _ = cluster.run(until: { repaired > 0 && isWhole(member, cluster.leader) })
@@ -124,16 +124,16 @@ import Testing
     @Test(arguments: [true, false]) func aRepairedConfigurationCountsAfterARestart(_ hasSidecars: Bool) throws {
         let (cluster, writer) = try begin(seed: 47)
         let follower = try #require(cluster.members.first { $0.id != cluster.leader?.id })
-        let known = try #require(follower.node?.replica.configurations)
+        let known = try #require(follower.node?.replica.membership.configurations)
         let (path, location) = try follower.place(of: known.lastIndex)
         cluster.crash(follower, losesPower: false)
         if !hasSidecars { try removeSidecars(follower) }
         follower.disk.flip(path, byte: Int(location.headerOffset) + location.byteCount - 3, mask: 4)
         try cluster.start(follower)
-        #expect(follower.node?.replica.configurations != known)
+        #expect(follower.node?.replica.membership.configurations != known)
         #expect(cluster.run(until: { if case .repairedAnew = follower.fault { true } else { false } }))
         try cluster.restart(follower, losesPower: false)
-        #expect(follower.node?.replica.configurations == known)
+        #expect(follower.node?.replica.membership.configurations == known)
         try converge(cluster, writer, "configuration")
     }
 
@@ -162,7 +162,7 @@ import Testing
         }
         let (path, location) = try alone.place(of: 40)
         alone.disk.flip(path, byte: Int(location.payloadOffset) + 3, mask: 1)
-        replica.suspect(40)
+        replica.repair.suspect(40)
         #expect(cluster.run(until: { !replica.log.damagedRanges.isEmpty }, limit: 1_000))
         cluster.run(milliseconds: 2_500)
         #expect(!replica.log.damagedRanges.isEmpty)
@@ -364,7 +364,7 @@ import Testing
         var events: [String] = []
         let member = cluster.members[1]
         let replica = try #require(member.node?.replica)
-        replica.onEvent = { if case .fileDamaged(let name) = $0 { events.append(name) } }
+        replica.callbacks.onEvent = { if case .fileDamaged(let name) = $0 { events.append(name) } }
         replica.snapshots.onApplied(payloadBytes: 1 << 40)
         try writer.produce(value(80))
         cluster.run(milliseconds: 500)
@@ -384,7 +384,7 @@ import Testing
         let member = cluster.members[1]
         let replica = try #require(member.node?.replica)
         var events: [UInt64] = []
-        replica.onEvent = { if case .indexDamaged(let first) = $0 { events.append(first) } }
+        replica.callbacks.onEvent = { if case .indexDamaged(let first) = $0 { events.append(first) } }
         let paths = member.disk.paths.filter { $0.hasSuffix("1.idx") || $0.hasSuffix("1.rows") }
         try #require(paths.count == 2)
         let before = paths.map(member.disk.contents)

@@ -45,11 +45,11 @@ final class QueueRig {
     }
 
     private func awaitLeader() throws {
-        try #require(cluster.run(until: { self.cluster.leader?.node?.replica.agreedMilliseconds != nil }))
+        try #require(cluster.run(until: { self.cluster.leader?.node?.replica.clusterClock.agreedMilliseconds != nil }))
     }
 
     var replica: Replica { get throws { try #require(cluster.leader?.node?.replica) } }
-    var desk: QueueDesk { get throws { try #require(try replica.desk) } }
+    var desk: QueueDesk { get throws { try #require(try replica.leader?.queues) } }
 
     func name(_ name: ByteString) -> QueueName { QueueName(host: "/", name: name) }
 
@@ -91,7 +91,7 @@ final class QueueRig {
         let headers = headers.map { RecordHeader(name: $0.name, value: $0.value) }
         builder.append(key: nil, value: ByteSlice(utf8: value), headers: headers, timestamp: 0)
         let key = PartitionKey(queue: try #require(try replica.broker.topicNumber(named: queue)))
-        _ = try replica.admit(builder.finish(), to: key)
+        _ = try replica.leader?.admit(builder.finish(), to: key)
         cluster.settle()
     }
 

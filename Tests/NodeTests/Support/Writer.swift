@@ -7,7 +7,7 @@ import HoldfastTestSupport
 import Testing
 
 /// A producer without a protocol. It proposes to the leader and counts the outcomes.
-final class Writer: ProposalWaiter {
+final class Writer: CommitWaiter {
     private let cluster: SimulatedCluster
     private(set) var acknowledged = 0
     private(set) var unknown = 0
@@ -39,7 +39,7 @@ final class Writer: ProposalWaiter {
 
     private func propose(_ command: Command) throws {
         let replica = try #require(cluster.leader?.node?.replica)
-        guard case .accepted = replica.propose(command, waiter: self, ticket: 1) else {
+        guard case .appended = replica.leader?.propose(command, waiter: self, ticket: 1) else {
             Issue.record("the leader refused a proposal")
             return
         }
@@ -54,12 +54,13 @@ final class Writer: ProposalWaiter {
     func produce(_ value: String, at member: SimulatedCluster.Member? = nil) throws {
         let node = try #require((member ?? cluster.leader)?.node)
         let batch = ByteSlice.batch([value], timestamp: 1_700_000_000_000)
-        let outcome = node.replica.admit(batch, to: PartitionKey(topic: topic, partition: 0))
+        let leader = try #require(node.replica.leader)
+        let outcome = leader.admit(batch, to: PartitionKey(topic: topic, partition: 0))
         guard case .accepted = outcome else {
             Issue.record("refused: \(String(describing: outcome))")
             return
         }
-        node.replica.wait(for: node.replica.openEntryIndex, waiter: self, ticket: 0)
+        leader.wait(for: leader.openEntryIndex, waiter: self, ticket: 0)
         node.endTurn()
     }
 
@@ -71,7 +72,7 @@ final class Writer: ProposalWaiter {
         }
     }
 
-    func proposalEnded(ticket: UInt64, _ outcome: ProposalOutcome) {
+    func onCommitOutcome(ticket: UInt64, _ outcome: CommitOutcome) {
         switch outcome {
         case .applied(.topicCreated(let number)): created = number
         case .applied(.produced(let rejected)): acknowledged += rejected.isEmpty ? 1 : 0
@@ -89,14 +90,15 @@ final class Writer: ProposalWaiter {
         _ key: PartitionKey, from offset: Int64, at replica: Replica, _ cluster: SimulatedCluster,
         into ranges: inout [StoredRange]
     ) throws {
-        guard case .missing(let place) = replica.locate(key, from: offset, maximumBytes: 1 << 30, into: &ranges) else {
+        guard case .missing(let place) = replica.reader.locate(key, from: offset, maximumBytes: 1 << 30, into: &ranges)
+        else {
             return
         }
         var loaded: PartitionRows?
-        replica.loadRows(key, at: place) { loaded = $0 }
+        replica.reader.loadRows(key, at: place) { loaded = $0 }
         cluster.settle()
         let rows = try #require(loaded, "rows of offset \(offset), entry \(place.index) and on")
-        _ = replica.locate(key, from: offset, maximumBytes: 1 << 30, held: rows, into: &ranges)
+        _ = replica.reader.locate(key, from: offset, maximumBytes: 1 << 30, held: rows, into: &ranges)
     }
 
     /// The values of all records, in order.
@@ -113,7 +115,7 @@ final class Writer: ProposalWaiter {
         var values: [String] = []
         for range in ranges {
             var bytes: ByteSlice?
-            replica.read(range) { bytes = $0 }
+            replica.reader.read(range) { bytes = $0 }
             cluster.settle()
             var rest = try #require(bytes)
             while !rest.isEmpty {

@@ -18,10 +18,9 @@ INSTRUMENTED = Build(REPOSITORY / ".build" / "fuzz", "release", (
     "-fsanitize=address", "-Xswiftc", "-assert-config", "-Xswiftc", "Debug", "-Xswiftc", "-gline-tables-only",
 ), "fuzzer")
 TARGETS = ("Server", "Simulator", "TestSupport")
-SOURCES = ("Fuzz/*.swift", "KafkaWireTests/Samples/*.swift", "KafkaWireTests/Samples/*/*.swift",
-           "KafkaWireTests/Messages.swift", "KafkaWireTests/TestValues.swift", "KafkaGatewayTests/Support/*.swift",
-           "AMQPGatewayTests/Support/*.swift", "NodeTests/Support/PeerFrame+Samples.swift",
-           "AMQPWireTests/AMQPMethod+Samples.swift")
+SOURCES = ("Fuzz/*.swift", "KafkaWireTests/Samples/**/*.swift", "KafkaWireTests/Messages.swift",
+           "KafkaWireTests/TestValues.swift", "KafkaGatewayTests/Support/*.swift", "AMQPGatewayTests/Support/*.swift",
+           "NodeTests/Support/PeerFrame+Samples.swift", "AMQPWireTests/AMQPMethod+Samples.swift")
 # This file replaces CRC-32C.
 CHECKSUM = REPOSITORY / "Tests" / "Fuzz" / "checksum.c"
 

@@ -141,7 +141,7 @@ final class SimulatedQueues {
 
     /// Describes a queue that has ready messages, or more than `unacked` others. Starts the collectors that are needed.
     private func backlog(unacked: Int) -> String? {
-        guard let desk = leader?.desk, writer?.isIdle ?? true else { return "I17: the queues are not served" }
+        guard let desk = leader?.leader?.queues, writer?.isIdle ?? true else { return "I17: the queues are not served" }
         var wrong: String?
         for report in desk.reports(host: nil, from: "", limit: 100) {
             let name = report.declaration.name.name

@@ -1,0 +1,141 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+
+/// Serves backups. Any member can do so, because it sends only applied entries. After any error, a backup begins a new
+/// session, here or on another node, and keeps the entries that it has.
+package final class BackupServer {
+    /// Size of one answer in bytes, unless a single entry is larger.
+    package static let pieceBytes = 2 << 20
+
+    private(set) var sessions = BackupSessions()
+
+    private let context: ReplicaContext
+    private let storage: Storage
+    private let consensus: Consensus
+    private let machine: StateMachine
+    private let reader: LogReader
+
+    init(
+        _ context: ReplicaContext, _ storage: Storage, _ consensus: Consensus, _ machine: StateMachine,
+        _ reader: LogReader
+    ) {
+        self.context = context
+        self.storage = storage
+        self.consensus = consensus
+        self.machine = machine
+        self.reader = reader
+    }
+
+    /// First entry that any backup needs; `UInt64.max` if there is none.
+    var firstNeeded: UInt64 { sessions.firstNeeded }
+
+    func expireSessions() { sessions.expire(at: context.ticks) }
+
+    /// Begins session `id` with the present state, which must include entry `index`.
+    package func begin(
+        _ id: UInt64, of cluster: ClusterID, including index: UInt64,
+        _ answer: @escaping (Result<BackupManifest, BackupError>) -> Void
+    ) {
+        guard !consensus.raft.lacksState, !consensus.raft.isReceivingSnapshot, storage.pendingRestart == nil,
+            machine.appliedIndex >= max(index, 1), let term = storage.log.term(at: machine.appliedIndex),
+            let chain = storage.log.chain(at: machine.appliedIndex)
+        else { return answer(.failure(BackupError("node \(context.node) has not caught up with entry \(index) yet"))) }
+        guard !sessions.isBeginning else {
+            return answer(.failure(BackupError("node \(context.node) begins another backup")))
+        }
+        let last = LogPoint(index: machine.appliedIndex, term: term, chain: chain)
+        let first = storage.log.firstLiveIndex(of: machine.broker, through: last.index)
+        let configuration = consensus.members.configurations.entry(at: last.index).configuration
+        sessions.isBeginning = true
+        sessions[id] = .init(
+            id: id, next: first, last: last.index, expiry: context.tick(in: BackupSessions.leaseMilliseconds))
+        storage.run({ [state = machine.broker] (_: any Disk) throws(DiskFailure) -> (BackupManifest, ByteSlice) in
+            let pieces = state.encodeSnapshot()
+            var writer = ByteWriter(capacity: pieces.reduce(0) { $0 + $1.count })
+            for piece in pieces { writer.bytes(piece) }
+            let manifest = BackupManifest(
+                cluster: cluster, first: first, last: last, stateLength: UInt64(writer.count),
+                stateChecksum: CRC32C.checksum(pieces), configuration: configuration)
+            return (manifest, writer.finish())
+        }) { [unowned self] result in
+            sessions.isBeginning = false
+            sessions[id]?.state = result.value?.1 ?? .empty
+            answer(result.map(\.0).mapError { BackupError($0.description) })
+        }
+    }
+
+    package func end(_ id: UInt64) { sessions[id] = nil }
+
+    /// A piece of the session's encoded state.
+    package func state(_ id: UInt64, from offset: UInt64) -> Result<ByteSlice, BackupError> {
+        guard let state = renew(id)?.state, offset < state.count else {
+            return .failure(BackupError("node \(context.node) has no backup session with byte \(offset) of a state"))
+        }
+        return .success(state.slice(Int(offset), min(state.count - Int(offset), Self.pieceBytes)))
+    }
+
+    /// Reads the first entries of `range`, at least one, in the format for peers. Earlier entries may then be deleted.
+    package func entries(
+        _ id: UInt64, _ range: ClosedRange<UInt64>, maximumBytes: Int,
+        _ answer: @escaping (Result<ByteSlice, BackupError>) -> Void
+    ) {
+        let first = range.lowerBound
+        guard var session = renew(id), !session.isReading, first >= session.next, range.upperBound <= session.last
+        else {
+            return answer(.failure(BackupError("node \(context.node) has no idle backup session with entry \(first)")))
+        }
+        (session.next, session.state, session.isReading) = (first, .empty, true)
+        sessions[id] = session
+        let finish = { [unowned self] (result: Result<ByteSlice, BackupError>) in
+            sessions[id]?.isReading = false
+            answer(result)
+        }
+        readApplied(range, maximumBytes: min(maximumBytes, Self.pieceBytes)) { [unowned self] entries in
+            guard let entries else {
+                let reason = first < storage.log.firstIndex ? "it is deleted" : "it is damaged"
+                return finish(.failure(BackupError("node \(context.node) cannot read entry \(first): \(reason)")))
+            }
+            storage.compute({ BackupPart.encode(entries) }) { finish(.success($0)) }
+        }
+    }
+
+    private func renew(_ id: UInt64) -> BackupSessions.Session? {
+        let expiry = context.tick(in: BackupSessions.leaseMilliseconds)
+        sessions[id]?.expiry = expiry
+        return sessions[id]
+    }
+
+    private func readApplied(
+        _ range: ClosedRange<UInt64>, maximumBytes: Int, then completed: @escaping ([LogEntry]?) -> Void
+    ) {
+        var cached: [LogEntry] = []
+        var bytes = 0
+        for index in range {
+            guard let entry = storage.cache.entry(index), bytes == 0 || bytes + entry.wireSize <= maximumBytes else {
+                break
+            }
+            cached.append(entry)
+            bytes += entry.wireSize
+        }
+        if !cached.isEmpty { return completed(cached) }
+        reader.withSlots(of: [range.lowerBound], followingBytes: maximumBytes) { [unowned self] _ in
+            let last = min(range.upperBound, storage.log.flushedIndex)
+            guard let run = storage.log.readableRun(from: range.lowerBound, through: last, maximumBytes: maximumBytes)
+            else { return completed(nil) }
+            storage.readEntries(run) { [unowned self] entries in
+                if entries == nil, storage.log.holds(run.start) { reader.suspect(run) }
+                completed(entries)
+            }
+        }
+    }
+}
+
+extension LogStore {
+    /// First entry with records that `state` needs; `last + 1` if it needs none. `state` has applied entry `last`.
+    func firstLiveIndex(of state: Broker, through last: UInt64) -> UInt64 {
+        max(state.lowestLiveIndex ?? last + 1, firstIndex)
+    }
+}

@@ -1,0 +1,242 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+
+/// Answer to a proposal.
+package enum AppendResult {
+    /// The entry is in the log at `index`. Its waiter will learn whether it is committed.
+    case appended(index: UInt64)
+    /// This node no longer leads, or hands over leadership. Retriable.
+    case notLeading
+    /// The command does not fit into an entry, or the cluster's level does not have it.
+    case refused(BrokerError)
+}
+
+/// This node's leadership in one term: the only way to add an entry to the log.
+///
+/// A leader begins when the first entry of its term is applied. It ends with the term, or when the replica stops, and
+/// then answers all who wait. An ended leader refuses all requests.
+package final class Leader {
+    package let term: UInt64
+    /// False once the term is over.
+    package private(set) var isActive = true
+    /// Gives records their offsets, and knows the state at the tail of the log.
+    package private(set) var admission: Admission
+    /// Runs the queues. Nil below `ClusterLevel.queues`, and until the clocks of a majority are known.
+    package private(set) var queues: QueueDesk?
+
+    private var waiters = WaiterQueue()
+    private var proposals = OwnProposals()
+    private var readBarriers = ReadBarriers()
+    private var tasks: LeaderTasks?
+
+    private let context: ReplicaContext
+    private let consensus: Consensus
+    private let machine: StateMachine
+    private let appender: LogAppender
+    private let diskSpace: DiskSpaceMonitor
+    private let clock: ClusterClock
+
+    init(
+        _ context: ReplicaContext, _ consensus: Consensus, _ machine: StateMachine, _ appender: LogAppender,
+        _ diskSpace: DiskSpaceMonitor, _ clock: ClusterClock
+    ) {
+        (self.context, self.consensus, self.machine) = (context, consensus, machine)
+        (self.appender, self.diskSpace, self.clock) = (appender, diskSpace, clock)
+        term = consensus.raft.term
+        admission = Admission(leading: machine.broker, term: term)
+    }
+
+    /// Whether entries can be appended: the term is not over, and leadership is not being transferred.
+    package var acceptsProposals: Bool { isActive && consensus.raft.transferTarget == nil }
+
+    /// Whether `maximumUncommittedBytes` or `maximumUnflushedBytes` is exceeded. Gateways then stop reading.
+    package var isCongested: Bool {
+        proposals.bytes + admission.openBytes + (queues?.openBytes ?? 0) > context.settings.maximumUncommittedBytes
+            || appender.unflushedBytes > context.settings.maximumUnflushedBytes
+    }
+
+    /// Log index of the next entry: the one that is being filled with records.
+    package var openEntryIndex: UInt64 { consensus.raft.lastPosition.index + 1 }
+
+    /// Log index of the last entry, including the one that is still being filled with records.
+    package var tailIndex: UInt64 { admission.openBytes > 0 ? openEntryIndex : openEntryIndex - 1 }
+
+    // MARK: Appending
+
+    /// Appends one entry. `payload` gets the entry's index. Returns that index; nil if this node takes no proposals.
+    private func append(
+        _ kind: EntryKind = .command, waiter: (any CommitWaiter)?, ticket: UInt64 = 0,
+        payload: (_ index: UInt64) -> [ByteSlice]
+    ) -> UInt64? {
+        guard isActive, case .accepted(let position, _) = consensus.raft.propose(count: 1) else { return nil }
+        if let waiter { wait(for: position.index, waiter: waiter, ticket: ticket) }
+        write(kind, payload(position.index), at: position)
+        consensus.drain()
+        return position.index
+    }
+
+    private func write(_ kind: EntryKind, _ payload: [ByteSlice], at position: Position) {
+        let time = context.clock.now
+        let bytes = appender.append(kind, payload: payload, at: position)
+        proposals.add(position.index, bytes: bytes, at: time)
+        diskSpace.onAppended(bytes: bytes)
+    }
+
+    /// Proposes the entry with the records accepted in this turn of the event loop, if there are any.
+    package func sealTurn() {
+        guard isActive, admission.openBytes > 0 else { return }
+        let isRelaxed = admission.isOpenRelaxed && !context.settings.isSpool
+        let expected = openEntryIndex
+        guard let payload = admission.seal(index: expected) else { return }
+        let index = append(isRelaxed ? .relaxedCommand : .command, waiter: nil) { _ in payload }
+        guard index == expected else { fatalError("records of term \(term) sealed for \(expected), not appended") }
+    }
+
+    /// Proposes one command as an entry of its own.
+    package func propose(_ command: Command, waiter: any CommitWaiter, ticket: UInt64) -> AppendResult {
+        guard isActive else { return .notLeading }
+        let (payload, settings) = (command.encode(), context.settings)
+        if payload.count > settings.maximumProposalBytes {
+            return .refused(.messageTooLarge(size: payload.count, limit: settings.maximumProposalBytes))
+        }
+        if let refusal = command.refusal(at: machine.broker.level)
+            ?? machine.broker.lackOfMemory(for: command, limit: settings.groupStateBytes)
+        {
+            return .refused(refusal)
+        }
+        queues?.willPropose(command)
+        return appendInOrder(waiter, ticket) { index in
+            admission.onProposed(command, index: index)
+            return [payload]
+        }
+    }
+
+    /// Proposes to commit or abort a transaction. The caller has checked that the producer may end it now.
+    package func endTransaction(_ end: TransactionEnd, waiter: any CommitWaiter, ticket: UInt64) -> AppendResult {
+        appendInOrder(waiter, ticket) {
+            admission.endTransaction(end, index: $0, broker: machine.broker, now: appender.nextTimestamp)
+        }
+    }
+
+    /// Proposes new messages of queues, together with the steps that settle or move others.
+    package func deliver(_ batches: [QueueBatch], _ steps: [Delivery.Step], waiter: any CommitWaiter) -> AppendResult {
+        appendInOrder(waiter, 0) { admission.deliver(batches, steps, index: $0, broker: machine.broker) }
+    }
+
+    /// Proposes batches that replace others.
+    func replace(
+        _ replacement: Replacement, _ batches: [ByteSlice], waiter: any CommitWaiter, ticket: UInt64
+    ) -> AppendResult {
+        appendInOrder(waiter, ticket) { _ in
+            context.metrics.rewrittenBytes += UInt64(batches.reduce(0) { $0 + $1.count })
+            return [Command.records(.replace(replacement)).encode()] + batches
+        }
+    }
+
+    /// Appends a command after the records that were accepted earlier in this turn of the event loop.
+    private func appendInOrder(
+        _ waiter: any CommitWaiter, _ ticket: UInt64, payload: (_ index: UInt64) -> [ByteSlice]
+    ) -> AppendResult {
+        sealTurn()
+        return append(waiter: waiter, ticket: ticket, payload: payload).map { .appended(index: $0) } ?? .notLeading
+    }
+
+    /// Appends the configuration for a change of members that Raft has accepted at `position`.
+    func append(_ configuration: GroupConfiguration, at position: Position) {
+        write(.configuration, [configuration.encoded()], at: position)
+        consensus.remember(configuration, at: position.index)
+    }
+
+    /// Adds the records for one partition to the open entry. After `.accepted`, `wait` for the entry at
+    /// `openEntryIndex`, which will have them. If the result is nil, the client must send them again.
+    package func admit(
+        _ batches: ByteSlice, to key: PartitionKey, earlier: EarlierBatches = .unknown, mayJoin: Bool = false
+    ) -> AdmissionOutcome? {
+        guard acceptsProposals else { return nil }
+        let limit = context.settings.maximumProposalBytes
+        if batches.count > limit { return .rejected(.messageTooLarge(size: batches.count, limit: limit)) }
+        if admission.openBytes + batches.count > context.settings.maximumEntryBytes { sealTurn() }
+        guard isActive else { return nil }
+        var now = appender.nextTimestamp
+        if machine.broker.queueCount > 0, machine.broker.queue(ofTopic: key.topic) != nil {
+            guard let queues else { return nil }
+            guard queues.takesRecords(at: key) else { return .rejected(.queueFull) }
+            now = max(now, queues.arrivalTime)
+        }
+        let outcome = admission.admit(
+            batches, to: key, broker: machine.broker, now: now, earlier: earlier, mayJoin: mayJoin)
+        guard case .rejected(.timestampOutOfRange) = outcome else { return outcome }
+        // The leader's clock alone must not refuse a record for its timestamp. If too few other clocks are known, the
+        // client has to send the record again.
+        guard let time = clock.plausibleMilliseconds else { return nil }
+        return admission.admit(
+            batches, to: key, broker: machine.broker, now: now, time: time, earlier: earlier, mayJoin: mayJoin)
+    }
+
+    // MARK: Waiting
+
+    /// Calls `waiter` once the entry at `index` is applied or leadership is lost.
+    package func wait(for index: UInt64, waiter: any CommitWaiter, ticket: UInt64) {
+        guard isActive else { return waiter.onCommitOutcome(ticket: ticket, .unknown) }
+        waiters.add(.init(index: index, ticket: ticket, target: waiter))
+    }
+
+    /// Confirms with a majority that this node still leads (ReadIndex, thesis §6.4). `answer` gets true when everything
+    /// committed before the call is applied. It gets false if leadership is lost or entries cannot be applied now.
+    package func readBarrier(_ answer: @escaping (Bool) -> Void) {
+        guard isActive else { return answer(false) }
+        let id = readBarriers.add(answer)
+        if case .notLeader = consensus.raft.requestRead(id: id) { readBarriers.take(id)?(false) }
+        consensus.drain()
+    }
+
+    // MARK: Copies
+
+    /// Whether this leader itself has everything through `index` on disk. Some topics need no more copies for `acks=1`.
+    package func hasOwnCopy(of index: UInt64) -> Bool {
+        isActive && consensus.isLeader && consensus.raft.intactIndex >= index
+    }
+
+    /// Whether `copies` voters have everything through `index` on disk, as far as this leader knows.
+    package func hasCopies(_ copies: Int, of index: UInt64) -> Bool {
+        isActive && consensus.raft.flushedIndex(copies: copies) >= index
+    }
+
+    // MARK: Calls from the replica
+
+    func start(_ tasks: LeaderTasks) { self.tasks = tasks }
+    func start(_ queues: QueueDesk) { self.queues = queues }
+
+    func runTasks() { tasks?.tick() }
+
+    /// Returns the callback of a read barrier that Raft has answered.
+    func takeReadBarrier(_ id: UInt64) -> ((Bool) -> Void)? { readBarriers.take(id) }
+
+    func onApplied(_ entry: LogEntry, _ result: ApplyResult?) {
+        if let proposed = proposals.takeTime(through: entry.index) {
+            context.callbacks.onOwnCommit?(context.clock.now - proposed)
+        }
+        if entry.term == term { proposals.onApplied(bytes: entry.payloadLength) }
+        while let waiter = waiters.next(through: entry.index) {
+            waiter.target.onCommitOutcome(ticket: waiter.ticket, .applied(result ?? .produced(rejected: [])))
+        }
+    }
+
+    /// Called after one or more entries were applied.
+    func onProgress() {
+        admission.onApplied(through: machine.appliedIndex)
+        queues?.onApplied(machine.changes)
+    }
+
+    /// Ends the term. With `answers`, all who wait are told; their entries may still be committed by the next leader.
+    func end(answers: Bool) {
+        isActive = false
+        readBarriers = ReadBarriers()
+        tasks.take()?.stop()
+        queues.take()?.close(answers: answers)
+        for waiter in waiters.takeAll() where answers { waiter.target.onCommitOutcome(ticket: waiter.ticket, .unknown) }
+    }
+}

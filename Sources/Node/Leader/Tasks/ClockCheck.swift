@@ -1,0 +1,26 @@
+import HoldfastBroker
+import HoldfastPorts
+
+/// Compares the leader's clock with the clocks of the other voters. The leader gives each log entry its timestamp. If
+/// its clock is behind, records could expire too early (see `ClockCommand`).
+struct ClockCheck {
+    /// Milliseconds that the leader's clock may be behind the other clocks, whose readings arrive only once a second.
+    private static let tolerance: Int64 = 10_000
+
+    /// Largest timestamp of an applied entry when this check last found the leader's clock right; nil if it never did.
+    /// If the clock falls behind, all later timestamps are in doubt.
+    private var rightAt: Int64?
+    /// Whether the last proposed command has no outcome yet.
+    var isProposing = false
+
+    /// Command that tells the broker that the clock has become right or wrong; nil if the broker knows it already.
+    mutating func command(_ replica: Replica) -> Command? {
+        guard let latest = replica.clusterClock.latestMilliseconds else { return nil }
+        let isDoubted = replica.broker.doubtedSince != nil
+        if replica.context.clock.wallMilliseconds >= latest - Self.tolerance {
+            rightAt = replica.broker.clock
+            return isDoubted && !isProposing ? .clock(.confirm(latest)) : nil
+        }
+        return isDoubted || isProposing ? nil : .clock(.doubt(since: rightAt ?? 0))
+    }
+}

@@ -1,0 +1,91 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastPorts
+
+package struct DutySettings: Sendable {
+    /// Interval between two searches for records that retention deletes (Kafka's `log.retention.check.interval.ms`).
+    package var retentionCheckMilliseconds = 300_000
+    /// Time that the committed offsets of a group without members are kept (`offsets.retention.minutes`).
+    package var offsetRetentionMilliseconds = Duration.days(7).wholeMilliseconds
+    /// Interval between two searches for expired offsets (`offsets.retention.check.interval.ms`).
+    package var offsetCheckMilliseconds = 600_000
+    /// Time that an idle transactional id is kept (`transactional.id.expiration.ms`).
+    package var transactionExpirationMilliseconds = Duration.days(7).wholeMilliseconds
+    /// Time that a producer id is kept after it was given out (`producer.id.expiration.ms`). A partition counts this
+    /// time from the producer's last batch.
+    package var producerExpirationMilliseconds = Duration.days(1).wholeMilliseconds
+    /// Interval between two searches for expired transactional ids and idempotent producers.
+    package var expirationCheckMilliseconds = Int(Duration.hours(1).wholeMilliseconds)
+
+    package init() {}
+}
+
+/// Times of the leader's next scans. They outlive a term, so that a series of elections does not repeat the scans.
+final class TaskSchedule {
+    var retention = Instant.zero
+    var offsetExpiry = Instant.zero
+    var producerExpiry = Instant.zero
+    var rewrite = Instant.zero
+    /// Number of bytes that `Rewriter` may read now without exceeding its rate.
+    var rewriteCredit = 0
+}
+
+/// The leader's periodic work. It rewrites old segments, and proposes commands that become due with time, such as the
+/// deletion of old records. The broker has no clock, so expiry must be a command, and a majority of the nodes must
+/// agree on the time first. A command that fails is proposed again.
+final class LeaderTasks: CommitWaiter {
+    private static let ticksPerCheck = 5
+
+    private let leader: Leader
+    private unowned let replica: Replica
+    private let schedule: TaskSchedule
+    private let rewriter: Rewriter
+    private var clockCheck = ClockCheck()
+    private var retention = RetentionRounds()
+    private var timeouts = TransactionTimeouts()
+
+    /// Tickets that tell `onCommitOutcome` what was proposed. The outcome of `other` is ignored.
+    private enum Ticket: UInt64 {
+        case clockCheck, transactionEnd, other
+    }
+
+    init(_ leader: Leader, _ replica: Replica, _ schedule: TaskSchedule) {
+        (self.leader, self.replica, self.schedule) = (leader, replica, schedule)
+        rewriter = Rewriter(leader, replica, schedule)
+    }
+
+    func stop() { rewriter.stop() }
+
+    func tick() {
+        rewriter.tick()
+        replica.consensus.drain()
+        guard leader.isActive, replica.context.ticks % Self.ticksPerCheck == 0 else { return }
+        let now = replica.context.clock.now
+        if let command = clockCheck.command(replica) {
+            clockCheck.isProposing = true
+            propose([command], .clockCheck)
+        }
+        if !replica.settings.isSpool { propose(retention.commands(replica, schedule, now: now)) }
+        for end in timeouts.due(replica.broker, leader, now: now) {
+            _ = leader.endTransaction(end, waiter: self, ticket: Ticket.transactionEnd.rawValue)
+        }
+        propose(Expiry.commands(replica, schedule, now: now))
+    }
+
+    private func propose(_ commands: [Command], _ ticket: Ticket = .other) {
+        for command in commands {
+            guard case .appended = leader.propose(command, waiter: self, ticket: ticket.rawValue) else {
+                return onCommitOutcome(ticket: ticket.rawValue, .unknown)
+            }
+        }
+    }
+
+    func onCommitOutcome(ticket: UInt64, _ outcome: CommitOutcome) {
+        switch Ticket(rawValue: ticket) {
+        case .clockCheck: clockCheck.isProposing = false
+        case .transactionEnd:
+            if case .applied(.producer) = outcome { replica.context.metrics.timedOutTransactions += 1 }
+        case .other, nil: break
+        }
+    }
+}

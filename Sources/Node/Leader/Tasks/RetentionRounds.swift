@@ -1,0 +1,30 @@
+import HoldfastBroker
+import HoldfastBytes
+
+/// Finds records that their topics no longer keep (`retention.ms`, `retention.bytes`), and returns commands that delete
+/// them. One search covers all topics, in several ticks with a limited number of partitions each.
+struct RetentionRounds {
+    private static let partitionsPerTick = 2_000
+
+    /// Topics that the current search has not looked at yet.
+    private var remaining: ArraySlice<UInt32> = []
+    /// Time that decides which records are too old, in milliseconds since 1970. If nil, only size limits count.
+    private var time: Int64?
+
+    mutating func commands(_ replica: Replica, _ schedule: TaskSchedule, now: Instant) -> [Command] {
+        if remaining.isEmpty {
+            guard now >= schedule.retention else { return [] }
+            schedule.retention = now + .milliseconds(replica.settings.duties.retentionCheckMilliseconds)
+            remaining = replica.broker.topicNumbers[...]
+            time = replica.clusterClock.agreedMilliseconds
+        }
+        let broker = replica.broker
+        var commands: [Command] = []
+        var checked = 0
+        while checked < Self.partitionsPerTick, let number = remaining.popFirst() {
+            checked += max(broker.topic(number: number)?.partitions.count ?? 0, 1)
+            commands += broker.retention(ofTopic: number, at: time)
+        }
+        return commands
+    }
+}

@@ -1,0 +1,50 @@
+import HoldfastBroker
+import HoldfastBytes
+
+/// Aborts transactions that exceed their timeout. The epoch rises, so that late batches of the producer are refused.
+/// After a change of leader, the whole timeout begins again.
+struct TransactionTimeouts {
+    /// If a transaction is still open this long after its abort was proposed, the abort is proposed again.
+    private static let retryDelay = Duration.seconds(10)
+    /// Maximum numbers of transactions that one call of `due` looks at, and that it aborts.
+    private static let looksAtOnce = 1_000
+    private static let abortsAtOnce = 100
+
+    private struct Watch {
+        /// Log index of the entry that began the transaction.
+        let startIndex: UInt64
+        /// Time when the abort is proposed, or proposed again.
+        var deadline: Instant
+    }
+
+    /// Open transactions by transactional id: those that the current pass has seen, and those of the last pass.
+    private var watches: [String: Watch] = [:]
+    private var earlier: [String: Watch] = [:]
+    /// Last transactional id that the current pass has seen.
+    private var cursor: String?
+
+    /// Goes on with a pass over all open transactions.
+    mutating func due(_ broker: Broker, _ leader: Leader, now: Instant) -> [TransactionEnd] {
+        let names = broker.ongoingTransactions
+        let start = cursor.map { cursor in names.lowerBound { $0 <= cursor } } ?? 0
+        let next: TransactionEnd.Next = broker.level >= .fourth ? .bump : .fence
+        var due: [TransactionEnd] = []
+        for (number, name) in names[start...].enumerated() {
+            guard number < Self.looksAtOnce, due.count < Self.abortsAtOnce else { return due }
+            cursor = name
+            guard let open = broker.transaction(named: name) else { continue }
+            let timeout = Duration.milliseconds(max(open.timeoutMilliseconds, 0))
+            let known = earlier.removeValue(forKey: name).flatMap { $0.startIndex == open.startIndex ? $0 : nil }
+            var watch = known ?? Watch(startIndex: open.startIndex, deadline: now + timeout)
+            if watch.deadline <= now, !leader.isCongested {
+                watch.deadline = now + Self.retryDelay
+                if !leader.admission.isEnding(open.producer.id) {
+                    due.append(TransactionEnd(name: open.name, producer: open.producer, commits: false, next: next))
+                }
+            }
+            watches[name] = watch
+        }
+        (earlier, watches, cursor) = (watches, [:], nil)
+        return due
+    }
+}

@@ -1,0 +1,60 @@
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastRaft
+
+/// Time that decides when records and committed offsets expire. Expired data is gone, so several clocks must agree.
+package final class ClusterClock {
+    private var clocks = PeerClocks()
+
+    private let context: ReplicaContext
+    private let consensus: Consensus
+
+    init(_ context: ReplicaContext, _ consensus: Consensus) {
+        self.context = context
+        self.consensus = consensus
+    }
+
+    /// Sends this follower's time to the leader, at regular intervals.
+    func tick() {
+        if context.isDue(every: context.settings.clockMilliseconds) { report() }
+    }
+
+    func report() {
+        guard let leader = consensus.leaderID, leader != context.node else { return }
+        consensus.send(.clock(milliseconds: context.clock.wallMilliseconds), to: leader)
+    }
+
+    func onReport(_ milliseconds: Int64, from peer: NodeID) {
+        if !consensus.members.isStranger(peer) {
+            clocks.note(milliseconds, of: peer, now: context.clock.now)
+        }
+    }
+
+    /// Time that a majority of the voters' clocks has reached, in milliseconds since 1970; nil if unknown.
+    package var agreedMilliseconds: Int64? {
+        return knownTimes.map { times, needed in times[times.count - needed] }
+    }
+
+    /// The value that `agreedMilliseconds` would have if all unknown clocks were ahead; nil if too few are known.
+    package var latestMilliseconds: Int64? {
+        knownTimes.map { times, needed in times[consensus.raft.membership.voters.count - needed] }
+    }
+
+    /// Times that no majority of the voters' clocks contradicts; nil if too few are known. With an even number of
+    /// voters, the range ends after `latestMilliseconds`: half of the clocks may be slow.
+    package var plausibleMilliseconds: ClosedRange<Int64>? {
+        knownTimes.map { times, needed in times[times.count - needed]...times[needed - 1] }
+    }
+
+    /// The known times of the voters, ascending, and how many clocks make a majority. Nil if fewer are known.
+    private var knownTimes: (times: [Int64], needed: Int)? {
+        let now = context.clock.now
+        let voters = consensus.raft.membership.voters
+        let times = voters.compactMap { voter in
+            voter == context.node.rawValue
+                ? context.clock.wallMilliseconds : clocks.milliseconds(of: NodeID(voter), now: now)
+        }
+        let needed = Quorum.size(voters: voters.count)
+        return times.count >= needed ? (times.sorted(), needed) : nil
+    }
+}

@@ -1,0 +1,131 @@
+import HoldfastPorts
+import HoldfastRaft
+
+/// Free space on a node's disk, and whether that is too little.
+package struct SpaceReport: Equatable, Sendable {
+    package let space: DiskSpace
+    /// Whether the free space is below the node's own watermark (`NodeSettings.minimumFreeBytes`).
+    package let isLow: Bool
+
+    package init(space: DiskSpace, isLow: Bool) {
+        self.space = space
+        self.isLow = isLow
+    }
+}
+
+/// Free space on the members' disks. Decides whether this node, as a leader, accepts records.
+struct DiskRoom {
+    private let node: NodeID
+    private let minimumFreeBytes: UInt64
+    private(set) var own: SpaceReport?
+    /// The last reports of the other nodes. They never expire: a node that does not answer counts as full anyway.
+    private var others: [NodeID: SpaceReport] = [:]
+    private(set) var isIntakeStopped = false
+    private var isReading = false
+    /// Whether the last reading itself was low, without `takenBytes`.
+    private var wasReadLow = false
+    private var hasFailed = false
+    /// Free space in bytes that the entries appended since the last reading began may have taken.
+    private var takenBytes: UInt64 = 0
+
+    init(of node: NodeID, minimumFreeBytes: UInt64) {
+        self.node = node
+        self.minimumFreeBytes = minimumFreeBytes
+    }
+
+    func isLow(_ member: NodeID) -> Bool { (member == node ? own : others[member])?.isLow ?? false }
+
+    // MARK: Readings
+
+    mutating func beginReading() -> Bool {
+        if isReading { return false }
+        isReading = true
+        takenBytes = 0
+        return true
+    }
+
+    /// Returns an event if the disk has become low, or has room again. After a low reading, a quarter more than
+    /// `minimumFreeBytes` must be free: otherwise a single file could stop and start all producers again and again.
+    /// That does not hold after a low estimate, which may have been wrong.
+    mutating func onRead(_ space: DiskSpace) -> ReplicaEvent? {
+        isReading = false
+        hasFailed = false
+        wasReadLow = space.free < minimumFreeBytes + (wasReadLow ? minimumFreeBytes / 4 : 0)
+        return judge(space.less(takenBytes))
+    }
+
+    /// Lowers the free space by `bytes` until the next reading.
+    mutating func take(_ bytes: UInt64) -> ReplicaEvent? {
+        takenBytes += bytes
+        return own.flatMap { judge($0.space.less(bytes)) }
+    }
+
+    private mutating func judge(_ space: DiskSpace) -> ReplicaEvent? {
+        let wasLow = isLow(node)
+        let isLow = wasReadLow || space.free < minimumFreeBytes
+        own = SpaceReport(space: space, isLow: isLow)
+        return isLow == wasLow ? nil : isLow ? .diskLow(space) : .diskHasRoom(space)
+    }
+
+    /// Keeps the result of the last reading that succeeded. Only the first of several failures in a row is reported.
+    mutating func onReadFailed(_ failure: DiskFailure) -> ReplicaEvent? {
+        isReading = false
+        defer { hasFailed = true }
+        return hasFailed ? nil : .jobFailed(failure)
+    }
+
+    mutating func note(_ report: SpaceReport, of peer: NodeID) { others[peer] = report }
+
+    func reports(to peers: [NodeID]) -> [ReplicaAction] {
+        own.map { report in peers.map { .send(.space(report), to: $0) } } ?? []
+    }
+
+    // MARK: Intake
+
+    /// Decides whether this leader accepts records. Nothing changes while leadership is being transferred.
+    mutating func checkWrites(_ raft: borrowing Raft) -> ReplicaEvent? {
+        guard raft.role == .leader else {
+            isIntakeStopped = false
+            return nil
+        }
+        guard raft.transferTarget == nil, lacksRoom(raft) != isIntakeStopped else { return nil }
+        isIntakeStopped.toggle()
+        let low = raft.membership.voters.map { NodeID($0) }.filter(isLow)
+        return isIntakeStopped ? .intakeStopped(low: low) : .intakeResumed
+    }
+
+    /// Whether there is no room for records on this disk or on a majority of the voters. Voters that do not answer
+    /// count as full only if a voter is low: a short break of a link must not look like a full disk.
+    private func lacksRoom(_ raft: borrowing Raft) -> Bool {
+        isLow(node) || raft.membership.voters.contains { isLow(NodeID($0)) } && !hasMajorityWithRoom(raft)
+    }
+
+    private func hasMajorityWithRoom(_ raft: borrowing Raft) -> Bool {
+        let voters = raft.membership.voters
+        return voters.count { hasRoom($0, raft) } >= Quorum.size(voters: voters.count)
+    }
+
+    private func hasRoom(_ voter: MemberID, _ raft: borrowing Raft) -> Bool {
+        raft.isInTouch(voter) && !isLow(NodeID(voter))
+    }
+
+    /// A voter with room and nearly all entries, to take over from a leader whose disk is low; nil if there is none.
+    func successor(_ raft: borrowing Raft) -> NodeID? {
+        guard raft.role == .leader, isLow(node), raft.transferTarget == nil, hasMajorityWithRoom(raft) else {
+            return nil
+        }
+        var best: (voter: NodeID, matched: UInt64)?
+        for voter in raft.membership.voters where voter != node.rawValue && hasRoom(voter, raft) {
+            let matched = raft.progress(of: voter)?.matched ?? 0
+            guard others[NodeID(voter)] != nil, matched >= best?.matched ?? 0,
+                raft.lastPosition.index - matched <= raft.settings.promotionLag
+            else { continue }
+            best = (NodeID(voter), matched)
+        }
+        return best?.voter
+    }
+}
+
+extension DiskSpace {
+    fileprivate func less(_ bytes: UInt64) -> DiskSpace { DiskSpace(free: free - min(free, bytes), total: total) }
+}

@@ -1,0 +1,97 @@
+import HoldfastBroker
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+
+/// Refuses records before a disk is full, because a full disk would stop the node. Commands are still accepted: they
+/// are small, and may free space. Acknowledged records are never deleted to free space.
+package final class DiskSpaceMonitor {
+    private static let handOverPauseMilliseconds = 2_000
+
+    /// Called after each reading that finds this node's disk low.
+    var onLow: () -> Void = {}
+    private var capacity: DiskRoom
+    /// Tick from which leadership may be handed over again.
+    private var nextHandOver = 0
+
+    private let context: ReplicaContext
+    private let storage: Storage
+    private let consensus: Consensus
+    private let transfer: LeadershipTransfer
+
+    init(_ context: ReplicaContext, _ storage: Storage, _ consensus: Consensus, _ transfer: LeadershipTransfer) {
+        self.context = context
+        self.storage = storage
+        self.consensus = consensus
+        self.transfer = transfer
+        capacity = DiskRoom(of: context.node, minimumFreeBytes: context.settings.minimumFreeBytes)
+    }
+
+    /// The last reading of this node's free space; nil before the first one.
+    package var lastReading: SpaceReport? { capacity.own }
+    /// Whether this leader refuses records, because its own disk is low or too few voters have capacity.
+    package var isIntakeStopped: Bool { capacity.isIntakeStopped }
+    package func isLow(_ member: NodeID) -> Bool { capacity.isLow(member) }
+
+    func tick() {
+        if context.settings.spaceMilliseconds > 0,
+            context.isDue(every: context.settings.spaceMilliseconds, atOnce: true)
+        {
+            readSpace()
+        }
+        if context.isDue(every: context.settings.clockMilliseconds, atOnce: true) { report(to: consensus.otherMembers) }
+        if context.ticks >= nextHandOver, let successor = capacity.successor(consensus.raft) {
+            nextHandOver = context.tick(in: Self.handOverPauseMilliseconds)
+            context.report(.handingOverForSpace(to: successor))
+            transfer.begin(to: successor)
+        }
+        checkWrites()
+    }
+
+    func checkWrites() { if let event = capacity.checkWrites(consensus.raft) { context.report(event) } }
+
+    /// Size of the log's files at the last reading, in bytes; 0 unless `maximumLogBytes` is set.
+    package private(set) var logBytes: UInt64 = 0
+
+    func report(to peers: [NodeID]) { consensus.perform(capacity.reports(to: peers)) }
+
+    func onReport(_ report: SpaceReport, from peer: NodeID) {
+        if !consensus.members.isStranger(peer) { capacity.note(report, of: peer) }
+    }
+
+    private func readSpace() {
+        guard capacity.beginReading() else { return }
+        let limit = context.settings.maximumLogBytes
+        let reading = { @Sendable (disk: any Disk) throws(DiskFailure) -> (space: DiskSpace, logBytes: UInt64) in
+            let space = try disk.space()
+            guard limit > 0 else { return (space, 0) }
+            let used = try disk.list(Node.groupDirectory).reduce(0) { $0 + $1.size }
+            return (DiskSpace(free: min(space.free, limit - min(limit, used)), total: min(space.total, limit)), used)
+        }
+        storage.lookUp(reading) { [unowned self] result in
+            switch result {
+            case .success(let found):
+                logBytes = found.logBytes
+                spaceRead(found.space)
+            case .failure(let failure):
+                if let event = capacity.onReadFailed(failure) { context.report(event) }
+            }
+        }
+    }
+
+    private func spaceRead(_ space: DiskSpace) {
+        if let event = capacity.onRead(space) {
+            context.report(event)
+            report(to: consensus.otherMembers)
+        }
+        if capacity.isLow(context.node) { onLow() }
+    }
+
+    /// Keeps `maximumLogBytes` between two readings, in which fast producers fill several segments. An entry counts
+    /// twice, because it may leave as much unused at the end of the segment before it.
+    func onAppended(bytes: Int) {
+        guard context.settings.maximumLogBytes > 0, let event = capacity.take(2 * UInt64(bytes)) else { return }
+        context.report(event)
+        checkWrites()
+    }
+}

@@ -1,0 +1,90 @@
+import HoldfastBroker
+import HoldfastLogStore
+import HoldfastRaft
+
+/// Detects when nothing was written to the log for a second.
+struct Idleness {
+    private static let milliseconds = 1_000
+
+    private var ticks = 0
+    private var lastIndex: UInt64 = 0
+
+    /// Called in each tick. Returns true once in each idle period.
+    mutating func tick(isWriting: Bool, lastIndex index: UInt64, milliseconds: Int) -> Bool {
+        if isWriting || index != lastIndex {
+            ticks = 0
+            lastIndex = index
+            return false
+        }
+        ticks += 1
+        return ticks == Self.milliseconds / milliseconds
+    }
+}
+
+/// Periodic care of the log's files: spare files, index files, old segments, and the mark of the flushed entries.
+final class LogMaintenance {
+    /// Interval at which background jobs that have failed are tried again.
+    static let retryMilliseconds = 10_000
+    private static let releaseMilliseconds = 200
+    private static let spoolSnapshotMilliseconds = 60_000
+
+    /// Called after each background job. It may have prepared a file for a new log.
+    var onJobEnded: () -> Void = {}
+    private var idleness = Idleness()
+
+    private let context: ReplicaContext
+    private let storage: Storage
+    private let consensus: Consensus
+    private let machine: StateMachine
+    private let reader: LogReader
+    private let snapshots: Snapshotter
+
+    init(
+        _ context: ReplicaContext, _ storage: Storage, _ consensus: Consensus, _ machine: StateMachine,
+        _ reader: LogReader, _ snapshots: Snapshotter
+    ) {
+        self.context = context
+        self.storage = storage
+        self.consensus = consensus
+        self.machine = machine
+        self.reader = reader
+        self.snapshots = snapshots
+    }
+
+    /// Begins background jobs: they prepare a spare file for the next segment, and write index files of sealed ones.
+    func startJobs() {
+        while let job = storage.log.takeMaintenanceJob() {
+            storage.run(job.work) { [unowned self] result in
+                for index in job.suspects { reader.suspect(index) }
+                let cleanup = storage.log.onMaintenanceDone(job, failure: result.failure)
+                if !cleanup.isEmpty { storage.submit(cleanup) }
+                onJobEnded()
+            }
+        }
+    }
+
+    func tick(mayReleaseSlots: Bool) {
+        if context.isDue(every: context.settings.rewriteCheckMilliseconds) { snapshots.deleteFirstSegment() }
+        // A spool has no peer to repair its entries. After a snapshot, it no longer needs the delivered ones.
+        if context.settings.isSpool, context.isDue(every: Self.spoolSnapshotMilliseconds),
+            storage.log.newestSnapshot?.index != machine.appliedIndex
+        {
+            snapshots.takeSoon()
+        }
+        if mayReleaseSlots, context.isDue(every: Self.releaseMilliseconds), let snapshot = storage.log.newestSnapshot {
+            storage.log.releaseSlots(before: min(snapshot.index, consensus.raft.commitIndex, machine.appliedIndex))
+        }
+        let isIdle = idleness.tick(
+            isWriting: !storage.isIdle, lastIndex: storage.log.lastIndex,
+            milliseconds: context.settings.tickMilliseconds)
+        if isIdle { saveFlushedMark() }
+    }
+
+    /// Writes to disk that the last entries of the log are durable. Without this, the next start could mistake damage
+    /// in them for a write that a crash interrupted, and cut off committed entries.
+    func saveFlushedMark() {
+        guard context.fault == nil else { return }
+        let operations = storage.log.saveFlushedMark()
+        if !operations.isEmpty { storage.submit(operations) }
+    }
+}

@@ -1,0 +1,68 @@
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+
+/// Hands leadership over if this node's disk is much slower than those of a majority.
+///
+/// Followers can commit entries without the leader's disk, so the limit for uncommitted bytes does not bound the
+/// leader's backlog. A follower's backlog is bounded by `RaftSettings.maximumInflightBytes`.
+final class SlowDiskMonitor {
+    /// Time for which a leader's disk may be slow. A quarter of it is enough if clients already wait for the disk.
+    private static let slowDiskMilliseconds = 2_000
+    private static let slowDiskPauseMilliseconds = 10_000
+
+    private var pace = DiskPace()
+    /// Tick from which leadership may be handed over again.
+    private var nextHandOver = 0
+
+    private let context: ReplicaContext
+    private let storage: Storage
+    private let consensus: Consensus
+    private let appender: LogAppender
+    private let transfer: LeadershipTransfer
+    private let diskSpace: DiskSpaceMonitor
+
+    init(
+        _ context: ReplicaContext, _ storage: Storage, _ consensus: Consensus, _ appender: LogAppender,
+        _ transfer: LeadershipTransfer, _ diskSpace: DiskSpaceMonitor
+    ) {
+        self.context = context
+        self.storage = storage
+        self.consensus = consensus
+        self.appender = appender
+        self.transfer = transfer
+        self.diskSpace = diskSpace
+    }
+
+    func onRoleChange() { pace = DiskPace() }
+
+    func tick() {
+        guard consensus.isLeader else { return evictUnapplied() }
+        let majority = consensus.raft.flushedIndex(copies: Quorum.size(voters: consensus.raft.membership.voters.count))
+        pace.tick(
+            milliseconds: context.settings.tickMilliseconds, last: storage.log.lastIndex,
+            own: consensus.raft.flushedIndex, majority: majority)
+        let isBacklogFull = appender.unflushedBytes > context.settings.maximumUnflushedBytes
+        guard pace.slowMilliseconds >= Self.slowDiskMilliseconds / (isBacklogFull ? 4 : 1),
+            context.ticks >= nextHandOver, consensus.raft.transferTarget == nil, let successor = voter(having: majority)
+        else { return }
+        nextHandOver = context.tick(in: Self.slowDiskPauseMilliseconds)
+        context.report(.handingOverForSlowDisk(to: successor, unflushedBytes: appender.unflushedBytes))
+        transfer.begin(to: successor)
+    }
+
+    /// Another voter that answers, has room on its disk, and has flushed entry `index`; nil if there is none.
+    private func voter(having index: UInt64) -> NodeID? {
+        consensus.raft.membership.voters.map { NodeID($0) }.first { voter in
+            voter != context.node && consensus.raft.isInTouch(voter.rawValue) && !diskSpace.isLow(voter)
+                && consensus.raft.progress(of: voter.rawValue)?.matched ?? 0 >= index
+        }
+    }
+
+    /// Drops flushed entries from memory on a follower that cannot apply them now, for example during a repair.
+    private func evictUnapplied() {
+        let flushed = min(consensus.raft.flushedIndex, storage.log.flushedIndex)
+        storage.cache.evict(
+            through: max(flushed, 1) - 1, downTo: context.settings.cacheBytes + context.settings.maximumUnflushedBytes)
+    }
+}

@@ -1,0 +1,48 @@
+import HoldfastBroker
+import HoldfastPorts
+import HoldfastRaft
+
+/// Reason why the cluster level cannot be raised.
+package enum UpgradeObstacle: Error, Equatable, Sendable {
+    /// The member is not connected, so its build is unknown.
+    case absent(NodeID)
+    case olderBuild(NodeID, ClosedRange<ClusterLevel>)
+}
+
+extension MembershipManager {
+    /// The newest cluster level in the log, committed or not. A new cluster takes the highest of its first leader.
+    package var level: ClusterLevel { configuration.level ?? machine.broker.level }
+
+    /// Highest level that all members support; the present one if no build supports more. Throws if a member is not
+    /// connected, or if only some members support a higher level.
+    package func commonLevel() throws(UpgradeObstacle) -> ClusterLevel {
+        var oldest = (node: context.node, levels: context.settings.levels)
+        var highest = context.settings.levels.upperBound
+        for member in consensus.otherMembers {
+            guard let levels = consensus.members.acquaintances.introduction(of: member.rawValue)?.levels else {
+                throw .absent(member)
+            }
+            highest = max(highest, levels.upperBound)
+            if levels.upperBound < oldest.levels.upperBound { oldest = (member, levels) }
+        }
+        let common = oldest.levels.upperBound
+        guard common > level || common == highest else { throw .olderBuild(oldest.node, oldest.levels) }
+        return common
+    }
+
+    /// Tells a peer whose build is too old the committed level. It could not decode the snapshot that says so.
+    func tellLevel(to peer: NodeID, supporting levels: ClosedRange<ClusterLevel>) {
+        guard let level = configurations.entry(at: machine.appliedIndex).configuration.level, level > levels.upperBound
+        else {
+            return
+        }
+        consensus.send(.level(level), to: peer)
+    }
+}
+
+extension NodeSettings {
+    func fault(at level: ClusterLevel?) -> NodeFault? {
+        guard let level, !levels.contains(level) else { return nil }
+        return .unsupportedLevel(level, supported: levels)
+    }
+}

@@ -1,0 +1,69 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastRaft
+
+/// Every node tells clients the leader's view of the voters, so the leader sends it to the other members.
+extension MembershipManager {
+    /// Interval at which the leader repeats an unchanged report, in milliseconds. A link may have lost the last one.
+    private static let voterReportMilliseconds = 500
+
+    /// The leader's view of the voters; nil if this node knows no leader.
+    package var voterStatus: VoterStatus? {
+        guard let leader = consensus.leaderID else { return nil }
+        // An older build sends no reports, and an earlier one would stay for ever.
+        if leader != context.node, !exchangesVoterReports(with: leader) { return VoterStatus() }
+        // The report may be that of the previous leader. And a node that hears from the leader is not offline.
+        var status = voterMonitor.status
+        status.offline.removeAll { $0 == leader || $0 == context.node }
+        status.outOfSync.removeAll { $0 == leader }
+        return status
+    }
+
+    /// Milliseconds since a voter last had all committed entries, as far as this leader knows; nil if unknown.
+    package func millisecondsBehind(_ voter: NodeID) -> Int64? {
+        voterMonitor.caughtUpAt(voter).map { monotonicMilliseconds - $0 }
+    }
+
+    private func exchangesVoterReports(with peer: NodeID) -> Bool {
+        context.settings.levels.contains(.fourth)
+            && consensus.members.acquaintances.introduction(of: peer.rawValue)?.levels.contains(.fourth) != false
+    }
+
+    private var monotonicMilliseconds: Int64 { context.clock.now.sinceStart.wholeMilliseconds }
+
+    func onVoterReport(_ status: VoterStatus, from peer: NodeID) {
+        if peer == consensus.leaderID { voterMonitor.status = status }
+    }
+
+    /// Number of voters that answer this leader, itself included; 0 on a node that does not lead.
+    package var votersInTouch: Int { consensus.raft.membership.voters.count { consensus.raft.isInTouch($0) } }
+
+    /// Number of nodes that must have a record before it is acknowledged; 0 if the commit is enough. `minimum` is the
+    /// topic's `min.insync.replicas`.
+    package func copiesBeyondMajority(_ minimum: Int) -> Int {
+        minimum > 1 && minimum > Quorum.size(voters: consensus.raft.membership.voters.count) ? minimum : 0
+    }
+
+    /// Called at each tick, and when a link has gone.
+    func watchVoters() {
+        guard consensus.isLeader, context.fault == nil else { return }
+        let voters = consensus.raft.membership.voters.filter { $0 != context.node.rawValue }.map { voter in
+            VoterMonitor.Observation(
+                node: NodeID(voter), isConnected: consensus.raft.isConnected(voter),
+                answers: consensus.raft.isInTouch(voter),
+                matched: consensus.raft.progress(of: voter)?.matched ?? 0)
+        }
+        let hasChanged = voterMonitor.update(
+            voters, term: consensus.raft.term, commit: consensus.raft.cursors.committed, now: monotonicMilliseconds)
+        guard hasChanged || context.isDue(every: Self.voterReportMilliseconds),
+            context.settings.levels.contains(.fourth)
+        else {
+            return
+        }
+        for member in consensus.otherMembers
+        where consensus.members.acquaintances.introduction(of: member.rawValue)?.levels.contains(.fourth) == true {
+            consensus.send(.voters(voterMonitor.status), to: member)
+        }
+    }
+}

@@ -1,0 +1,142 @@
+import HoldfastBroker
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+
+package enum ChangeOutcome: Equatable, Sendable {
+    case committed(index: UInt64)
+    case refused(ChangeRefusal)
+    /// Leadership was lost before the change was committed. The next leader's configuration shows whether it was made.
+    case unknown
+}
+
+/// The members of the cluster as clients and operators see them, and the changes to them.
+package final class MembershipManager {
+    var voterMonitor = VoterMonitor()
+
+    let context: ReplicaContext
+    let consensus: Consensus
+    let machine: StateMachine
+    private let transfer: LeadershipTransfer
+
+    init(_ context: ReplicaContext, _ consensus: Consensus, _ machine: StateMachine, _ transfer: LeadershipTransfer) {
+        self.context = context
+        self.consensus = consensus
+        self.machine = machine
+        self.transfer = transfer
+    }
+
+    package var configurations: ConfigurationLog { consensus.members.configurations }
+    /// The newest configuration in the log, committed or not.
+    package var configuration: GroupConfiguration { consensus.members.newest }
+    /// Log index of the configuration that removed this node from the cluster; nil if it was not removed.
+    package var removedAt: UInt64? { consensus.members.removedAt }
+    package var awaitsMembership: Bool { consensus.members.awaitsMembership }
+
+    /// The configuration from which clients learn the nodes: the newest applied one, so that all nodes give the same
+    /// answer. Configurations that were in the log at the start count at once, because clients may know them already.
+    package var announcedConfiguration: GroupConfiguration {
+        configurations.entry(at: max(machine.appliedIndex, consensus.members.recoveredIndex)).configuration
+    }
+
+    /// Addresses and rack of `member`: from the log or, if the log has none yet, from the member's introduction.
+    package func advertisement(of member: NodeID) -> Advertisement {
+        if member == context.node { return consensus.members.acquaintances.own.advertisement }
+        let logged = announcedConfiguration.record(of: member.rawValue).advertisement
+        if logged != Advertisement() { return logged }
+        return consensus.members.acquaintances.introduction(of: member.rawValue)?.advertisement ?? logged
+    }
+
+    /// Whether the log has this node's present addresses, so that the other nodes can tell them to clients.
+    var isAdvertised: Bool {
+        announcedConfiguration.record(of: context.node.rawValue).advertisement
+            == consensus.members.acquaintances.own.advertisement
+    }
+
+    /// This node and its connected peers, ascending by id. A node that is not a member yet knows no others.
+    package var introducedNodes: [NodeID] {
+        (consensus.members.acquaintances.peers + [context.node.rawValue]).sorted().map { NodeID($0) }
+    }
+
+    // MARK: Changes
+
+    /// See `Replica.change`. Without a `leader`, Raft names the reason for the refusal.
+    func change(
+        _ change: MembershipChange, record: MemberRecord?, level: ClusterLevel?, by leader: Leader?,
+        _ answer: @escaping (ChangeOutcome) -> Void
+    ) {
+        guard let leader else { return answer(.refused(consensus.raft.refusal(of: change) ?? .notReady)) }
+        leader.sealTurn()
+        // A voter needs a recorded data directory. Otherwise another machine with the same id could vote in its place.
+        if case .promote(let member) = change, consensus.raft.refusal(of: change) == nil,
+            let progress = consensus.raft.progress(of: member), configuration.record(of: member).incarnation == 0
+        {
+            return answer(.refused(.notCaughtUp(matched: progress.matched, last: leader.tailIndex)))
+        }
+        let records = record.map(configuration.records(with:)) ?? configuration.records
+        switch propose(change, records: records, level: level, by: leader) {
+        case .refused(.alreadyMember): confirm(.alreadyMember, by: leader, answer)
+        case .refused(.unknownMember): confirm(.unknownMember, by: leader, answer)
+        case .refused(let refusal): answer(.refused(refusal))
+        case .accepted(let position, _):
+            leader.wait(for: position.index, waiter: ChangeWaiter(answer), ticket: position.index)
+            consensus.drain()
+        }
+    }
+
+    /// Confirms leadership first: a deposed leader's member list may be stale.
+    private func confirm(_ refusal: ChangeRefusal, by leader: Leader, _ answer: @escaping (ChangeOutcome) -> Void) {
+        leader.readBarrier { [unowned self] isCurrent in
+            answer(.refused(isCurrent ? refusal : .notLeader(leader: consensus.raft.leader)))
+        }
+    }
+
+    private func propose(
+        _ change: MembershipChange, records: [MemberRecord], level: ClusterLevel? = nil, by leader: Leader
+    ) -> ChangeResult {
+        let result = consensus.raft.change(change)
+        guard case .accepted(let position, let membership) = result else { return result }
+        let configuration = GroupConfiguration(membership: membership, records: records, level: level ?? self.level)
+        leader.append(configuration, at: position)
+        return result
+    }
+
+    /// Leader: writes into the log which data directory each member has, and at which addresses clients find it.
+    func recordIntroductions(_ leader: Leader) {
+        guard consensus.raft.isReady, let records = consensus.members.takeDueRecords() else { return }
+        leader.sealTurn()
+        if case .refused = propose(.restate, records: records, by: leader) { consensus.members.keepRecordsDue() }
+        consensus.drain()
+    }
+
+    // MARK: Following the log
+
+    func onApplied(configuration index: UInt64) {
+        if let level = configurations.entry(at: index).configuration.level { machine.broker.level = level }
+        consensus.perform(consensus.members.onApplied(index))
+        guard consensus.isLeader, !configuration.membership.contains(context.node.rawValue) else { return }
+        // This leader was removed, and Raft has told another member to take over.
+        transfer.onRemoved()
+        consensus.perform(consensus.members.leave(at: index))
+    }
+
+    func onIntroduction(_ introduction: Introduction, from peer: NodeID) {
+        consensus.perform(consensus.members.refuseForeigners(after: introduction, of: peer))
+        if consensus.isForeign(peer) { return }
+        tellLevel(to: peer, supporting: introduction.levels)
+        consensus.perform(consensus.members.onIntroduction(introduction, of: peer, applied: machine.appliedIndex))
+    }
+}
+
+private final class ChangeWaiter: CommitWaiter {
+    private let answer: (ChangeOutcome) -> Void
+
+    init(_ answer: @escaping (ChangeOutcome) -> Void) { self.answer = answer }
+
+    func onCommitOutcome(ticket: UInt64, _ outcome: CommitOutcome) {
+        switch outcome {
+        case .applied: answer(.committed(index: ticket))
+        case .unknown: answer(.unknown)
+        }
+    }
+}

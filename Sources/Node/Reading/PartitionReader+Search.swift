@@ -1,0 +1,76 @@
+import HoldfastBroker
+
+package enum SearchOutcome {
+    /// The first range of batches that may have a record with the wanted timestamp. The caller reads it to find out.
+    case found(StoredRange)
+    case none
+    /// An index file that the search needs cannot be read now.
+    case unreadable
+}
+
+/// Searches for records by timestamp. Index files are read only if they may list a record that is late enough.
+extension PartitionReader {
+    /// Finds the first range from `offset` on with a record at or after `timestamp`, in milliseconds since 1970.
+    package func search(
+        _ key: PartitionKey, reaching timestamp: Int64, from offset: Int64,
+        _ answer: @escaping (SearchOutcome) -> Void
+    ) {
+        search(key, reaching: timestamp, from: offset, latest: nil) { outcome, _ in answer(outcome) }
+    }
+
+    /// Finds the first range from `offset` on that has the largest timestamp.
+    package func searchMaximumTimestamp(
+        _ key: PartitionKey, from offset: Int64, _ answer: @escaping (SearchOutcome) -> Void
+    ) {
+        guard let timestamp = machine.broker.partition(key)?.maxTimestamp() else { return answer(.none) }
+        search(key, maximum: timestamp, from: offset, answer)
+    }
+
+    /// Finds the first range of batches from `offset` on that may have a record with `timestamp`. The first call passes
+    /// the partition's largest timestamp. If no range has it, for example because that record was deleted, the function
+    /// calls itself with the next smaller timestamp.
+    private func search(
+        _ key: PartitionKey, maximum timestamp: Int64, from offset: Int64,
+        _ answer: @escaping (SearchOutcome) -> Void
+    ) {
+        search(key, reaching: timestamp, from: offset, latest: nil) { [unowned self] outcome, latest in
+            guard case .none = outcome else { return answer(outcome) }
+            let candidates = [latest, machine.broker.partition(key)?.maxTimestamp(below: timestamp)]
+            guard let next = candidates.compactMap({ $0 }).max(), next < timestamp else { return answer(.none) }
+            search(key, maximum: next, from: offset, answer)
+        }
+    }
+
+    /// Searches from offset `start` on. `held` are rows that were just read from an index file. `latest` is the largest
+    /// timestamp in the index files searched so far; `answer` gets its final value.
+    private func search(
+        _ key: PartitionKey, reaching timestamp: Int64, from start: Int64, latest: Int64?, held: PartitionRows? = nil,
+        _ answer: @escaping (SearchOutcome, Int64?) -> Void
+    ) {
+        var offset = start
+        var latest = latest
+        while let partition = machine.broker.partition(key) {
+            switch partition.search(reaching: timestamp, from: offset) {
+            case .found(let range): return answer(.found(range), latest)
+            case .none: return answer(.none, latest)
+            case .sealed(let place):
+                let held = held.flatMap { $0.holds(place.offset) ? $0 : nil }
+                guard let rows = held ?? recentRows(of: key, at: place) else {
+                    return loadRows(key, at: place) { [unowned self] rows in
+                        // Missing rows are no error if their records were deleted meanwhile.
+                        let logStart = machine.broker.partition(key)?.logStartOffset
+                        if rows == nil, let logStart, logStart <= place.offset { return answer(.unreadable, latest) }
+                        search(key, reaching: timestamp, from: place.offset, latest: latest, held: rows, answer)
+                    }
+                }
+                if let range = rows.range(reaching: timestamp, from: place.offset) {
+                    return answer(.found(range), latest)
+                }
+                let newest = rows.maxTimestamp(from: place.offset)
+                latest = max(latest ?? newest, newest)
+                offset = rows.endOffset
+            }
+        }
+        answer(.none, latest)
+    }
+}

@@ -1,0 +1,272 @@
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+
+/// Repair of damaged entries with copies from any member that has them. The copies must fit the chain checksums that
+/// this log still has, so it does not matter who sends them.
+final class LogRepair {
+    /// Called when all entries that were suspected of damage have been read again.
+    var onExamined: () -> Void = {}
+    /// Called when damaged entries may have become readable, or were deleted.
+    var onReadable: () -> Void = {}
+    /// Called after a damaged range was repaired.
+    var onRepaired: () -> Void = {}
+
+    private var repair = Repair()
+    /// Number of entries that are being read a second time, because the first read found damage.
+    private var examinations = 0
+
+    private let context: ReplicaContext
+    private let storage: Storage
+    private let consensus: Consensus
+    private let reader: LogReader
+    private let snapshots: Snapshotter
+    let recovery: StateRecovery
+
+    init(
+        _ context: ReplicaContext, _ storage: Storage, _ consensus: Consensus, _ reader: LogReader,
+        _ snapshots: Snapshotter, _ recovery: StateRecovery
+    ) {
+        self.context = context
+        self.storage = storage
+        self.consensus = consensus
+        self.reader = reader
+        self.snapshots = snapshots
+        self.recovery = recovery
+    }
+
+    var isExamining: Bool { examinations > 0 }
+
+    /// Called with a peer's snapshot that `recovery` has asked for.
+    func onSnapshotFetched(_ fetched: FetchedSnapshot) {
+        recovery.onFetched(fetched, isRepairWriting: repair.isWriting)
+    }
+
+    /// Called after each write to the disk.
+    func onDiskProgress() { recovery.replaceLogIfPossible() }
+
+    // MARK: Finding damage
+
+    /// Reads entry `index` again before it counts as damaged: its file may have been truncated or reused meanwhile.
+    func suspect(_ index: UInt64) {
+        if let segment = storage.log.releasedSegment(of: index) {
+            return reader.restoreSlots(of: segment) { [unowned self] isFound in if isFound { suspect(index) } }
+        }
+        guard let location = storage.log.location(of: index), index <= storage.log.flushedIndex else { return }
+        examine(location)
+    }
+
+    private func examine(_ location: EntryLocation) {
+        examinations += 1
+        storage.readEntry(location) { [unowned self] entry in
+            examinations -= 1
+            examined(location, entry)
+            if !isExamining { onExamined() }
+        }
+    }
+
+    private func examined(_ location: EntryLocation, _ entry: LogEntry?) {
+        if let range = storage.log.damagedRange(at: location.index), storage.log.place(of: range) == location {
+            if let entry, !repair.isWriting { readableAgain(range, entry) }
+            return
+        }
+        guard storage.log.location(of: location.index) == location, entry == nil, storage.log.noteDamage(location.index)
+        else { return }
+        context.metrics.damagedEntries += 1
+        context.report(.damageFound(first: location.index, last: location.index))
+        onDamageChanged()
+    }
+
+    /// Called when the disk returns an entry that it could not read before. The entry is no longer treated as damaged.
+    private func readableAgain(_ range: DamagedRange, _ entry: LogEntry) {
+        storage.log.onRepaired(range)
+        context.report(.readableAgain(index: range.first))
+        repaired(range, isAsKnown: isKnownToRaft(entry))
+    }
+
+    /// Tells Raft which entries are damaged now.
+    func onDamageChanged() {
+        // While the log is being replaced, Raft still has the old log. So it is not told yet that the damage is gone.
+        if consensus.raft.isReceivingSnapshot, storage.log.damagedRanges.isEmpty { return }
+        repair.follow(storage.log)
+        let answer = consensus.leaderID.flatMap { repair.answer(of: $0) }
+        let termless = storage.log.damagedRanges.compactMap(\.termless)
+        consensus.raft.onDamage(
+            from: storage.log.damagedRanges.first?.first, isReplaceable: answer?.isOtherHistory ?? false,
+            guessed: termless.first.map { $0.lowerBound...termless[termless.count - 1].upperBound })
+    }
+
+    // MARK: Asking
+
+    func tick() {
+        askForCopies()
+        recovery.fetchMissingState()
+    }
+
+    private func askForCopies() {
+        onDamageChanged()
+        onReadable()
+        guard let range = storage.log.damagedRanges.first else { return }
+        switch repair.tick(range, milliseconds: context.settings.tickMilliseconds) {
+        case .wait: break
+        case .ask: ask(range)
+        case .judge:
+            recovery.skipDeletedDamage(range, repair)
+            checkLoss(of: range)
+            repair.beginRound(hasAllAnswers: consensus.otherMembers.allSatisfy { repair.answer(of: $0) != nil })
+            ask(range)
+        }
+    }
+
+    private func ask(_ range: DamagedRange) {
+        var asked = consensus.otherMembers
+        // The configuration entry that makes the leader a member may itself be damaged. So the leader is always asked.
+        if let leader = consensus.leaderID, leader != context.node, !asked.contains(leader) { asked.append(leader) }
+        let question = PeerFrame.repairRead(
+            first: repair.request?.next ?? range.first, last: storage.log.endOfProof(of: range))
+        for member in asked { consensus.send(question, to: member) }
+        if let place = storage.log.place(of: range) { examine(place) }
+    }
+
+    /// Stops the node if the damaged entries may be committed and no member can have a copy. If the voters are not
+    /// known, because their list was in a damaged snapshot, the node waits instead.
+    private func checkLoss(of range: DamagedRange) {
+        let answers = consensus.otherMembers.map { repair.answer(of: $0) }
+        let verdict = RepairTable.judge(
+            range.first...range.last, answers, voters: consensus.raft.membership.voters.count)
+        guard repair.isGivenUp(verdict), case .lost(let first, let last) = verdict else { return }
+        context.stop(.noCopyLeft(group: context.group, first: first, last: last))
+    }
+
+    // MARK: Answering
+
+    func serve(first: UInt64, last: UInt64, to peer: NodeID) {
+        // Entries that are not flushed here yet cannot be sent, but are not absent either. The peer will ask again.
+        if first <= last, last > storage.log.flushedIndex, last <= storage.log.lastIndex { return }
+        guard first <= last, first >= storage.log.firstIndex, last <= storage.log.lastIndex else {
+            if last < storage.log.firstIndex { snapshots.renewForDamagedPeer() }
+            return consensus.send(.repairAnswer(first: first, .absent(base: storage.log.sharedBase)), to: peer)
+        }
+        if let range = storage.log.damagedRanges.first(where: { $0.first <= last && first <= $0.last }) {
+            let answer = PeerFrame.RepairAnswer.damaged(first: range.first, last: range.last)
+            return consensus.send(.repairAnswer(first: first, answer), to: peer)
+        }
+        readCopies(of: first...last, [], byteCount: 0, for: peer)
+    }
+
+    /// Reads the wanted entries that follow `copies`, segment by segment, and then sends all. If not all fit into one
+    /// answer, the peer asks again for the others.
+    private func readCopies(of wanted: ClosedRange<UInt64>, _ copies: [LogEntry], byteCount: Int, for peer: NodeID) {
+        let next = wanted.lowerBound + UInt64(copies.count)
+        let ahead =
+            next < wanted.upperBound ? min(context.settings.maximumRepairBytes, context.settings.coldReadBytes) : 0
+        reader.withSlots(of: [next], followingBytes: ahead) { [unowned self] isFound in
+            // Entries that cannot be located now are not absent. The peer will ask again.
+            guard !copies.isEmpty || isFound && storage.log.damagedRange(at: next) == nil else { return }
+            readLocatedCopies(of: wanted, copies, byteCount: byteCount, for: peer)
+        }
+    }
+
+    private func readLocatedCopies(
+        of wanted: ClosedRange<UInt64>, _ copies: [LogEntry], byteCount: Int, for peer: NodeID
+    ) {
+        let next = wanted.lowerBound + UInt64(copies.count)
+        let left = context.settings.maximumRepairBytes - byteCount
+        guard left > 0, let run = storage.log.readableRun(from: next, through: wanted.upperBound, maximumBytes: left)
+        else {
+            let answer: PeerFrame.RepairAnswer =
+                copies.isEmpty ? .absent(base: storage.log.sharedBase) : .entries(copies)
+            return consensus.send(.repairAnswer(first: wanted.lowerBound, answer), to: peer)
+        }
+        storage.readEntries(run) { [unowned self] entries in
+            // Sends nothing if the entries cannot be read: the peer asks again.
+            guard let entries, storage.log.holds(entries) else { return reader.suspect(run) }
+            readCopies(of: wanted, copies + entries, byteCount: byteCount + run.byteCount, for: peer)
+        }
+    }
+
+    // MARK: Repairing
+
+    func onAnswer(first: UInt64, _ answer: PeerFrame.RepairAnswer, from peer: NodeID) {
+        // Answers do not count if the peer's data directory is not the one that the configuration names for this peer.
+        // But the leader's answers always count, because this node's configuration may be damaged or outdated.
+        if consensus.members.isStranger(peer), peer != consensus.leaderID { return }
+        if recovery.isProof(answer, first: first, from: peer) { return }
+        guard let request = repair.request(from: first) else { return }
+        switch answer {
+        case .absent(let base):
+            repair.note(.absent(base: base), of: peer)
+            onDamageChanged()
+        case .damaged(let first, let last): repair.note(.damaged(first: first, last: last), of: peer)
+        case .entries(let entries): copiesArrived(entries, of: request.range, from: peer)
+        }
+    }
+
+    private func copiesArrived(_ entries: [LogEntry], of range: DamagedRange, from peer: NodeID) {
+        guard !entries.isEmpty, let site = storage.log.repairSite(of: range), let next = repair.add(entries) else {
+            return
+        }
+        let end = storage.log.endOfProof(of: range)
+        if next <= end { return consensus.send(.repairRead(first: next, last: end), to: peer) }
+        let copies = repair.beginWriting()
+        storage.readBytes(site.file, offset: site.offset, count: site.byteCount) { [unowned self] found in
+            write(copies, from: peer, to: site, found: found ?? .empty)
+        }
+    }
+
+    /// Writes the copies if they fit the chain checksums in this log. One of these checksums may be in `found`, the
+    /// header of the entry after the damage; empty if the disk cannot read it.
+    private func write(_ copies: [LogEntry], from peer: NodeID, to site: LogStore.RepairSite, found: ByteSlice) {
+        let range = site.range
+        switch storage.log.repair(site, found: found, with: copies) {
+        case nil:
+            repair.endWriting()
+            repair.note(.unfit, of: peer)
+            onDamageChanged()
+            context.report(.repairRefused(first: range.first, last: range.last, from: peer))
+        case .inPlace(let operations, let isAsKnown)?:
+            let isAsKnown = isAsKnown && copies.allSatisfy(isKnownToRaft)
+            storage.submit(operations) { [unowned self] in copiesWritten(range, from: peer, isAsKnown: isAsKnown) }
+        case .elsewhere(let job?)?:
+            storage.run(job.work) { [unowned self] result in
+                if result.failure == nil { segmentRebuilt(job) } else { repair.endWriting() }
+            }
+        case .elsewhere(nil)?: repair.endWriting()
+        }
+    }
+
+    private func copiesWritten(_ range: DamagedRange, from peer: NodeID, isAsKnown: Bool) {
+        repair.endWriting()
+        storage.log.onRepaired(range)
+        context.metrics.repairedEntries += range.last - range.first + 1
+        context.report(.repaired(first: range.first, last: range.last, from: peer))
+        repaired(range, isAsKnown: isAsKnown)
+    }
+
+    /// Called when the segment was written to a new file, because the copies did not fit into the old one. If the
+    /// segment has changed meanwhile, the new file is removed.
+    private func segmentRebuilt(_ job: RebuildJob) {
+        let (operations, isInPlace) = storage.log.onRebuilt(job)
+        guard isInPlace else { return storage.submit(operations) { [unowned self] in repair.endWriting() } }
+        storage.restartProcess(.repairedAnew(first: job.range.first, last: job.range.last), after: operations)
+    }
+
+    /// False if the entry is a configuration that Raft lacks, because it was unreadable when the process started.
+    private func isKnownToRaft(_ entry: LogEntry) -> Bool {
+        guard entry.kind == .configuration, let oldest = consensus.members.configurations.entries.first else {
+            return true
+        }
+        return entry.index <= oldest.index
+            || consensus.members.configurations.entry(at: entry.index).index == entry.index
+    }
+
+    /// Ends the repair of `range`. `isAsKnown` is false if Raft has a wrong term for a repaired entry, or does not know
+    /// the list of members in it. Then the process must start again, so that Raft learns the right values.
+    private func repaired(_ range: DamagedRange, isAsKnown: Bool) {
+        if !isAsKnown { return context.stop(.repairedAnew(first: range.first, last: range.last)) }
+        onDamageChanged()
+        onReadable()
+        onRepaired()
+    }
+}

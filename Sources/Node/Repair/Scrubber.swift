@@ -1,0 +1,132 @@
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+
+/// Background check of all files for damage, at a limited rate. Also compares the log with the other voters' logs.
+final class Scrubber {
+    private var scrub = Scrub()
+
+    private let context: ReplicaContext
+    private let storage: Storage
+    private let consensus: Consensus
+    private let machine: StateMachine
+    private let reader: LogReader
+    private let snapshots: Snapshotter
+
+    init(
+        _ context: ReplicaContext, _ storage: Storage, _ consensus: Consensus, _ machine: StateMachine,
+        _ reader: LogReader, _ snapshots: Snapshotter
+    ) {
+        self.context = context
+        self.storage = storage
+        self.consensus = consensus
+        self.machine = machine
+        self.reader = reader
+        self.snapshots = snapshots
+    }
+
+    func tick() {
+        if context.isDue(every: context.settings.scrubMilliseconds), !scrub.isBusy { checkEntries() }
+        if context.isDue(every: context.settings.chainMilliseconds) { sendChain() }
+    }
+
+    private func checkEntries() {
+        scrub.isBusy = true
+        let first = max(scrub.next, storage.log.firstIndex)
+        reader.withSlots(of: [first], followingBytes: context.settings.scrubBytes) { [unowned self] isFound in
+            scrub.isBusy = false
+            if isFound, first >= storage.log.firstIndex { checkLocatedEntries() }
+        }
+    }
+
+    private func checkLocatedEntries() {
+        guard let job = scrub.nextJob(storage.log, maximumBytes: context.settings.scrubBytes) else {
+            return checkOtherFiles()
+        }
+        scrub.isBusy = true
+        storage.run(job.work) { [unowned self] result in
+            scrub.isBusy = false
+            guard result.failure == nil else {
+                // Reading the entries one by one shows which of them are damaged.
+                for index in job.first..<job.next { reader.suspect(index) }
+                return
+            }
+            context.metrics.scrubbedEntries += job.next - job.first
+            for index in job.suspects { reader.suspect(index) }
+            let last = job.next - 1
+            if let segment = storedSegment(of: last), segment.isSealed, segment.last == last {
+                checkIndexes(of: segment)
+            }
+        }
+    }
+
+    private func storedSegment(of index: UInt64) -> StoredSegment? {
+        storage.log.storedSegment(of: index, applied: machine.appliedIndex)
+    }
+
+    /// Checks the index files of a segment whose entries have all been checked. Damaged ones are made again.
+    private func checkIndexes(of segment: StoredSegment) {
+        scrub.isBusy = true
+        storage.run({ IndexCheck($0, of: segment) }) { [unowned self] result in
+            scrub.isBusy = false
+            if let check = result.value { indexesChecked(check, of: segment) }
+        }
+    }
+
+    private func indexesChecked(_ check: IndexCheck, of checked: StoredSegment) {
+        guard let segment = storedSegment(of: checked.last), segment.chain == checked.chain, segment.isSealed else {
+            return
+        }
+        if !check.isSidecarIntact, segment.hasSidecar {
+            storage.log.onSidecarDamaged(first: segment.first)
+            reader.reportDamagedIndex(first: segment.first)
+        }
+        if !check.areRowsIntact, segment.hasRows {
+            storage.log.onRowsDamaged(first: segment.first)
+            reader.reportDamagedIndex(first: segment.first)
+        }
+    }
+
+    /// Checks the file with term and vote, and the newest snapshot. Both can be written again from memory.
+    func checkOtherFiles() {
+        if scrub.isBusy { return }
+        scrub.isBusy = true
+        storage.run(storage.log.otherScrubJob()) { [unowned self] result in
+            scrub.isBusy = false
+            if let damage = result.value { otherFilesChecked(damage) }
+        }
+    }
+
+    private func otherFilesChecked(_ damage: OtherDamage) {
+        if damage.isStateDamaged {
+            context.report(.fileDamaged("term-and-vote"))
+            context.metrics.rewrittenFiles += 1
+            storage.submit(storage.log.rewriteState())
+        }
+        if let snapshot = damage.snapshot, snapshot == storage.log.newestSnapshot {
+            context.report(.fileDamaged(snapshot.path))
+            context.metrics.rewrittenFiles += 1
+            snapshots.replaceDamaged()
+        }
+    }
+
+    // MARK: Chains
+
+    private func sendChain() {
+        guard machine.appliedIndex <= storage.log.flushedIndex, let chain = storage.log.chain(at: machine.appliedIndex)
+        else { return }
+        for member in consensus.raft.membership.voters where member != context.node.rawValue {
+            consensus.send(.chain(index: machine.appliedIndex, chain: chain), to: NodeID(member))
+        }
+    }
+
+    func compareChain(index: UInt64, chain: UInt64, of peer: NodeID) {
+        let voters = consensus.raft.membership.voters
+        guard index <= consensus.raft.commitIndex, let own = storage.log.chain(at: index),
+            voters.contains(peer.rawValue),
+            !consensus.members.isStranger(peer)
+        else { return }
+        consensus.perform(scrub.compareChain(own, with: chain, of: peer, at: index, voters: voters.count))
+    }
+}

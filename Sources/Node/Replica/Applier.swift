@@ -1,0 +1,159 @@
+import HoldfastBroker
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+
+/// Applies committed entries to the broker, from memory or from the disk.
+final class Applier {
+    /// Reason why committed entries are not applied at once.
+    enum State {
+        case idle
+        /// The budget of this turn of the event loop is spent. `resume` goes on.
+        case paused
+        /// Entries are read back from the disk, because memory no longer holds them.
+        case reading
+        /// The read has found damage, so each of its entries is read again, alone.
+        case examining
+    }
+
+    var state = State.idle
+    /// Called after each entry, with the broker's answer; nil if the entry has no command.
+    var onEntry: (LogEntry, ApplyResult?) -> Void = { _, _ in }
+    /// Called after one or more entries.
+    var onProgress: () -> Void = {}
+    /// Whether this node is a leader that takes requests. It has made its entries within the budgets of its turns, so
+    /// it need not pause. A node that catches up must pause, to answer its peers.
+    var isLeading = false
+
+    /// Entries from the disk that wait for the next turn to be applied.
+    private var pausedRead: (entries: [LogEntry], run: EntryRun)?
+    /// Whether an entry that was just applied has changed metadata. The leader then sends the new commit index at once,
+    /// so that followers apply the entry soon: clients ask them for metadata, too.
+    private var hasAppliedMetadata = false
+
+    private let context: ReplicaContext
+    private let storage: Storage
+    private let consensus: Consensus
+    private let machine: StateMachine
+    private let reader: LogReader
+
+    init(
+        _ context: ReplicaContext, _ storage: Storage, _ consensus: Consensus, _ machine: StateMachine,
+        _ reader: LogReader
+    ) {
+        (self.context, self.storage, self.consensus) = (context, storage, consensus)
+        (self.machine, self.reader) = (machine, reader)
+    }
+
+    /// Whether entries wait for the next turn of the event loop.
+    var isPaused: Bool { state == .paused && !storage.restart.hasReplacedLog }
+
+    func applyCommitted() {
+        guard state == .idle, !consensus.raft.lacksState, !storage.restart.isUnderWay else { return }
+        let before = machine.appliedIndex
+        var steps = 0
+        while machine.appliedIndex < consensus.raft.commitIndex, !pause(after: steps) {
+            guard let entry = storage.cache.entry(machine.appliedIndex + 1) else {
+                readFromDisk()
+                break
+            }
+            guard apply(entry, steps: &steps) else { return }
+        }
+        if machine.appliedIndex > before || consensus.raft.appliedIndex < committedAndApplied { didApply() }
+    }
+
+    /// Applies the next entries, if an earlier turn of the event loop has left some.
+    func resume() {
+        guard isPaused, context.fault == nil else { return }
+        state = .idle
+        if let (entries, run) = pausedRead.take() { apply(entries, of: run) } else { applyCommitted() }
+        consensus.drain()
+    }
+
+    /// Called when all entries that were suspected of damage have been read again.
+    func onExamined() {
+        guard state == .examining else { return }
+        state = .idle
+        applyCommitted()
+    }
+
+    private var committedAndApplied: UInt64 { min(machine.appliedIndex, consensus.raft.commitIndex) }
+
+    private func pause(after steps: Int) -> Bool {
+        guard !isLeading, steps >= context.settings.stepsPerTurn else { return false }
+        state = .paused
+        return true
+    }
+
+    private func readFromDisk() {
+        let (first, limit) = (machine.appliedIndex + 1, context.settings.coldReadBytes)
+        guard let run = storage.coldRun(from: first, through: consensus.raft.commitIndex, maximumBytes: limit) else {
+            // A damaged entry is applied after its repair.
+            if storage.log.damagedRange(at: first) != nil { return }
+            let reason = "committed, but not readable in the log from \(storage.log.firstIndex)"
+            return context.stop(.unreadableEntry(index: first, reason))
+        }
+        state = .reading
+        context.metrics.coldReads += 1
+        storage.readEntries(run) { [unowned self] in apply($0, of: run) }
+    }
+
+    private func apply(_ entries: [LogEntry]?, of run: EntryRun) {
+        if let entries, storage.log.holds(entries) {
+            state = .idle
+            var steps = 0
+            for entry in entries where entry.index == machine.appliedIndex + 1 {
+                if pause(after: steps) {
+                    pausedRead = (entries, run)
+                    break
+                }
+                guard apply(entry, steps: &steps) else { return }
+            }
+            didApply()
+            applyCommitted()
+        } else if storage.log.location(of: run.start.index) == run.start {
+            reader.suspect(run)
+            state = .examining
+        } else {
+            // The log was replaced during the read.
+            state = .idle
+            applyCommitted()
+        }
+    }
+
+    /// Applies one entry, and adds its cost to `steps`. Returns false if the node has to stop.
+    private func apply(_ entry: LogEntry, steps: inout Int) -> Bool {
+        machine.appliedIndex = entry.index
+        context.metrics.appliedEntries += 1
+        var result: ApplyResult?
+        if entry.kind.isCommand {
+            do throws(BrokerFault) {
+                result = try machine.broker.apply(
+                    index: entry.index, term: entry.term, timestamp: entry.timestamp, payload: entry.payload[0],
+                    changes: &machine.changes)
+            } catch {
+                context.stop(.machine(error))
+                return false
+            }
+        }
+        switch result {
+        case .produced, .replaced: steps += Steps.message + entry.payloadLength / 16
+        case nil: if entry.kind == .configuration { hasAppliedMetadata = true }
+        default:
+            hasAppliedMetadata = true
+            steps += Steps.command + entry.payloadLength
+        }
+        onEntry(entry, result)
+        return true
+    }
+
+    private func didApply() {
+        consensus.raft.onApplied(committedAndApplied)
+        if hasAppliedMetadata { consensus.raft.announceCommit() }
+        hasAppliedMetadata = false
+        let releasable = min(machine.appliedIndex, consensus.raft.flushedIndex)
+        let limit = storage.cache.share(of: context.settings.cacheBytes)
+        storage.cache.evict(through: releasable == 0 ? 0 : releasable - 1, downTo: limit)
+        onProgress()
+    }
+}

@@ -1,0 +1,51 @@
+import HoldfastPorts
+import HoldfastRaft
+
+/// Gives up leadership on purpose, and knows whether clients should wait for the successor.
+final class LeadershipTransfer {
+    /// Maximum time for which clients' requests are held while leadership changes.
+    private static let holdMilliseconds = 200
+
+    /// Proposes all that the leader has accepted and not proposed yet. Called before leadership is given up.
+    var flush: (_ includingQueues: Bool) -> Void = { _ in }
+    /// Ticks since the transfer began; nil without a transfer.
+    private var ticks: Int?
+
+    private let context: ReplicaContext
+    private let consensus: Consensus
+
+    init(_ context: ReplicaContext, _ consensus: Consensus) { (self.context, self.consensus) = (context, consensus) }
+
+    /// Whether this node hands over leadership, and no new leader is known yet.
+    var isUnderWay: Bool { ticks != nil }
+
+    /// Asks `target` to take over leadership (thesis §3.10).
+    @discardableResult func begin(to target: NodeID) -> TransferResult {
+        flush(true)
+        let result = consensus.raft.transferLeadership(to: target.rawValue)
+        if result == .started { ticks = 0 }
+        consensus.drain()
+        return result
+    }
+
+    /// Becomes a follower without naming a successor.
+    func stepDown() {
+        flush(false)
+        consensus.raft.stepDown()
+        consensus.drain()
+    }
+
+    /// Called when this leader was removed from the cluster, and Raft has told another member to take over.
+    func onRemoved() { ticks = 0 }
+
+    func onRoleChange() {
+        let isOver = consensus.isLeader ? consensus.raft.transferTarget == nil : consensus.raft.leader != nil
+        if isOver { ticks = nil }
+    }
+
+    func tick() {
+        guard let passed = ticks else { return }
+        ticks = (passed + 1) * context.settings.tickMilliseconds < Self.holdMilliseconds ? passed + 1 : nil
+        onRoleChange()
+    }
+}

@@ -1,0 +1,119 @@
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+
+/// Changes the end of the log as Raft has decided, and tells Raft when the entries are written and flushed.
+final class LogAppender {
+    /// Approximate memory for an entry and its disk operations, without the payload, in bytes.
+    private static let entryOverhead = 512
+
+    /// Memory for the entries that wait for this node's disk, in bytes.
+    private(set) var unflushedBytes = 0
+    /// Largest timestamp of an entry so far, in milliseconds since 1970. New entries never get a smaller one.
+    private(set) var lastTimestamp: Int64
+    /// Whether the last entries of the log are written, but no sync for them was submitted yet.
+    private var needsSync = false
+
+    private let context: ReplicaContext
+    private let storage: Storage
+    private let consensus: Consensus
+
+    init(_ context: ReplicaContext, _ storage: Storage, _ consensus: Consensus, lastTimestamp: Int64) {
+        (self.context, self.storage, self.consensus, self.lastTimestamp) = (context, storage, consensus, lastTimestamp)
+    }
+
+    /// Timestamp that an entry would get now, in milliseconds since 1970.
+    var nextTimestamp: Int64 { max(lastTimestamp, context.clock.wallMilliseconds) }
+
+    func raiseTimestamp(to timestamp: Int64) { lastTimestamp = max(lastTimestamp, timestamp) }
+
+    /// Leader: appends an entry at the position that Raft has given it. Returns the size of its payload, in bytes.
+    func append(_ kind: EntryKind, payload: [ByteSlice], at position: Position) -> Int {
+        lastTimestamp = nextTimestamp
+        let entry = LogEntry.make(
+            after: storage.log.lastChain, index: position.index, term: position.term, kind: kind,
+            timestamp: lastTimestamp, payload: payload)
+        storage.cache.append(entry)
+        context.metrics.proposedEntries += 1
+        context.metrics.proposedBytes += UInt64(entry.payloadLength)
+        write([entry], through: position)
+        return entry.payloadLength
+    }
+
+    /// Follower: stores entries that Raft has accepted from the leader. Their bytes are not copied.
+    func accept(_ entries: [LogEntry]) {
+        var known = storage.log.knownLastChain
+        for entry in entries {
+            if let chain = known, !entry.continues(chain) {
+                return context.stop(.divergence(index: entry.index, chainBefore: chain, chainSent: entry.chain))
+            }
+            if let snapshot = storage.log.newestSnapshot, snapshot.index == entry.index, snapshot.chain != entry.chain {
+                return context.stop(
+                    .divergence(index: entry.index, chainBefore: snapshot.chain, chainSent: entry.chain))
+            }
+            known = entry.chain
+            raiseTimestamp(to: entry.timestamp)
+            storage.cache.append(entry)
+            if entry.kind == .configuration { guard consensus.remember(entry) else { return } }
+        }
+        let last = entries[entries.count - 1]
+        write(entries, through: Position(index: last.index, term: last.term))
+    }
+
+    /// Removes the entries after `index` from the log. This node must not have applied them. Raft's commit index cannot
+    /// be used to check this: it may already count new entries from the same message.
+    func truncate(after index: UInt64, applied: UInt64) {
+        guard index >= min(applied, consensus.raft.lastPosition.index) else {
+            fatalError("truncation after \(index) below applied \(applied)")
+        }
+        storage.cache.truncate(after: index)
+        consensus.forgetConfigurations(after: max(index, applied))
+        storage.submit(storage.log.truncate(after: index))
+        reportLoss()
+    }
+
+    /// Tells Raft if the log was cut or replaced while entries were damaged: acknowledged ones may then be lost.
+    func reportLoss() {
+        let count = storage.log.lossCount
+        if count > consensus.raft.lossCount { consensus.raft.onLoss(lossCount: count) }
+    }
+
+    /// Syncs entries that were written without a sync.
+    func sync() {
+        guard needsSync else { return }
+        needsSync = false
+        submitFlush(storage.log.sync(), through: Position(index: storage.log.lastIndex, term: storage.log.lastTerm))
+    }
+
+    /// Writes entries to the log. If all of them may be acknowledged before a sync, the sync is left to the next tick.
+    private func write(_ entries: [LogEntry], through position: Position) {
+        let bytes = entries.reduce(0) { $0 + $1.payloadLength + Self.entryOverhead }
+        unflushedBytes += bytes
+        guard entries.allSatisfy({ $0.kind == .relaxedCommand }) else {
+            needsSync = false
+            return submitFlush(storage.log.append(entries), through: position, bytes: bytes)
+        }
+        context.metrics.relaxedEntries += UInt64(entries.count)
+        let (operations, isSynced) = storage.log.write(entries)
+        needsSync = !isSynced
+        if isSynced { return submitFlush(operations, through: position, bytes: bytes) }
+        let generation = consensus.raft.logGeneration
+        storage.submit(operations) { [unowned self] in
+            // The sync of the next tick holds up all later writes, so written entries cannot pile up.
+            unflushedBytes -= bytes
+            consensus.raft.onWritten(position, generation: generation)
+        }
+    }
+
+    /// Submits operations that make everything through `position` durable. `generation` changes when the log is
+    /// truncated, so that Raft ignores completions for entries that were replaced meanwhile.
+    private func submitFlush(_ operations: [DiskOperation], through position: Position, bytes: Int = 0) {
+        let generation = consensus.raft.logGeneration
+        storage.submit(operations) { [unowned self] in
+            unflushedBytes -= bytes
+            consensus.raft.onFlushed(position, generation: generation)
+            storage.log.onFlushed(through: consensus.raft.flushedIndex)
+        }
+    }
+}

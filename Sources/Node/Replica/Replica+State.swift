@@ -1,0 +1,96 @@
+import HoldfastBroker
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+
+package struct ReplicaView: Equatable, Sendable {
+    package let term: UInt64
+    package let isLeader: Bool
+    package let firstIndex: UInt64
+    package let lastIndex: UInt64
+    package let writtenIndex: UInt64
+    package let flushedIndex: UInt64
+    package let commitIndex: UInt64
+    /// Number that changes whenever the end of the log is truncated.
+    package let logGeneration: UInt64
+}
+
+/// The replica as gateways, the server and the simulator see it.
+extension Replica {
+    package var group: GroupID { context.group }
+    package var node: NodeID { context.node }
+    package var settings: NodeSettings { _read { yield context.settings } }
+    package var callbacks: ReplicaCallbacks { context.callbacks }
+    package var metrics: ReplicaMetrics { context.metrics }
+    /// Reason why this replica has stopped; nil while it runs.
+    package var fault: NodeFault? { context.fault }
+    package var raft: Raft { _read { yield consensus.raft } }
+    package var log: LogStore { _read { yield storage.log } }
+    package var broker: Broker { machine.broker }
+    /// The last applied entry. It may be above the log's end while the leader still sends entries that a snapshot has.
+    package var appliedIndex: UInt64 { machine.appliedIndex }
+
+    package var term: UInt64 { consensus.raft.term }
+    /// Whether Raft has elected this node. `leader` follows when the first entry of the term is applied.
+    package var isLeader: Bool { consensus.isLeader }
+    /// The leader that this node knows, which may be itself.
+    package var leaderID: NodeID? { consensus.leaderID }
+    /// Whether this node has lost the state before its log's first entry, and waits for a peer's snapshot.
+    package var lacksState: Bool { consensus.raft.lacksState }
+    /// Whether this node ignores Raft's messages, because it may have forgotten terms and votes.
+    package var isOldCopy: Bool { storage.log.isOldCopy }
+    package var savedStarts: Starts { rollback.savedStarts }
+    /// The newest cluster level in the log, committed or not.
+    package var level: ClusterLevel { membership.level }
+    /// Memory for the entries that wait for this node's disk, in bytes.
+    package var unflushedBytes: Int { appender.unflushedBytes }
+    /// Whether this node leads and has too many uncommitted or unflushed bytes. Gateways then stop reading.
+    package var isCongested: Bool {
+        leader?.isCongested ?? (isLeader && appender.unflushedBytes > context.settings.maximumUnflushedBytes)
+    }
+
+    /// Whether this node hands over leadership, and no new leader is known yet. Gateways then hold requests back. A
+    /// client that got the error "not the leader" at once would look for the new leader too early, and then pause.
+    package var isHandingOver: Bool { transfer.isUnderWay }
+
+    /// Asks `target` to take over leadership (thesis §3.10).
+    @discardableResult package func transferLeadership(to target: NodeID) -> TransferResult {
+        transfer.begin(to: target)
+    }
+
+    /// Like `Leader.readBarrier`. `answer` gets false at once if this node has no `leader`.
+    package func readBarrier(_ answer: @escaping (Bool) -> Void) {
+        guard let leader else { return answer(false) }
+        leader.readBarrier(answer)
+    }
+
+    /// Changes the members. `record` has the member's new details, `level` the new cluster level; nil keeps the old
+    /// ones. `answer` is called once, with the outcome.
+    package func change(
+        _ change: MembershipChange, record: MemberRecord? = nil, level: ClusterLevel? = nil,
+        _ answer: @escaping (ChangeOutcome) -> Void
+    ) {
+        membership.change(change, record: record, level: level, by: leader, answer)
+    }
+
+    /// Runs `work` on another thread. It may compute for long, but not use the disk.
+    package func compute<Value: Sendable>(
+        _ work: @escaping @Sendable () -> Value, _ answer: @escaping (Value) -> Void
+    ) {
+        storage.compute(work, answer)
+    }
+
+    package var view: ReplicaView {
+        let cursors = raft.cursors
+        return ReplicaView(
+            term: raft.term, isLeader: raft.role == .leader, firstIndex: log.firstIndex, lastIndex: cursors.accepted,
+            writtenIndex: cursors.written, flushedIndex: cursors.flushed, commitIndex: cursors.committed,
+            logGeneration: raft.logGeneration)
+    }
+
+    /// Whether the entry at `index` may be committed before it is flushed; false if memory no longer holds it.
+    package func isRelaxed(_ index: UInt64) -> Bool { storage.cache.entry(index)?.kind == .relaxedCommand }
+
+    /// Chain checksum of all entries through `index`; nil if the log does not hold that entry.
+    package func chain(at index: UInt64) -> UInt64? { log.chain(at: index) }
+}

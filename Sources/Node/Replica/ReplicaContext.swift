@@ -1,0 +1,66 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastRaft
+
+/// Identity, settings, time and reporting: all that every part of a replica needs.
+final class ReplicaContext {
+    let group: GroupID
+    let node: NodeID
+    let settings: NodeSettings
+    let clock: any Clock
+    let entropy: any Entropy
+    let callbacks = ReplicaCallbacks()
+    var metrics = ReplicaMetrics()
+    private(set) var ticks = 0
+    /// Called once when the replica stops, before `ReplicaCallbacks.onFault`.
+    var onStop: () -> Void = {}
+
+    init(group: GroupID, node: NodeID, environment: NodeEnvironment) {
+        (self.group, self.node) = (group, node)
+        (settings, clock, entropy) = (environment.settings, environment.clock, environment.entropy)
+    }
+
+    /// Reason why the replica has stopped; nil while it runs. A stopped replica does not vote, acknowledge or apply.
+    var fault: NodeFault? { callbacks.fault }
+
+    func report(_ event: ReplicaEvent) { callbacks.onEvent?(event) }
+
+    func stop(_ fault: NodeFault) {
+        guard callbacks.fault == nil else { return }
+        callbacks.fault = fault
+        onStop()
+        callbacks.onFault?(fault)
+    }
+
+    func countTick() { ticks += 1 }
+
+    /// Whether periodic work is due in this tick. With `atOnce`, it is due for the first time in the first tick.
+    func isDue(every milliseconds: Int, atOnce: Bool = false) -> Bool {
+        let period = max(milliseconds / settings.tickMilliseconds, 1)
+        return ticks % period == (atOnce ? 1 % period : 0)
+    }
+
+    /// Value that `ticks` will have after `milliseconds`.
+    func tick(in milliseconds: Int) -> Int { ticks + milliseconds / settings.tickMilliseconds }
+}
+
+/// Calls from a replica to the server or simulator that runs it.
+package final class ReplicaCallbacks {
+    /// Called when the role or the leader has changed.
+    package var onRoleChange: ((RoleChange) -> Void)?
+    /// Called after entries were applied, with everything that they have changed since the last call.
+    package var onApplied: ((BrokerChanges) -> Void)?
+    /// Called when an entry that this leader proposed was applied, with the time since the proposal.
+    package var onOwnCommit: ((Duration) -> Void)?
+    /// Called once, with the fault that stopped this replica; at once if it has stopped already.
+    package var onFault: ((NodeFault) -> Void)? {
+        didSet { if let fault { onFault?(fault) } }
+    }
+    /// Called when the newest configuration in the log has changed.
+    package var onConfiguration: (() -> Void)?
+    /// Called when this node was removed from the cluster, with the log index of the configuration that removed it.
+    package var onRemoved: ((UInt64) -> Void)?
+    package var onEvent: ((ReplicaEvent) -> Void)?
+    fileprivate var fault: NodeFault?
+}

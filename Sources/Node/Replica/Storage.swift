@@ -1,0 +1,137 @@
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+
+/// Consecutive entries for one read: location of the first entry, number of entries, and their total size in bytes.
+typealias EntryRun = (start: EntryLocation, count: Int, byteCount: Int)
+
+/// The log on disk, its newest entries in memory, and the disk work that is under way. No method blocks: each one
+/// submits work, and calls `completed` on the event loop when it is done.
+final class Storage {
+    var log: LogStore
+    var cache = EntryCache()
+    var restart = ProcessRestart.notNeeded
+    /// Replacement of the log after a received snapshot. It waits for a free file, and for the writes under way.
+    var pendingRestart: LogRestart?
+
+    private let disk: any DiskQueue
+    private let context: ReplicaContext
+    private var work = DiskWork()
+
+    init(_ log: LogStore, _ disk: any DiskQueue, _ context: ReplicaContext) {
+        (self.log, self.disk, self.context) = (log, disk, context)
+    }
+
+    /// Whether no write is under way.
+    var isIdle: Bool { work.isIdle }
+
+    // MARK: Writing
+
+    /// Runs `operations` after all earlier ones.
+    func submit(_ operations: [DiskOperation], then completed: @escaping () -> Void = {}) {
+        disk.submit(operations, token: work.addBatch(completed))
+    }
+
+    /// Writes `operations`, then stops the process with `fault`. After such a fault, the process starts again at once.
+    func restartProcess(_ fault: NodeFault, after operations: [DiskOperation], replacesLog: Bool = false) {
+        restart = .writing(replacesLog: replacesLog || restart.hasReplacedLog)
+        submit(operations) { [context] in context.stop(fault) }
+    }
+
+    // MARK: Reading
+
+    /// Finds consecutive entries from `first` on that can be read from the disk; nil if `first` is damaged or deleted.
+    /// Only flushed entries are read: for others, the disk may still return older bytes.
+    func coldRun(from first: UInt64, through last: UInt64, maximumBytes: Int) -> EntryRun? {
+        guard first <= log.flushedIndex || first > log.lastIndex else {
+            fatalError("entry \(first) is neither in memory nor flushed, the log is flushed to \(log.flushedIndex)")
+        }
+        return log.readableRun(from: first, through: min(last, log.flushedIndex), maximumBytes: maximumBytes)
+    }
+
+    /// Reads `count` bytes of a file. The result is nil if the read fails.
+    func readBytes(_ file: DiskFile, offset: UInt64, count: Int, then completed: @escaping (ByteSlice?) -> Void) {
+        disk.read(file, offset: offset, count: count, token: work.addRead(completed))
+    }
+
+    /// Reads one entry. The result is nil if the entry cannot be read or is damaged.
+    func readEntry(_ location: EntryLocation, then completed: @escaping (LogEntry?) -> Void) {
+        readBytes(location.file, offset: location.headerOffset, count: location.byteCount) { bytes in
+            completed(bytes.flatMap { LogStore.decodeStored($0, at: location) })
+        }
+    }
+
+    /// Reads consecutive entries. The result is nil if one cannot be read. Otherwise check it with `LogStore.holds`:
+    /// the log may have changed during the read.
+    func readEntries(_ run: EntryRun, then completed: @escaping ([LogEntry]?) -> Void) {
+        readBytes(run.start.file, offset: run.start.headerOffset, count: run.byteCount) { bytes in
+            completed(bytes.flatMap { LogStore.decodeStoredRun($0, from: run.start, count: run.count) })
+        }
+    }
+
+    // MARK: Jobs
+
+    /// Runs a long blocking job on a background thread.
+    func run<Value: Sendable>(
+        _ job: @escaping @Sendable (any Disk) throws(DiskFailure) -> Value, reportsFailure: Bool = true,
+        then completed: @escaping (Result<Value, DiskFailure>) -> Void
+    ) {
+        let result = JobResult<Value>()
+        let token = work.addJob { [context] failure in
+            if let failure, reportsFailure { context.report(.jobFailed(failure)) }
+            completed(result.outcome(failure))
+        }
+        disk.run({ (disk: any Disk) throws(DiskFailure) in result.value = try job(disk) }, token: token)
+    }
+
+    func run<Value>(_ job: SnapshotJob<Value>, then completed: @escaping (Result<Value, DiskFailure>) -> Void) {
+        run(job.work) { result in
+            completed(result.map { _ in
+                guard let value = job.result else { fatalError("a snapshot job succeeded without a result") }
+                return value
+            })
+        }
+    }
+
+    /// Runs a short blocking job on the reader thread. Unlike `run`, it reports no event if the job fails.
+    func lookUp<Value: Sendable>(
+        _ job: @escaping @Sendable (any Disk) throws(DiskFailure) -> Value,
+        then completed: @escaping (Result<Value, DiskFailure>) -> Void
+    ) {
+        let result = JobResult<Value>()
+        let token = work.addJob { completed(result.outcome($0)) }
+        disk.lookUp({ (disk: any Disk) throws(DiskFailure) in result.value = try job(disk) }, token: token)
+    }
+
+    /// Runs `job` on another thread. It may compute for long, but not use the disk.
+    func compute<Value: Sendable>(_ job: @escaping @Sendable () -> Value, _ completed: @escaping (Value) -> Void) {
+        let result = JobResult<Value>()
+        let token = work.addJob { _ in
+            guard let value = result.value else { fatalError("a computation ended without a result") }
+            completed(value)
+        }
+        disk.compute({ result.value = job() }, token: token)
+    }
+
+    // MARK: Completions
+
+    func onBatchFinished(_ token: UInt64) { work.endBatch(token)() }
+    func onRead(_ token: UInt64, _ bytes: ByteSlice?) { work.endRead(token)?(bytes) }
+    func onJobEnded(_ token: UInt64, _ failure: DiskFailure?) { work.endJob(token)?(failure) }
+
+    /// Forgets the work that is under way. Called when a simulated process has ended.
+    func abandon() { work = DiskWork() }
+}
+
+extension JobResult {
+    fileprivate func outcome(_ failure: DiskFailure?) -> Result<Value, DiskFailure> {
+        if let failure { return .failure(failure) }
+        guard let value else { fatalError("a job succeeded without a result") }
+        return .success(value)
+    }
+}
+
+extension Result {
+    var failure: Failure? { if case .failure(let failure) = self { failure } else { nil } }
+    var value: Success? { if case .success(let value) = self { value } else { nil } }
+}

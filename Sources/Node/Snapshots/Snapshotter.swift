@@ -1,0 +1,192 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+
+/// Takes snapshots, and deletes the segments that are not needed any more because of them.
+final class Snapshotter {
+    private static let renewalPauseMilliseconds = 60_000
+    private static let spacePauseMilliseconds = 5_000
+
+    var schedule: SnapshotSchedule
+    /// Tick from which `freeSpace` may take another snapshot.
+    private var nextForSpace = 0
+
+    private let context: ReplicaContext
+    private let storage: Storage
+    private let consensus: Consensus
+    private let machine: StateMachine
+    private let diskSpace: DiskSpaceMonitor
+    private let backups: BackupServer
+
+    init(
+        _ context: ReplicaContext, _ storage: Storage, _ consensus: Consensus, _ machine: StateMachine,
+        _ diskSpace: DiskSpaceMonitor, _ backups: BackupServer, newest: SnapshotMetadata?
+    ) {
+        self.context = context
+        self.storage = storage
+        self.consensus = consensus
+        self.machine = machine
+        self.diskSpace = diskSpace
+        self.backups = backups
+        schedule = SnapshotSchedule(context.settings, newest: newest)
+    }
+
+    var isWriting: Bool { schedule.isWriting }
+
+    func onApplied(payloadBytes: Int) { schedule.onApplied(payloadBytes: payloadBytes) }
+
+    /// Whether a snapshot of the applied state can be written: it may cover only entries that are durable here.
+    var canTake: Bool {
+        !consensus.raft.lacksState && !schedule.isWriting && storage.pendingRestart == nil
+            && machine.appliedIndex <= consensus.raft.flushedIndex
+            && storage.log.chain(at: machine.appliedIndex) != nil
+    }
+
+    func takeIfDue() {
+        guard schedule.isDue(applied: machine.appliedIndex, tick: context.ticks) else { return }
+        if canTake { take() } else { takeBehind() }
+    }
+
+    /// Keeps the present state, and writes it as a snapshot when all its entries are durable here. On a slow disk, the
+    /// newest state may never be durable while records keep arriving.
+    private func takeBehind() {
+        guard machine.appliedIndex > consensus.raft.flushedIndex, !consensus.raft.lacksState, !schedule.isWriting,
+            storage.pendingRestart == nil
+        else {
+            return schedule.ahead = nil
+        }
+        guard let ahead = schedule.ahead,
+            ahead.index > consensus.raft.flushedIndex || storage.log.chain(at: ahead.index) != nil
+        else {
+            return schedule.ahead = (machine.appliedIndex, machine.broker)
+        }
+        if ahead.index <= consensus.raft.flushedIndex { write(ahead.state, asOf: ahead.index) }
+    }
+
+    func take() { write(machine.broker, asOf: machine.appliedIndex) }
+
+    /// Encodes and writes a snapshot in the background. `state` is copy-on-write, so nothing is copied here.
+    private func write(_ state: Broker, asOf index: UInt64) {
+        schedule.begin(at: index)
+        let known = consensus.members.configurations.entries(from: storage.log.base.index, through: index)
+        let job = storage.log.snapshotWriteJob(index: index, membership: SnapshotCodec.encode(known)) {
+            state.encodeSnapshot()
+        }
+        storage.run(job) { [unowned self] result in
+            schedule.end()
+            if let metadata = result.value { onWritten(metadata) }
+        }
+    }
+
+    private func onWritten(_ metadata: SnapshotMetadata) {
+        context.metrics.snapshotsWritten += 1
+        schedule.newestBytes = metadata.fileSize
+        let cleanup = storage.log.onSnapshotWritten(metadata)
+        if !cleanup.isEmpty { storage.submit(cleanup) }
+        // The log may have been replaced meanwhile, together with its snapshot.
+        guard storage.log.newestSnapshot == metadata else { return }
+        context.report(.snapshotWritten(index: metadata.index, bytes: metadata.fileSize))
+        deleteObsoleteSegments()
+    }
+
+    /// Takes a new snapshot for a peer with damaged entries that this node has deleted. The snapshot proves to the peer
+    /// that no partition needs them. Waits while another peer is fetching the present snapshot.
+    func renewForDamagedPeer() {
+        guard consensus.leaderID == nil || consensus.isLeader && context.ticks >= schedule.nextRenewal, canTake,
+            !schedule.isServing(applied: machine.appliedIndex, tick: context.ticks),
+            storage.log.newestSnapshot?.index ?? 0 < machine.appliedIndex
+        else { return }
+        if consensus.isLeader { schedule.nextRenewal = context.tick(in: Self.renewalPauseMilliseconds) }
+        take()
+    }
+
+    /// Replaces the newest snapshot, whose file is damaged. Does not wait for peers that are fetching it: they must
+    /// begin again anyway.
+    func replaceDamaged() {
+        schedule.newestBytes = 0
+        schedule.hasten()
+        if canTake { take() }
+    }
+
+    /// Takes a snapshot as soon as the schedule allows it, however few entries were applied since the last one.
+    func takeSoon() {
+        schedule.hasten()
+        takeIfDue()
+    }
+
+    // MARK: Snapshots of peers, and for peers
+
+    /// Called when a received snapshot becomes the newest one.
+    func onReceived(_ snapshot: SnapshotMetadata) {
+        schedule.restart(at: snapshot.index)
+        schedule.newestBytes = snapshot.fileSize
+    }
+
+    /// Keeps the newest snapshot for some more time, because a peer has asked for the piece at `offset`.
+    func onServed(from offset: UInt64) { schedule.onServed(from: offset, tick: context.ticks) }
+
+    /// Returns true if `peer` begins to fetch the same snapshot again, so that it may have found damage in it.
+    func onFetchBegun(_ index: UInt64, by peer: NodeID) -> Bool { schedule.onBegun(index, by: peer) }
+
+    // MARK: Deleting segments
+
+    /// Deletes the oldest segments because the disk is low. If the newest snapshot does not cover the first segment
+    /// yet, takes a new snapshot: while records are refused, there are too few new entries for a regular snapshot.
+    func freeSpace() {
+        guard let end = storage.log.sealedEnd(of: storage.log.firstIndex) else { return }
+        deleteObsoleteSegments()
+        guard context.ticks >= nextForSpace, canTake, end == storage.log.sealedEnd(of: storage.log.firstIndex),
+            end > storage.log.newestSnapshot?.index ?? 0, end <= machine.appliedIndex,
+            end < machine.broker.lowestLiveIndex ?? UInt64.max
+        else { return }
+        nextForSpace = context.tick(in: Self.spacePauseMilliseconds)
+        take()
+    }
+
+    /// Deletes the first segment if no partition needs records from it. A snapshot must cover it first. If none does,
+    /// one is taken now: on an idle node, the next regular one would never become due.
+    func deleteFirstSegment() {
+        guard let end = storage.log.sealedSegments(through: machine.appliedIndex).first?.last,
+            machine.broker.lowestLiveIndex.map({ $0 > end }) ?? true
+        else { return }
+        if let snapshot = storage.log.newestSnapshot, snapshot.index >= end { return deleteObsoleteSegments() }
+        takeSoon()
+    }
+
+    /// Deletes the oldest segments if the newest snapshot covers them, no partition needs records from them, and no
+    /// follower within `followerReachEntries` still has to get them.
+    /// - A follower that lacks entries up to `damaged` cannot get them from this node. It gets a snapshot instead.
+    /// - While this disk is low, a silent follower also gets a snapshot: a dead node must not stop producers.
+    /// - After the log was replaced, Raft's `appliedIndex` may be behind the broker's state. Entries after it stay.
+    func deleteObsoleteSegments(damaged: UInt64 = 0) {
+        guard let snapshot = storage.log.newestSnapshot else { return }
+        var keep = min(
+            machine.broker.lowestLiveIndex ?? UInt64.max, min(snapshot.index, consensus.raft.appliedIndex) + 1)
+        // A backup must not fill the disk. If its entries are deleted, it continues with a newer state.
+        if !diskSpace.isLow(context.node) { keep = min(keep, backups.firstNeeded) }
+        if consensus.isLeader {
+            for member in consensus.raft.membership.voters + consensus.raft.membership.learners {
+                guard let matched = consensus.raft.progress(of: member)?.matched, matched >= damaged else { continue }
+                if diskSpace.isLow(context.node), !consensus.raft.isInTouch(member) { continue }
+                if consensus.raft.lastPosition.index - matched <= context.settings.followerReachEntries {
+                    keep = min(keep, matched + 1)
+                }
+            }
+        }
+        let first = storage.log.firstIndex
+        let operations = storage.log.deletePrefix(before: keep)
+        guard !operations.isEmpty else { return }
+        // A peer with damage in the deleted entries needs a newer snapshot, so the next one may be taken at once.
+        schedule.nextRenewal = 0
+        let base = storage.log.base
+        // Raft may have only a guess of a damaged entry's term. Then the process must start again.
+        guard consensus.raft.term(at: base.index) == base.term else {
+            return storage.restartProcess(.damagePassed(through: base.index), after: operations)
+        }
+        storage.submit(operations)
+        consensus.raft.onSnapshotTaken(Position(index: base.index, term: base.term))
+        context.report(.prefixDeleted(from: first, before: storage.log.firstIndex))
+    }
+}
