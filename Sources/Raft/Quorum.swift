@@ -26,7 +26,7 @@ package enum Quorum {
 ///
 /// A voter that may have lost acknowledged entries marks its vote as rejoining. A candidate needs a majority of
 /// unmarked votes, or the votes of all voters. Otherwise, it could win although its voters have all lost a committed
-/// entry. `Raft.docc/RelaxedCommit.md` has an example.
+/// entry. `RelaxedCommit.md` has an example.
 package struct VoteTally: Hashable, Sendable {
     package enum Outcome: Hashable, Sendable {
         case pending

@@ -110,7 +110,7 @@ extension Raft {
     }
 
     /// Reports that the operating system has all entries through `position`, on disk or not. Only for entries that may
-    /// be committed before they are on disk; see `Raft.docc/RelaxedCommit.md`.
+    /// be committed before they are on disk; see `RelaxedCommit.md`.
     package mutating func onWritten(_ position: Position, generation: UInt64) {
         defer { settle() }
         guard generation == log.generation, position.index <= log.submitted, log.contains(position) else { return }

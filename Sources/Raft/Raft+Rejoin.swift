@@ -1,5 +1,5 @@
 // Rejoining: a member may lack entries that it has acknowledged, because of damage or a crash of the machine. Until it
-// has them again, its votes count for less. See `Raft.docc/RelaxedCommit.md`.
+// has them again, its votes count for less. See `RelaxedCommit.md`.
 
 extension Raft {
     var mayLackEntries: Bool {

@@ -1,6 +1,6 @@
 import HoldfastBroker
 
-/// Version of this build. `Server.docc/Changelog.md` lists all versions.
+/// Version of this build. `Handbook/Changelog.md` lists all versions.
 package enum Version {
     package static let text = "0.1.0"
     /// Supported cluster levels, as "levels 1 to 2".

@@ -148,7 +148,7 @@ import Testing
         let files = [
             file("// soon", "Sources/Raft/A.swift"), file("struct B {}", "Sources/Broker/B.swift"),
             file("struct B {}", "Sources/Node/Placeholder.swift"), file("int x;", "Sources/CSystem/x.c"),
-            file("run()", "Sources/holdfast/main.swift"),
+            file("run()", "Sources/holdfast/main.swift"), file("# Handbook", "Sources/Handbook/README.md"),
         ]
         let found = TreeRule.checkPlaceholders(Repository(files: files)).map(\.path)
         #expect(found == ["Sources/Raft", "Sources/Node/Placeholder.swift"])

@@ -28,14 +28,15 @@ struct SourceFile {
     }
 
     var isSwift: Bool { path.hasSuffix(".swift") }
+    var isInHandbook: Bool { path.hasPrefix("Sources/Handbook/") }
     var components: [Substring] { path.split(separator: "/") }
     var name: String { components.last.map(String.init) ?? path }
     var stem: String { name.split(separator: ".").first.map(String.init) ?? name }
 
-    /// The module of a file below Sources, else nil.
+    /// The module of a file below Sources, else nil. The handbook is no module.
     var module: String? {
         let parts = components
-        return parts.count >= 3 && parts[0] == "Sources" ? String(parts[1]) : nil
+        return parts.count >= 3 && parts[0] == "Sources" && !isInHandbook ? String(parts[1]) : nil
     }
 
     func violation(_ line: Int, _ rule: String, _ words: String) -> Violation {

@@ -28,7 +28,7 @@ final class ClusterObserver {
         /// count these entries as if they still existed.
         var held: (flushed: UInt64, written: UInt64) = (0, 0)
         /// Highest log indexes before the machine lost its newest entries; 0 when a leader knows of the loss. Until
-        /// then, leaders may still count the lost copies, which is safe: see `Raft.docc/RelaxedCommit.md`.
+        /// then, leaders may still count the lost copies, which is safe: see `RelaxedCommit.md`.
         var forgotten: (flushed: UInt64, written: UInt64) = (0, 0)
         /// Log index of the last committed entry on this machine's disk. A loss of this entry must be reported (I15).
         var kept: UInt64 = 0

@@ -214,7 +214,7 @@ package final class Simulation {
             install(node, on: machine)
             if machine.data == .lost { return fail("node \(machine.id) started although its data is lost") }
             // After damage, a node may lack durable entries if it has noticed the loss (`lossCount` has risen). Its
-            // vote then counts for less until it has them again. See `Raft.docc/RelaxedCommit.md`.
+            // vote then counts for less until it has them again. See `RelaxedCommit.md`.
             let log = node.replica.log
             let hasCountedLoss = log.isRejoining && log.lossCount > machine.health.countedLosses
             machine.health.countedLosses = log.lossCount

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from amqp_client import SECONDS
 from nodes import REPOSITORY, wait_until
 
-PAGE = REPOSITORY / "Sources" / "AMQPGateway" / "AMQPGateway.docc" / "ComingFromRabbitMQ.md"
+PAGE = REPOSITORY / "Sources" / "Handbook" / "Use" / "ComingFromRabbitMQ.md"
 PUBLISHER, CONSUMER, RETRIES = re.findall(r"^```python\n(.*?)^```", PAGE.read_text(), re.MULTILINE | re.DOTALL)
 
 

@@ -13,7 +13,7 @@ import pytest
 
 from nodes import REPOSITORY
 
-PAGE = REPOSITORY / "Sources" / "Server" / "Server.docc" / "ThreeMachines.md"
+PAGE = REPOSITORY / "Sources" / "Handbook" / "Run" / "ThreeMachines.md"
 # One worker runs all tests of the packages, so that they are made once.
 pytestmark = [pytest.mark.slow(seconds=30), pytest.mark.xdist_group("packages")]
 MACHINES = Path(__file__).resolve().parent / "machines.py"

@@ -35,7 +35,7 @@ def test_the_program_has_no_simulator_and_tests_of_the_log_need_no_gateway(depen
 @pytest.mark.parametrize("header", ("Sources/COpenSSL/shim.h", "Sources/CSystem/include/constants.h"))
 def test_only_a_changed_c_header_changes_the_options(scratch, header):
     build, options = RELEASE.of_copy(scratch), []
-    for path in ("Sources/Raft/Raft.swift", "Sources/Server/Server.docc/Changelog.md", header):
+    for path in ("Sources/Raft/Raft.swift", "Sources/Handbook/Changelog.md", header):
         copy_package(scratch, {path: "changed"})
         options.append(build.command)
     assert options[0] == options[1] != options[2]

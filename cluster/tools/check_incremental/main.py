@@ -76,7 +76,7 @@ class Check:
         return outputs[1] == "hello\n"
 
     def check_page_and_document(self):
-        self.edit("Sources/Server/Server.docc/Changelog.md", lambda text: f"{text}\n{MARK}\n")
+        self.edit("Sources/Handbook/Changelog.md", lambda text: f"{text}\n{MARK}\n")
         self.edit("Sources/CPage/files/base.css", lambda text: f"{text}/* {MARK} */\n")
         self.expect(not self.compile("a changed page and changelog"), "no Swift is compiled")
         self.expect(MARK.encode() in (self.build.products / "holdfast").read_bytes(), "the program has the new page")

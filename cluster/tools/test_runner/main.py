@@ -143,6 +143,7 @@ def quick_parts(arguments):
 
 def module(text):
     names = sorted(path.name for path in (REPOSITORY / "Sources").iterdir() if any(path.rglob("*.*")))
+    names.remove("Handbook")
     if text and text not in names:
         raise argparse.ArgumentTypeError(f"there is no module {text!r}; the modules are: {', '.join(names)}")
     return text
