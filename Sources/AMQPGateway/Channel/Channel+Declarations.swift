@@ -5,7 +5,7 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastRecords
 
-/// Methods of the classes `exchange` and `queue`. AMQPGateway.md lists the rights that they need.
+/// Methods of the classes `exchange` and `queue`. AMQPConnections.md lists the rights that they need.
 extension Channel {
     func handleDeclaration(_ method: AMQPMethod) throws(AMQPError) {
         switch method {
