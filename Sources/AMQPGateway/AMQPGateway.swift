@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastPorts
+import HoldfastQueues
 
 /// Serves AMQP 0-9-1 on one node. Has the state that all AMQP sessions share. Only the event loop uses it.
 package final class AMQPGateway: Gateway {
@@ -13,7 +14,8 @@ package final class AMQPGateway: Gateway {
     private static let excessMilliseconds = 5000
     /// Number of sessions, channels and consumers after which a turn of the event loop checks no more rights.
     private static let checksPerTurn = 200
-    /// Time that all sessions together get in a turn of the event loop. It bounds work that the desk does not count.
+    /// Time that all sessions together get in a turn of the event loop. It bounds work that the queue manager does not
+    /// count.
     private static let timeSlice = Duration.milliseconds(20)
 
     package unowned let hub: GatewayHub
@@ -36,8 +38,8 @@ package final class AMQPGateway: Gateway {
     private var uncheckedChannels = Deque<Channel>()
     /// Whether the rules have changed since the last such check began.
     private var areRulesNew = false
-    /// Desk that the open sessions use.
-    private var desk: QueueDesk?
+    /// Queue manager that the open sessions use.
+    private var manager: QueueManager?
     /// Consumers of direct replies, by the routing key that reaches them.
     var replyConsumers: [ByteString: Consumer] = [:]
     private var lastSweep: Instant
@@ -100,7 +102,7 @@ package final class AMQPGateway: Gateway {
         (stalled, awaitingBudget) = ([], [])
         (uncheckedSessions, uncheckedChannels) = ([], [])
         replyConsumers = [:]
-        desk = nil
+        manager = nil
     }
 
     /// Subscriptions of AMQP clients to a queue, at most `limit`.
@@ -118,7 +120,7 @@ package final class AMQPGateway: Gateway {
 
     /// Whether a session may handle a frame in this turn. It must not overtake sessions that wait for the budget.
     var hasBudget: Bool {
-        desk?.isBusy != true && spentTime < Self.timeSlice && (isResuming || awaitingBudget.isEmpty)
+        manager?.isBusy != true && spentTime < Self.timeSlice && (isResuming || awaitingBudget.isEmpty)
     }
 
     /// Charges the time since `reading` of the stopwatch, and renews that reading.
@@ -132,11 +134,11 @@ package final class AMQPGateway: Gateway {
         hub.requestTurn?()
     }
 
-    /// Desk for a session that opens now; nil if this node has none.
-    func currentDesk() -> QueueDesk? {
+    /// Queue manager for a session that opens now; nil if this node has none.
+    func currentManager() -> QueueManager? {
         dismissIfDeposed()
-        desk = replica.leader?.queues
-        return desk
+        manager = replica.leader?.queues
+        return manager
     }
 
     /// `prefix` and 128 random bits, so that no other client can guess the name.
@@ -163,8 +165,8 @@ package final class AMQPGateway: Gateway {
     }
 
     private func dismissIfDeposed() {
-        guard desk?.isOpen == false else { return }
-        desk = nil
+        guard manager?.isOpen == false else { return }
+        manager = nil
         for session in sessions where session.phase == .open { session.fail(.notLeading) }
     }
 
@@ -180,7 +182,7 @@ package final class AMQPGateway: Gateway {
 extension AMQPError {
     static let notLeading = AMQPError(.connectionForced, "this node no longer leads the cluster; connect again")
 
-    init(_ refusal: QueueRefusal) {
+    init(_ refusal: QueueError) {
         switch refusal.kind {
         case .notFound: self.init(.notFound, refusal.text)
         case .locked: self.init(.resourceLocked, refusal.text)

@@ -39,7 +39,7 @@ extension Command {
             case .records, .topics, .producers, .transactions, .offsets, .groups, .access, .configuration, .clock:
                 .first
             case .quotas: .quotas
-            case .queues(.deliver(let delivery)) where delivery.steps.contains(where: { $0.priorities != nil }): .fourth
+            case .queues(.update(let update)) where update.steps.contains(where: { $0.priorities != nil }): .fourth
             case .queues, .routing: .queues
             }
         return needed > level ? .levelTooLow(needed: needed, current: level) : nil

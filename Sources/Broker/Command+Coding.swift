@@ -37,7 +37,7 @@ extension Command {
         case .produce: return .records(.produce(try ProduceTable(payload: payload)))
         case .replacement: return .records(.replace(try Replacement(payload: payload)))
         case .transactionEnd: return .transactions(.end(try TransactionEnd(payload: payload)))
-        case .delivery: return .queues(.deliver(try Delivery(payload: payload)))
+        case .queueUpdate: return .queues(.update(try QueueUpdate(payload: payload)))
         case nil: break
         }
         let command: Command

@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
+import HoldfastQueues
 
 /// Connections, logins and quotas of a node's clients in all protocols, and the way of their requests to the leader.
 /// The event loop calls `tick` about 20 times a second, and `endTurn` after each burst of events (a turn).
@@ -56,10 +57,10 @@ package final class GatewayHub {
         self.node = node
         self.settings = settings
         node.relay = relay
-        node.replica.queuePolicy = self
+        node.replica.queueEnvironment.policy = self
     }
 
-    deinit { node.replica.queuePolicy = nil }
+    deinit { node.replica.queueEnvironment.policy = nil }
 
     package var replica: Replica { node.replica }
     package var broker: Broker { node.replica.broker }

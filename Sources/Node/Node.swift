@@ -54,7 +54,7 @@ package final class Node {
     /// Gives the queues a new budget, and returns their work in the turn that has ended. Call it once in each turn of
     /// the event loop, after the last `endTurn`.
     package func renewBudget() -> TurnWork {
-        var work = replica.leader?.queues?.work.renew() ?? TurnWork()
+        var work = replica.leader?.queueService?.renewBudget() ?? TurnWork()
         if replica.applier.isPaused { work.isCutShort = true }
         return work
     }
@@ -195,10 +195,11 @@ package struct NodeEnvironment {
     package let transport: any Transport
     package let clock: any Clock
     package let entropy: any Entropy
+    package let queueFactory: any QueueServiceFactory
 
     package init(
         settings: NodeSettings, disk: any Disk, queue: any DiskQueue, transport: any Transport, clock: any Clock,
-        entropy: any Entropy
+        entropy: any Entropy, queueFactory: any QueueServiceFactory
     ) {
         self.settings = settings
         self.disk = disk
@@ -206,5 +207,6 @@ package struct NodeEnvironment {
         self.transport = transport
         self.clock = clock
         self.entropy = entropy
+        self.queueFactory = queueFactory
     }
 }

@@ -4,6 +4,7 @@ import HoldfastGatewayCore
 import HoldfastLogStore
 import HoldfastNode
 import HoldfastPorts
+import HoldfastQueues
 import HoldfastRaft
 import HoldfastSystemIO
 

@@ -5,6 +5,7 @@ import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastNode
 import HoldfastPorts
+import HoldfastQueues
 import HoldfastRaft
 import HoldfastSystemIO
 import Synchronization

@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastQueues
 import HoldfastSystemIO
 
 /// Requests of the admin port about queues and exchanges. Only the leader knows their consumers, so it answers.
@@ -28,19 +29,19 @@ extension HoldfastServer {
             return answer(AdminProblem(409, "level-too-low", words).response)
         }
         guard replica.isLeader else { return passOn(path: path, body, answer) }
-        guard let desk = replica.leader?.queues else { return answer(AdminProblem.notReady.response) }
+        guard let manager = replica.leader?.queues else { return answer(AdminProblem.notReady.response) }
         if !QueueRequest.isRead(path) { logger.audit("change requested", ["path": path, "parameters": body.text]) }
         // A deposed leader must not answer from an old state.
-        desk.whenStored { [unowned self] isLeading in
+        manager.whenStored { [unowned self] isLeading in
             guard isLeading else { return answer(AdminProblem.noLeader("\(configuration.node)").response) }
-            guard QueueRequest.isRead(path) else { return carryOut(request, at: desk, answer) }
+            guard QueueRequest.isRead(path) else { return carryOut(request, at: manager, answer) }
             api.scans.inTurn { [unowned self] in
-                desk.isOpen ? carryOut(request, at: desk, answer) : answer(AdminProblem.notReady.response)
+                manager.isOpen ? carryOut(request, at: manager, answer) : answer(AdminProblem.notReady.response)
             }
         }
     }
 
-    private func carryOut(_ request: QueueRequest, at desk: QueueDesk, _ done: @escaping (HTTPResponse) -> Void) {
+    private func carryOut(_ request: QueueRequest, at manager: QueueManager, _ done: @escaping (HTTPResponse) -> Void) {
         func answer<Value>(_ counts: @escaping (Value) -> Document = { _ in [:] }) -> QueueAnswer<Value> {
             { result in
                 switch result {
@@ -57,22 +58,22 @@ extension HoldfastServer {
         let client = Self.client
         switch request {
         case .listQueues(let host, let from, let limit):
-            let reports = desk.reports(host: host, from: from, limit: limit + 1)
+            let reports = manager.reports(host: host, from: from, limit: limit + 1)
             show {
                 let rows = reports.prefix(limit).page { .object($0.members) }
                 return ["queues": rows, "next": reports.dropFirst(rows.count).first?.declaration.name.topicName]
             }
         case .describeQueue(let name, let rows):
-            guard let report = desk.report(of: name) else { return refuse(missing: "queue", name) }
-            let bindings = desk.bindings(to: name, rows: rows)
+            guard let report = manager.report(of: name) else { return refuse(missing: "queue", name) }
+            let bindings = manager.bindings(to: name, rows: rows)
             show { Document(report.members) + bindings.document }
-        case .declareQueue(let queue): desk.declare(queue, isExclusive: false, by: client, answer())
-        case .purge(let name): desk.purge(queue: name, by: client, answer { ["messages": $0] })
+        case .declareQueue(let queue): manager.declare(queue, isExclusive: false, by: client, answer())
+        case .purge(let name): manager.purge(queue: name, by: client, answer { ["messages": $0] })
         case .deleteQueue(let name, let ifUnused, let ifEmpty):
-            guard desk.report(of: name) != nil else { return refuse(missing: "queue", name) }
-            desk.delete(queue: name, ifUnused: ifUnused, ifEmpty: ifEmpty, by: client, answer { ["messages": $0] })
+            guard manager.report(of: name) != nil else { return refuse(missing: "queue", name) }
+            manager.delete(queue: name, ifUnused: ifUnused, ifEmpty: ifEmpty, by: client, answer { ["messages": $0] })
         case .redrive(let name, let limit):
-            desk.redrive(name, limit: limit, answer { ["moved": $0.moved, "left": $0.left] })
+            manager.redrive(name, limit: limit, answer { ["moved": $0.moved, "left": $0.left] })
         case .resumeExpiry:
             let document: Document = ["wasHeld": node.replica.broker.hold != nil]
             gateways.propose([Broker.releaseOfHold]) { [unowned self] _ in
@@ -80,8 +81,10 @@ extension HoldfastServer {
                 done(isHeld ? AdminProblem.noLeader("\(configuration.node)").response : document.response)
             }
         case .listExchanges(let host, let rows):
-            let names = desk.exchangeNames(host: host)
-            let reports = names[rows.clamped(to: names.indices)].compactMap { desk.report(ofExchange: $0, rows: 0..<0) }
+            let names = manager.exchangeNames(host: host)
+            let reports = names[rows.clamped(to: names.indices)].compactMap {
+                manager.report(ofExchange: $0, rows: 0..<0)
+            }
             show {
                 let rows = reports.page {
                     (Document($0.declaration.members) + ["bindingCount": $0.bindings.total]).jsonValue
@@ -89,16 +92,16 @@ extension HoldfastServer {
                 return ["exchanges": rows, "exchangeCount": names.count]
             }
         case .describeExchange(let name, let rows):
-            guard let report = desk.report(ofExchange: name, rows: rows) else {
+            guard let report = manager.report(ofExchange: name, rows: rows) else {
                 return refuse(missing: "exchange", name)
             }
             show { Document(report.declaration.members) + report.bindings.document }
-        case .declareExchange(let exchange): desk.declare(exchange, answer())
+        case .declareExchange(let exchange): manager.declare(exchange, answer())
         case .deleteExchange(let name, let ifUnused):
-            guard desk.report(ofExchange: name, rows: 0..<0) != nil else { return refuse(missing: "exchange", name) }
-            desk.delete(exchange: name, ifUnused: ifUnused, answer())
-        case .bind(let binding): desk.bind(binding, by: client, answer())
-        case .unbind(let binding): desk.unbind(binding, by: client, answer())
+            guard manager.report(ofExchange: name, rows: 0..<0) != nil else { return refuse(missing: "exchange", name) }
+            manager.delete(exchange: name, ifUnused: ifUnused, answer())
+        case .bind(let binding): manager.bind(binding, by: client, answer())
+        case .unbind(let binding): manager.unbind(binding, by: client, answer())
         }
     }
 
@@ -125,15 +128,15 @@ extension HoldfastServer {
 
     /// Calls `done` with the sums of all queues; with nil if this node does not lead. Waiting requests share one count.
     func countQueues(_ done: @escaping (QueueTotals?) -> Void) {
-        guard let desk = node.replica.leader?.queues else { return done(nil) }
+        guard let manager = node.replica.leader?.queues else { return done(nil) }
         censusWaiters.append(done)
-        if censusWaiters.count == 1 { proceed(QueueCensus(desk), at: desk) }
+        if censusWaiters.count == 1 { proceed(QueueTotalsScan(manager), at: manager) }
     }
 
-    private func proceed(_ census: QueueCensus, at desk: QueueDesk) {
+    private func proceed(_ census: QueueTotalsScan, at manager: QueueManager) {
         var census = census
-        let totals = desk.isOpen ? census.proceed(limit: Self.queuesPerTurn) : nil
-        if desk.isOpen, totals == nil { return loop.soon { [unowned self, census] in proceed(census, at: desk) } }
+        let totals = manager.isOpen ? census.proceed(limit: Self.queuesPerTurn) : nil
+        if manager.isOpen, totals == nil { return loop.soon { [unowned self, census] in proceed(census, at: manager) } }
         let waiters = censusWaiters
         censusWaiters = []
         for waiter in waiters { waiter(totals) }
@@ -141,24 +144,24 @@ extension HoldfastServer {
 
     /// Figures of all queues together and of the first ones by name; null on a node that does not lead.
     func queuesDocument(_ totals: QueueTotals?) -> JSONValue {
-        guard let totals, let desk = node.replica.leader?.queues else { return .null }
-        let first = desk.reports(host: nil, from: "", limit: Self.queuesInStatus)
+        guard let totals, let manager = node.replica.leader?.queues else { return .null }
+        let first = manager.reports(host: nil, from: "", limit: Self.queuesInStatus)
         return .object(
             [("count", .integer(Int64(totals.queues)))] + totals.figures
-                + [("first", .array(first.map { .object($0.members) })), ("alarms", desk.alarmsDocument.jsonValue)]
+                + [("first", .array(first.map { .object($0.members) })), ("alarms", manager.alarmsDocument.jsonValue)]
                 + [("expiryHeld", .bool(node.replica.broker.hold != nil))])
     }
 
     /// Adds the metrics of the queues, on the leader only. Sums cover all queues; only the first have their own series.
     func queueMetrics(_ totals: QueueTotals?, into page: inout MetricsPage) {
-        guard let totals, let desk = node.replica.leader?.queues else { return }
+        guard let totals, let manager = node.replica.leader?.queues else { return }
         page.gauge("holdfast_queues", "queues in all virtual hosts", totals.queues)
         let isHeld = node.replica.broker.hold != nil
         page.gauge("holdfast_expiry_held", "1 while the queues of a restored backup do not expire", isHeld ? 1 : 0)
-        page.gauge("holdfast_queues_with_alarm", "queues that need attention", desk.alarms(limit: 0).count)
+        page.gauge("holdfast_queues_with_alarm", "queues that need attention", manager.alarms(limit: 0).count)
         page.add(queues: [("", totals)], prefix: "holdfast_queues")
         // Exclusive queues have random names and short lives. Each would leave its series in Prometheus.
-        let reports = desk.reports(host: nil, from: "", limit: configuration.queuesInMetrics, withExclusive: false)
+        let reports = manager.reports(host: nil, from: "", limit: configuration.queuesInMetrics, withExclusive: false)
         let series = reports.map { report -> (String, any QueueFigures) in
             let name = report.declaration.name
             let (host, queue) = (MetricsPage.escaped(name.host), MetricsPage.escaped(name.name))
@@ -208,7 +211,7 @@ extension AdminProblem {
         AdminProblem(404, "not-found", "no \(kind) '\(name.name.escaped)' in vhost '\(name.host.escaped)'")
     }
 
-    fileprivate init(_ refusal: QueueRefusal) {
+    fileprivate init(_ refusal: QueueError) {
         switch refusal.kind {
         case .notFound: self.init(404, "not-found", refusal.text)
         case .locked, .conflict: self.init(409, "conflict", refusal.text)

@@ -6,6 +6,7 @@ import HoldfastKafkaGateway
 import HoldfastLogStore
 import HoldfastNode
 import HoldfastPorts
+import HoldfastQueues
 import HoldfastRaft
 import HoldfastSystemIO
 
@@ -83,9 +84,10 @@ package final class HoldfastServer {
         }
         adminGuard = AdminGuard(key: key, configuration)
         links = try Self.openLinks(loop, identity, key, configuration, logger)
+        let entropy = SystemEntropy()
         let environment = NodeEnvironment(
             settings: configuration.nodeSettings, disk: disk, queue: queue, transport: links, clock: loop,
-            entropy: SystemEntropy())
+            entropy: entropy, queueFactory: QueueEnvironment(clock: loop, entropy: entropy))
         node = try Self.openNode(environment, identity, configuration, logger)
         var clients = configuration.gatewaySettings
         if let key { clients.access.decoySecret = key.decoySecret }
@@ -322,6 +324,7 @@ extension HoldfastServer {
         }
         replica.callbacks.onOwnCommit = { [unowned self] in self.commitTimes.record($0) }
         replica.callbacks.onEvent = { [unowned self] in self.log($0) }
+        replica.queueEnvironment.onNotice = { [unowned self] in self.log($0) }
         replica.callbacks.onConfiguration = { [unowned self] in self.membershipChanged() }
         replica.callbacks.onRemoved = { [unowned self] in self.leaveCluster($0) }
         node.serve(.admin) { [unowned self] in self.answerForwarded($0, $1) }
@@ -393,7 +396,6 @@ extension HoldfastServer {
         case .foreignerRefused(let peer):
             logger.error("peer belongs to another cluster with this id, such as an earlier restore", ["peer": peer])
         case .awaitingMembership: logger.warning("not a member yet: add this node with 'holdfast cluster add'")
-        case .queues(let notice): log(notice)
         case .knownWithOtherData:
             logger.error(
                 "the cluster knows this node's id with another data directory; remove that member first: "

@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
+import HoldfastQueues
 import HoldfastRecords
 
 // Queues and exchanges as the admin port shows them.
@@ -68,7 +69,7 @@ extension QueueReport: QueueFigures {
     }
 }
 
-extension QueueDesk {
+extension QueueManager {
     /// Alarms of the first queues for the overview, and the number of the other queues that have one.
     var alarmsDocument: Document {
         let (count, some) = alarms(limit: 10)

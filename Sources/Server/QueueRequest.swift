@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
+import HoldfastQueues
 import HoldfastRecords
 
 /// Request of the admin port about queues or exchanges. The parameters are the members of a JSON object; those of a

@@ -8,7 +8,7 @@ import HoldfastTestSupport
 import Testing
 
 @testable import HoldfastAMQPGateway
-@testable import HoldfastNode
+@testable import HoldfastQueues
 
 struct ConsumeTests {
     private static func qos(_ count: UInt16, isGlobal: Bool = false) -> ByteSlice {

@@ -4,6 +4,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
@@ -114,10 +115,10 @@ struct DeadLetterRightsTests {
         }
         try cluster.connect(user: publisher).call(.publish(String(repeating: "x", count: 1000), to: "q0"))
         cluster.nodes.run(milliseconds: 1000)
-        let desk = try #require(cluster.leader.node?.replica.leader?.queues)
-        #expect(desk.totals.counters.published <= 11 && desk.totals.deadLettersWaiting > 0)
+        let manager = try #require(cluster.leader.node?.replica.leader?.queues)
+        #expect(manager.totals.counters.published <= 11 && manager.totals.deadLettersWaiting > 0)
         cluster.nodes.run(milliseconds: 150_000)
-        #expect(desk.totals.counters.published == 65)
+        #expect(manager.totals.counters.published == 65)
     }
 
     @Test func eachCopyOfAMessageIsChargedToTheQuota() throws {

@@ -57,7 +57,7 @@ struct CommandCodingTests {
                 ], removed: ["o", ""]))),
         .groups(.change(ConsumerMembershipChange(group: "é", to: ofBothProtocols))),
         .groups(.change(ConsumerMembershipChange(group: "é", to: withAssignmentEpochs))),
-        .queues(.deliver(withPriorities)),
+        .queues(.update(withPriorities)),
         .transactions(.end(
             TransactionEnd(name: "é", producer: ProducerIdentity(id: 9, epoch: 4), commits: false, next: .bump))),
         .offsets(.commit(
@@ -106,7 +106,7 @@ struct CommandCodingTests {
         .queues(.declare(
             QueueDeclaration(name: Self.name, isDurable: true, isAutoDelete: false, arguments: ["x": .int32(1)]),
             id: TopicID(high: 1, low: 2))),
-        .queues(.deliver(Self.delivery)),
+        .queues(.update(Self.delivery)),
         .routing(.declare(
             ExchangeDeclaration(
                 name: Self.name, type: .headers, isDurable: false, isAutoDelete: true, isInternal: true,
@@ -129,24 +129,24 @@ struct CommandCodingTests {
         return membership
     }()
 
-    private static let withPriorities: Delivery = {
-        var step = Delivery.Step(queue: 3)
+    private static let withPriorities: QueueUpdate = {
+        var step = QueueUpdate.Step(queue: 3)
         step.priorities = PriorityIndex()
         step.priorities?.extend(to: 9)
         step.priorities?.read(0..<2, priority: 3)
-        return Delivery(steps: [step])
+        return QueueUpdate(steps: [step])
     }()
 
     private static let name = QueueName(host: "é", name: ByteString([0xff, 0]))
 
-    private static let delivery: Delivery = {
-        var step = Delivery.Step(queue: 3)
+    private static let delivery: QueueUpdate = {
+        var step = QueueUpdate.Step(queue: 3)
         step.settled.insert(4..<9)
-        step.moves = [Delivery.Move(targets: [5, 6])]
+        step.moves = [QueueUpdate.Move(targets: [5, 6])]
         step.moves[0].offsets.insert(11..<12)
-        step.handedOut = 27
+        step.deliveredLimit = 27
         step.marks = [.wasConsumed, .hasExpiry]
-        var delivery = Delivery(steps: [step])
+        var delivery = QueueUpdate(steps: [step])
         delivery.table.items = [
             ProduceItem(
                 key: PartitionKey(queue: 5), baseOffset: 1, recordCount: 2, position: 0, length: 90, maxTimestamp: 8,
@@ -267,7 +267,7 @@ struct CommandCodingTests {
 extension Command {
     fileprivate var hasBatches: Bool {
         switch self {
-        case .records(.produce), .transactions(.end), .queues(.deliver): true
+        case .records(.produce), .transactions(.end), .queues(.update): true
         default: false
         }
     }

@@ -14,19 +14,19 @@ extension Leader {
         return number
     }
 
-    /// Proposes a `deliver` entry with one batch for each pair of a queue and a number of messages.
-    fileprivate mutating func deliver(_ messages: [(queue: UInt32, count: Int)] = [], _ steps: [Delivery.Step] = []) {
+    /// Proposes a `QueueUpdate` with one batch for each pair of a queue and a number of messages.
+    fileprivate mutating func update(_ messages: [(queue: UInt32, count: Int)] = [], _ steps: [QueueUpdate.Step] = []) {
         let batches = messages.map { QueueBatch(queue: $0.queue, bytes: batch("m", count: $0.count)) }
-        let payload = ByteSlice.joined(admission.deliver(batches, steps, index: nextIndex, broker: broker))
+        let payload = ByteSlice.joined(admission.updateQueues(batches, steps, index: nextIndex, broker: broker))
         pending.append(LogEntry(index: nextIndex, term: term, timestamp: clock, payload: payload))
         nextIndex += 1
     }
 
-    fileprivate mutating func settle(_ queue: UInt32, _ ranges: Range<Int64>..., handedOut: Int64 = 0) throws {
-        var step = Delivery.Step(queue: queue)
+    fileprivate mutating func settle(_ queue: UInt32, _ ranges: Range<Int64>..., deliveredLimit: Int64 = 0) throws {
+        var step = QueueUpdate.Step(queue: queue)
         for range in ranges { step.settled.insert(range) }
-        step.handedOut = handedOut
-        deliver([], [step])
+        step.deliveredLimit = deliveredLimit
+        update([], [step])
         try apply()
     }
 
@@ -34,9 +34,9 @@ extension Leader {
         broker.partition(PartitionKey(queue: queue))?.logStartOffset
     }
 
-    fileprivate func dispatch(_ queue: UInt32) throws -> Dispatch {
+    fileprivate func dispatch(_ queue: UInt32) throws -> ReadyMessages {
         let partition = try #require(broker.partition(PartitionKey(queue: queue)))
-        return Dispatch(try #require(broker.queue(ofTopic: queue)), partition, term: term)
+        return ReadyMessages(try #require(broker.queue(ofTopic: queue)), partition, term: term)
     }
 }
 
@@ -98,7 +98,7 @@ struct QueueTests {
     @Test func theLogStartIsTheFirstUnsettledOffset() throws {
         var leader = Leader()
         let queue = try leader.declare("q")
-        leader.deliver([(queue, 4), (queue, 6)])
+        leader.update([(queue, 4), (queue, 6)])
         try leader.settle(queue, 1..<3, 5..<6, 9..<50)
         #expect(leader.logStart(queue) == 0)
         #expect(leader.broker.queue(ofTopic: queue).map { Array($0.settled.ranges) } == [1..<3, 5..<6, 9..<10])
@@ -115,12 +115,12 @@ struct QueueTests {
         var leader = Leader()
         let source = try leader.declare("source")
         let targets = [try leader.declare("one"), try leader.declare("two")]
-        leader.deliver([(source, 1)])
+        leader.update([(source, 1)])
         for target in targets.prefix(deleted) { _ = leader.propose(.topics(.delete(target))) }
-        var step = Delivery.Step(queue: source)
-        step.moves = [Delivery.Move(targets: targets)]
+        var step = QueueUpdate.Step(queue: source)
+        step.moves = [QueueUpdate.Move(targets: targets)]
         step.moves[0].offsets.insert(0..<1)
-        leader.deliver(targets.map { ($0, 1) }, [step])
+        leader.update(targets.map { ($0, 1) }, [step])
         try leader.apply()
         #expect(leader.logStart(source) == (deleted == 2 ? 0 : 1))
     }
@@ -128,10 +128,10 @@ struct QueueTests {
     @Test func kafkaRecordsAndMessagesShareTheOffsets() throws {
         var leader = Leader()
         let key = PartitionKey(queue: try leader.declare("q"))
-        leader.deliver([(key.topic, 2)])
+        leader.update([(key.topic, 2)])
         _ = leader.admit(batch("kafka"), key)
         leader.seal()
-        leader.deliver([(key.topic, 1)])
+        leader.update([(key.topic, 1)])
         #expect(try leader.apply().allSatisfy { $0 == .produced(rejected: []) })
         #expect(try leader.consume(key).map(\.value?.text) == ["m.0", "m.1", "kafka.0", "m.0"])
     }
@@ -142,8 +142,8 @@ struct QueueTests {
         let lasting = try leader.declare("lasting")
         for _ in 0..<20 {
             let queue = try leader.declare("q")
-            leader.deliver([(lasting, 1)])
-            leader.deliver([(queue, 1), (lasting, 1)])
+            leader.update([(lasting, 1)])
+            leader.update([(queue, 1), (lasting, 1)])
             #expect(try leader.apply().allSatisfy { $0 == .produced(rejected: []) })
             try leader.run(.topics(.delete(queue)))
         }
@@ -172,10 +172,10 @@ struct QueueTests {
     @Test func aNewLeaderFlagsWhatMayHaveBeenDelivered() throws {
         var leader = Leader()
         let queue = try leader.declare("q")
-        leader.deliver([(queue, 4)])
-        try leader.settle(queue, 1..<2, handedOut: 6)
+        leader.update([(queue, 4)])
+        try leader.settle(queue, 1..<2, deliveredLimit: 6)
         leader.changeTerm()
-        leader.deliver([(queue, 3)])
+        leader.update([(queue, 3)])
         try leader.apply()
         var dispatch = try leader.dispatch(queue)
         var flags: [Bool] = []
@@ -187,9 +187,9 @@ struct QueueTests {
     }
 
     @Test func theOldestMessageGoesFirstWhileTheGapsTakeTooMuchMemory() {
-        var (dispatch, random) = (Dispatch(), SplitMix64(seed: 2))
+        var (dispatch, random) = (ReadyMessages(), SplitMix64(seed: 2))
         let messages = (Int64(0)..<2_000).map {
-            Dispatch.Summary(offset: $0, size: 0, priority: UInt8(random.below(2)))
+            ReadyMessages.Summary(offset: $0, size: 0, priority: UInt8(random.below(2)))
         }
         dispatch.usePriorities(saved: nil)
         dispatch.maximumSpans = 8
@@ -202,20 +202,20 @@ struct QueueTests {
     }
 
     @Test func anIndexOfPrioritiesNeedsItsLevel() throws {
-        var step = Delivery.Step(queue: 0)
+        var step = QueueUpdate.Step(queue: 0)
         step.priorities = PriorityIndex()
         step.priorities?.extend(to: 9)
         step.priorities?.read(0..<1, priority: 3)
-        let delivery = Delivery(steps: [step])
-        #expect(Command.queues(.deliver(delivery)).refusal(at: .queues) != nil)
-        #expect(try Delivery(payload: delivery.encode()) == delivery)
+        let delivery = QueueUpdate(steps: [step])
+        #expect(Command.queues(.update(delivery)).refusal(at: .queues) != nil)
+        #expect(try QueueUpdate(payload: delivery.encode()) == delivery)
     }
 
     @Test func higherPrioritiesGoFirstAndReturnedMessagesKeepTheirPlace() {
         let messages = [0, 2, 1, 2, 0].enumerated().map {
-            Dispatch.Summary(offset: Int64($0.offset), size: 10, priority: UInt8($0.element))
+            ReadyMessages.Summary(offset: Int64($0.offset), size: 10, priority: UInt8($0.element))
         }
-        var dispatch = Dispatch()
+        var dispatch = ReadyMessages()
         dispatch.usePriorities(saved: nil)
         dispatch.extend(to: 5)
         while let offset = dispatch.nextToRank { dispatch.rank(messages[Int(offset)]) }

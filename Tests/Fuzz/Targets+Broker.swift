@@ -121,7 +121,7 @@ extension FuzzTarget {
         let declaration = QueueDeclaration(
             name: queue, isDurable: true, isAutoDelete: true, arguments: ["x-message-ttl": .int32(5)])
         let binding = Binding(key: "*.a", destination: .queue(2), arguments: [:])
-        var delivery = Delivery(steps: [])
+        var delivery = QueueUpdate(steps: [])
         delivery.table = ProduceTable(items: [
             ProduceItem(
                 key: PartitionKey(topic: 2, partition: 0), baseOffset: 0, recordCount: 5, position: 0, length: 100,
@@ -129,16 +129,16 @@ extension FuzzTarget {
                 flags: ProduceItem.logAppendTimeFlag)
         ])
         delivery.table.place(after: delivery.tail.count)
-        var (step, move) = (Delivery.Step(queue: 2), Delivery.Move(targets: [2]))
+        var (step, move) = (QueueUpdate.Step(queue: 2), QueueUpdate.Move(targets: [2]))
         for range in [0..<1, 2..<3] as [Range<Int64>] { step.settled.insert(range) }
         move.offsets.insert(3..<4)
-        (step.moves, step.handedOut, step.marks) = ([move], 16, .wasConsumed)
+        (step.moves, step.deliveredLimit, step.marks) = ([move], 16, .wasConsumed)
         return [
             .queues(.declare(declaration, id: TopicID(high: 5, low: 6))),
             .routing(.declare(ExchangeDeclaration(
                 name: exchange, type: .topic, isDurable: true, isAutoDelete: true, isInternal: false, arguments: [:]))),
-            .routing(.bind(source: exchange, binding)), .queues(.deliver(delivery)),
-            .queues(.deliver(Delivery(steps: [step]))), .routing(.unbind(source: exchange, binding)),
+            .routing(.bind(source: exchange, binding)), .queues(.update(delivery)),
+            .queues(.update(QueueUpdate(steps: [step]))), .routing(.unbind(source: exchange, binding)),
             .routing(.delete(exchange, ifUnused: true)),
         ]
     }

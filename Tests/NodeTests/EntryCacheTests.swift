@@ -17,7 +17,7 @@ import Testing
     }
 
     @Test(arguments: [true, false]) func entriesOfQueuesFillAQuarter(isOfQueues: Bool) {
-        let command: Command = isOfQueues ? .queues(.deliver(Delivery(steps: []))) : .topics(.delete(1))
+        let command: Command = isOfQueues ? .queues(.update(QueueUpdate(steps: []))) : .topics(.delete(1))
         let payload = [command.encode(), ByteSlice([UInt8](repeating: 0, count: 1_000 - command.encode().count))]
         var cache = EntryCache()
         for index in 1...500 as ClosedRange<UInt64> {

@@ -107,9 +107,9 @@ import Testing
         func verifyAway(_ context: String) throws {
             for member in away {
                 cluster.crash(member, losesPower: true)
-                let verdict = LogVerifier().verify(member.disk, directory: "group-0")
-                guard case .intact = verdict else {
-                    Issue.record("\(context): \(verdict)")
+                let disposition = LogVerifier().verify(member.disk, directory: "group-0")
+                guard case .intact = disposition else {
+                    Issue.record("\(context): \(disposition)")
                     continue
                 }
                 try cluster.start(member)

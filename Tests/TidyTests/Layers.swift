@@ -5,7 +5,9 @@ enum Layers {
 
     private static let codecs: Set<String> = ["KafkaWire", "AMQPWire", "RocketMQWire"]
     private static let gateways: Set<String> = ["KafkaGateway", "AMQPGateway", "RocketMQGateway"]
-    private static let cores: Set<String> = ["Bytes", "Ports", "Raft", "Records", "Broker", "LogStore", "Node"]
+    private static let cores: Set<String> = [
+        "Bytes", "Ports", "Raft", "Records", "Broker", "LogStore", "Node", "Queues",
+    ]
 
     /// Our own modules that each module may import, by the names of their folders.
     static let own: [String: Set<String>] = [
@@ -23,16 +25,17 @@ enum Layers {
         "Broker": ["Bytes", "Records"],
         "LogStore": ["Bytes", "Ports"],
         "Node": ["Bytes", "Ports", "Raft", "Records", "Compression", "Compaction", "Broker", "LogStore"],
+        "Queues": ["Bytes", "Ports", "Records", "Compression", "Broker", "Node"],
         "KafkaWire": ["Bytes", "Records"],
         "AMQPWire": ["Bytes", "Records"],
         "RocketMQWire": ["Bytes", "Records"],
-        "GatewayCore": ["Bytes", "Ports", "Digests", "Broker", "Node"],
+        "GatewayCore": ["Bytes", "Ports", "Digests", "Broker", "Node", "Queues"],
         "KafkaGateway": [
             "KafkaWire", "GatewayCore", "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Compression",
-            "Broker", "Node",
+            "Broker", "Node", "Queues",
         ],
-        "AMQPGateway": ["AMQPWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node"],
-        "RocketMQGateway": ["RocketMQWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node"],
+        "AMQPGateway": ["AMQPWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node", "Queues"],
+        "RocketMQGateway": ["RocketMQWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node", "Queues"],
         "SystemIO": ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"],
         "Server": cores.union(codecs).union(gateways).union([
             "GatewayCore", "SystemIO", "Digests", "Compression", "CPageAccess",

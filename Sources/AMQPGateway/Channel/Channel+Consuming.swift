@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastQueues
 import HoldfastRecords
 
 extension Channel {
@@ -37,7 +38,8 @@ extension Channel {
             wishes.priority = priority
         }
         ask(
-            { desk.consume(queue, consumer, wishes, by: client, $0) }, undo: { [desk] in desk.cancel(consumer, of: $0) }
+            { manager.consume(queue, consumer, wishes, by: client, $0) },
+            undo: { [manager] in manager.cancel(consumer, of: $0) }
         ) { id in
             consumer.queue = id
             confirm()
@@ -51,9 +53,9 @@ extension Channel {
             consumers[tag]?.cancel()
             if session.cascade.isDone { confirm() } else { whenStored(confirm) }
         }
-        guard let consumer = consumers[tag], let queue = consumer.queue, desk.owesDeliveries(to: consumer, of: queue)
+        guard let consumer = consumers[tag], let queue = consumer.queue, manager.owesDeliveries(to: consumer, of: queue)
         else { return end() }
-        ask({ desk.whenServed(queue, $0) }) { _ in end() }
+        ask({ manager.whenServed(queue, $0) }) { _ in end() }
     }
 
     private func consumeReplies(_ consumer: Consumer, _ options: ConsumeOptions) throws(AMQPError) {
@@ -75,7 +77,7 @@ extension Channel {
         consumerPrefetch = Int(count)
         guard session.terms.changesRunningPrefetch else { return }
         for consumer in consumers.values { consumer.prefetch = consumerPrefetch }
-        for queue in consumers.values.compactMap(\.queue).sorted() { desk.wake(queue) }
+        for queue in consumers.values.compactMap(\.queue).sorted() { manager.wake(queue) }
     }
 
     func get(_ name: ByteString, acknowledges: Bool) throws(AMQPError) {
@@ -84,16 +86,16 @@ extension Channel {
         var wishes = ConsumerOptions()
         (wishes.acknowledges, wishes.maximumPropertyBytes) = (acknowledges, session.maximumPropertyBytes)
         ask(
-            { desk.get(queue, wishes, by: client, $0) },
-            undo: { [desk] in if let receipt = $0?.handout.receipt { desk.settle(receipt, .requeue) } }
+            { manager.get(queue, wishes, by: client, $0) },
+            undo: { [manager] in if let receipt = $0?.delivery.receipt { manager.settle(receipt, .requeue) } }
         ) { [self] found in
-            guard let (handout, ready) = found else { return send(.getEmpty) }
-            let message = handout.message
+            guard let (delivery, ready) = found else { return send(.getEmpty) }
+            let message = delivery.message
             send(
                 .getOk(
-                    tag: record(handout.receipt, for: nil), isRedelivered: handout.isRedelivered,
+                    tag: record(delivery.receipt, for: nil), isRedelivered: delivery.isRedelivered,
                     exchange: message.exchange, key: message.routingKey, messages: UInt32(clamping: ready)))
-            sendContent(message, failures: handout.failures)
+            sendContent(message, failures: delivery.failures)
         }
     }
 
@@ -140,13 +142,13 @@ extension Channel {
 
     // MARK: Acks
 
-    func settle(_ tag: UInt64, multiple: Bool, _ verdict: Verdict) throws(AMQPError) {
+    func settle(_ tag: UInt64, multiple: Bool, _ disposition: Disposition) throws(AMQPError) {
         let isKnown: Bool
         if transaction == nil {
-            isKnown = unacked.remove(tag, multiple: multiple) { finish($0, verdict) }
+            isKnown = unacked.remove(tag, multiple: multiple) { finish($0, disposition) }
         } else {
             try countOperation(bytes: 0)
-            isKnown = unacked.remove(tag, multiple: multiple) { transaction?.add($0, verdict) }
+            isKnown = unacked.remove(tag, multiple: multiple) { transaction?.add($0, disposition) }
         }
         if !isKnown { throw AMQPError(.preconditionFailed, "unknown delivery tag \(tag)") }
     }
@@ -157,11 +159,11 @@ extension Channel {
         session.link.markDirty()
     }
 
-    func settleAll(_ verdict: Verdict) { _ = unacked.remove(0, multiple: true) { finish($0, verdict) } }
+    func settleAll(_ disposition: Disposition) { _ = unacked.remove(0, multiple: true) { finish($0, disposition) } }
 
-    private func finish(_ delivery: UnackedDelivery, _ verdict: Verdict) {
+    private func finish(_ delivery: UnackedDelivery, _ disposition: Disposition) {
         release(delivery)
-        desk.settle(delivery.receipt, verdict)
+        manager.settle(delivery.receipt, disposition)
     }
 
     /// Frees the room that a delivery took.

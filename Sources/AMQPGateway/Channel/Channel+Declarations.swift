@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastQueues
 import HoldfastRecords
 
 /// Methods of the classes `exchange` and `queue`. AMQPConnections.md lists the rights that they need.
@@ -13,31 +14,32 @@ extension Channel {
             try declareExchange(name, type, options, arguments)
         case .exchangeDelete(let name, let ifUnused, let noWait):
             try require(.delete, .exchange, name)
-            ask({ desk.delete(exchange: named(name), ifUnused: ifUnused, $0) }, answer(.exchangeDeleteOk, noWait))
+            ask({ manager.delete(exchange: named(name), ifUnused: ifUnused, $0) }, answer(.exchangeDeleteOk, noWait))
         case .exchangeBind(let destination, let source, let key, let noWait, let arguments):
             let request = try binding(.exchange, destination, source, key, arguments)
-            ask({ desk.bind(request, by: client, $0) }, answer(.exchangeBindOk, noWait))
+            ask({ manager.bind(request, by: client, $0) }, answer(.exchangeBindOk, noWait))
         case .exchangeUnbind(let destination, let source, let key, let noWait, let arguments):
             let request = try binding(.exchange, destination, source, key, arguments)
             try requireNoDenialOfDelete(.exchange, request.destination)
-            ask({ desk.unbind(request, by: client, $0) }, answer(.exchangeUnbindOk, noWait))
+            ask({ manager.unbind(request, by: client, $0) }, answer(.exchangeUnbindOk, noWait))
         case .queueDeclare(let name, let options, let arguments): try declareQueue(name, options, arguments)
         case .queueBind(let queue, let exchange, let key, let noWait, let arguments):
             let request = try binding(.queue, queue, exchange, key, arguments)
-            ask({ desk.bind(request, by: client, $0) }, answer(.queueBindOk, noWait))
+            ask({ manager.bind(request, by: client, $0) }, answer(.queueBindOk, noWait))
         case .queueUnbind(let queue, let exchange, let key, let arguments):
             let request = try binding(.queue, queue, exchange, key, arguments)
             try requireNoDenialOfDelete(.queue, request.destination)
-            ask({ desk.unbind(request, by: client, $0) }, answer(.queueUnbindOk, false))
+            ask({ manager.unbind(request, by: client, $0) }, answer(.queueUnbindOk, false))
         case .queuePurge(let name, let noWait):
             let queue = try queueToEmpty(name)
-            ask({ desk.purge(queue: queue, by: client, $0) }) { [self] count in
+            ask({ manager.purge(queue: queue, by: client, $0) }) { [self] count in
                 if !noWait { send(.queuePurgeOk(messages: UInt32(clamping: count))) }
             }
         case .queueDelete(let name, let ifUnused, let ifEmpty, let noWait):
             let queue = try queueToEmpty(name)
             lateCancels = []
-            ask({ desk.delete(queue: queue, ifUnused: ifUnused, ifEmpty: ifEmpty, by: client, $0) }) { [self] count in
+            ask({ manager.delete(queue: queue, ifUnused: ifUnused, ifEmpty: ifEmpty, by: client, $0) }) {
+                [self] count in
                 if !noWait { send(.queueDeleteOk(messages: UInt32(clamping: count))) }
                 for tag in lateCancels.take() ?? [] { announceCancel(tag) }
             }
@@ -55,7 +57,7 @@ extension Channel {
         let done = answer(.exchangeDeclareOk, options.contains(.noWait))
         if options.contains(.passive) {
             if !name.isEmpty { try requireAnyRight(.exchange, name) }
-            return ask({ desk.inspect(exchange: named(name), $0) }, done)
+            return ask({ manager.inspect(exchange: named(name), $0) }, done)
         }
         guard let type = ExchangeType.allCases.first(where: { ByteString($0.name) == type }) else {
             throw AMQPError(.preconditionFailed, "unknown exchange type '\(type)'")
@@ -69,7 +71,7 @@ extension Channel {
             name: named(name), type: type, isDurable: options.contains(.durable),
             isAutoDelete: options.contains(.autoDelete), isInternal: options.contains(.isInternal),
             arguments: arguments, owner: owner)
-        ask({ desk.declare(declaration, $0) }, done)
+        ask({ manager.declare(declaration, $0) }, done)
     }
 
     private func declareQueue(_ given: ByteString, _ options: QueueOptions, _ arguments: FieldTable) throws(AMQPError) {
@@ -83,7 +85,7 @@ extension Channel {
         if name == Self.replyQueue || replyConsumer(name) != nil { return done(0, 1) }
         if isPassive {
             try requireAnyRight(.queue, name)
-            return ask({ desk.inspect(queue: named(name), by: client, $0) }) { done($0.ready, $0.consumers) }
+            return ask({ manager.inspect(queue: named(name), by: client, $0) }) { done($0.ready, $0.consumers) }
         }
         if given.hasPrefix("amq.") {
             throw AMQPError(.accessRefused, "queue name '\(name)' contains reserved prefix 'amq.*'")
@@ -98,10 +100,10 @@ extension Channel {
         let declaration = QueueDeclaration(
             name: named(name), isDurable: options.contains(.durable), isAutoDelete: options.contains(.autoDelete),
             arguments: arguments, owner: owner)
-        // An exclusive queue may be made after its connection has left the desk. Leaving again deletes it.
+        // An exclusive queue may be made after its connection has left the queue manager. Leaving again deletes it.
         ask(
-            { desk.declare(declaration, isExclusive: options.contains(.exclusive), by: client, $0) },
-            undo: { [self] _ in desk.leave(client) }, { done($0.ready, $0.consumers) })
+            { manager.declare(declaration, isExclusive: options.contains(.exclusive), by: client, $0) },
+            undo: { [self] _ in manager.leave(client) }, { done($0.ready, $0.consumers) })
     }
 
     private func binding(
@@ -141,8 +143,8 @@ extension Channel {
         if !session.link.rights.allow(.create, .topic, named(name).topicName) { try require(.describe, kind, name) }
     }
 
-    /// Without these rights, a client could write to any queue by letting its own messages expire. The desk refuses an
-    /// argument with two values, and checks each use of the default exchange again.
+    /// Without these rights, a client could write to any queue by letting its own messages expire. The queue manager
+    /// refuses an argument with two values, and checks each use of the default exchange again.
     private func requireDeadLetterRights(_ name: ByteString, _ arguments: FieldTable) throws(AMQPError) {
         guard let exchange = arguments["x-dead-letter-exchange"]?.text else { return }
         try require(.read, .queue, name)

@@ -2,6 +2,7 @@ import HoldfastAMQPWire
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
+import HoldfastQueues
 import HoldfastRecords
 
 /// Queue in which a spool keeps the publishes and declarations of one virtual host, in their order. A spool routes
@@ -58,7 +59,7 @@ package enum Outbox {
 extension Channel {
     func publication(of message: QueueMessage, _ kind: Outbox.Kind) throws(AMQPError) -> Publication {
         do {
-            return try desk.address(message, key: ByteSlice(utf8: kind.rawValue), to: Outbox.name(of: host))
+            return try manager.address(message, key: ByteSlice(utf8: kind.rawValue), to: Outbox.name(of: host))
         } catch {
             throw AMQPError(error)
         }
@@ -104,7 +105,7 @@ extension Channel {
             method.encode(into: &body)
             let message = QueueMessage(
                 exchange: "", routingKey: "", properties: MessageProperties().encode(), body: body.finish())
-            _ = desk.publish(try publication(of: message, .method))
+            _ = manager.publish(try publication(of: message, .method))
         }
         whenStored { [self] in if !noWait { send(answer) } }
     }

@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastQueues
 import HoldfastRecords
 
 /// A message between `basic.publish` and its last body frame.
@@ -57,7 +58,7 @@ extension Channel {
         guard header.classID == ContentHeader.basicClass else {
             throw Self.expectedHeader(got: "one for class \(header.classID)")
         }
-        let limit = desk.maximumMessageBytes
+        let limit = manager.maximumMessageBytes
         guard header.bodySize <= UInt64(limit) else {
             throw AMQPError(
                 .preconditionFailed, "message size \(header.bodySize) is larger than configured max size \(limit)")
@@ -103,7 +104,7 @@ extension Channel {
         if transaction != nil { return try keep(message, properties, isMandatory: head.isMandatory) }
         var isTaken = true
         if let publication = try route(message, properties, isMandatory: head.isMandatory) {
-            isTaken = desk.publish(publication)
+            isTaken = manager.publish(publication)
         } else {
             replyOrReturn(message, isMandatory: head.isMandatory)
         }
@@ -143,7 +144,7 @@ extension Channel {
         if Self.isReply(message) { return nil }
         do {
             let isLimited = !session.link.rights.areUnlimited || session.link.hasProduceQuota
-            let publication = try desk.route(message, properties, host: host, by: isLimited ? self : nil)
+            let publication = try manager.route(message, properties, host: host, by: isLimited ? self : nil)
             if publication.queues.count > 1, session.link.hasProduceQuota {
                 // The quota is for the bytes that are stored. The first copy is charged already.
                 _ = session.link.chargeProduce(publication.byteCount - publication.size, isAnswered: false)
@@ -162,7 +163,7 @@ extension Channel {
         guard isMandatory else {
             let isReply = Self.isReply(message)
             let name = named(isReply ? Self.replyQueue : message.exchange)
-            return desk.countDrop(isReply ? .replyLost : .unroutable, at: name)
+            return manager.countDrop(isReply ? .replyLost : .unroutable, at: name)
         }
         let code = ReplyCode.noRoute
         let text = ByteString(code.name)

@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastQueues
 
 /// Rights for the methods that remove messages. An exclusive queue ends with its connection anyway, so its owner needs
 /// no right to delete.
@@ -10,7 +11,7 @@ extension Channel {
     /// The queue that a purge or a deletion names, if the client may delete its messages.
     func queueToEmpty(_ given: ByteString) throws(AMQPError) -> QueueName {
         let name = try queueName(given)
-        if !desk.belongs(named(name), to: client) { try require(.delete, .queue, name) }
+        if !manager.belongs(named(name), to: client) { try require(.delete, .queue, name) }
         return named(name)
     }
 
@@ -25,7 +26,7 @@ extension Channel {
     /// A consumer removes messages, and an unbind keeps them from arriving. A rule that denies `delete` stops both.
     func requireNoDenialOfDelete(_ kind: BindingRequest.Target, _ name: ByteString) throws(AMQPError) {
         let link = session.link
-        if link.rights.areUnlimited || kind == .queue && desk.belongs(named(name), to: client) { return }
+        if link.rights.areUnlimited || kind == .queue && manager.belongs(named(name), to: client) { return }
         guard link.rights.mustRefuse(ifDenied: .delete, .topic, named(name).topicName) else { return }
         let resource = "\(kind == .queue ? "queue" : "exchange") '\(name)' in vhost '\(host)'"
         throw AMQPError(.accessRefused, "a rule denies delete on \(resource) to user '\(link.client.user)'")

@@ -2,6 +2,7 @@ import HoldfastAMQPWire
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
+import HoldfastQueues
 import HoldfastRecords
 
 /// Publishes and acks of a channel since its last `tx.commit` or `tx.rollback`.
@@ -11,7 +12,7 @@ struct Transaction {
 
     /// The publication is nil if no queue gets the message.
     fileprivate var publishes: [(message: QueueMessage, isMandatory: Bool, publication: Publication?)] = []
-    fileprivate var verdicts: [(delivery: UnackedDelivery, verdict: Verdict)] = []
+    fileprivate var dispositions: [(delivery: UnackedDelivery, disposition: Disposition)] = []
     /// Number of methods. An ack with `multiple` counts once.
     fileprivate var operations = 0
     /// Size of the messages, in bytes.
@@ -19,7 +20,9 @@ struct Transaction {
     /// Memory of the messages and their routes, in bytes.
     fileprivate var heldBytes = 0
 
-    mutating func add(_ delivery: UnackedDelivery, _ verdict: Verdict) { verdicts.append((delivery, verdict)) }
+    mutating func add(_ delivery: UnackedDelivery, _ disposition: Disposition) {
+        dispositions.append((delivery, disposition))
+    }
 }
 
 extension Channel {
@@ -47,13 +50,13 @@ extension Channel {
         transaction?.publishes.append((copy, isMandatory, publication))
     }
 
-    /// Passes the whole transaction to the desk, or nothing of it.
+    /// Passes the whole transaction to the queue manager, or nothing of it.
     func commit(_ frame: AMQPFrame) throws(AMQPError) {
         guard let open = transaction else { throw .notTransactional }
         guard open.publishes.isEmpty || session.mayStore(frame) else { return }
         var publications: [Publication?]
         do {
-            publications = try desk.withoutDeletedQueues(open.publishes.map(\.publication))
+            publications = try manager.withoutDeletedQueues(open.publishes.map(\.publication))
         } catch {
             throw AMQPError(error)
         }
@@ -65,7 +68,8 @@ extension Channel {
             }
         }
         do {
-            try desk.commit(publications.compactMap { $0 }, open.verdicts.map { ($0.delivery.receipt, $0.verdict) })
+            try manager.commit(
+                publications.compactMap { $0 }, open.dispositions.map { ($0.delivery.receipt, $0.disposition) })
         } catch {
             throw AMQPError(error)
         }
@@ -81,11 +85,11 @@ extension Channel {
     /// Drops the publishes. Deliveries that the transaction has acked are unacked again.
     func rollBack() { unacked.restore(restartTransaction().map(\.delivery)) }
 
-    private func restartTransaction() -> [(delivery: UnackedDelivery, verdict: Verdict)] {
+    private func restartTransaction() -> [(delivery: UnackedDelivery, disposition: Disposition)] {
         guard let open = transaction else { return [] }
         transaction = Transaction()
         session.heldBytes -= open.heldBytes
-        return open.verdicts
+        return open.dispositions
     }
 }
 

@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastQueues
 
 /// One channel from `channel.open` to its end. A channel that is opened again with the same number is a new object, so
 /// late answers for the old one cannot reach it.
@@ -20,7 +21,7 @@ final class Channel {
 
     let number: UInt16
     let session: AMQPSession
-    let desk: QueueDesk
+    let manager: QueueManager
     let client: QueueClient
     let host: ByteString
     private(set) var state = State.open
@@ -44,10 +45,10 @@ final class Channel {
     var consumerPrefetch = 0
     let sharedPrefetch = SharedPrefetch()
 
-    init(_ number: UInt16, of session: AMQPSession, _ seat: Seat) {
+    init(_ number: UInt16, of session: AMQPSession, _ queueSession: QueueSession) {
         self.number = number
         self.session = session
-        (desk, client, host) = (seat.desk, seat.client, seat.host)
+        (manager, client, host) = (queueSession.manager, queueSession.client, queueSession.host)
     }
 
     var gateway: AMQPGateway { session.gateway }
@@ -119,10 +120,10 @@ final class Channel {
         }
     }
 
-    // MARK: Calls to the desk
+    // MARK: Calls to the queue manager
 
-    /// Makes the connection wait for the desk's answer, and passes it to `use`. If the connection has ended meanwhile,
-    /// `undo` gets it instead.
+    /// Makes the connection wait for the queue manager's answer, and passes it to `use`. If the connection has ended
+    /// meanwhile, `undo` gets it instead.
     func ask<Value>(
         _ call: (@escaping QueueAnswer<Value>) -> Void, undo: @escaping (Value) -> Void = { _ in },
         _ use: @escaping (Value) -> Void
@@ -139,7 +140,8 @@ final class Channel {
         }
     }
 
-    /// Makes the connection wait until all that it has passed to the desk is committed, with the deletions that follow.
+    /// Makes the connection wait until all that it has passed to the queue manager is committed, with the deletions
+    /// that follow.
     func whenStored(_ done: @escaping () -> Void) {
         session.askForConfirms()
         session.intake.isWaiting = true
@@ -151,11 +153,11 @@ final class Channel {
         }
     }
 
-    /// Like the desk's `whenStored`, but a spool may also wait until the cluster has the messages.
+    /// Like the queue manager's `whenStored`, but a spool may also wait until the cluster has the messages.
     func whenAcknowledged(_ done: @escaping (Bool) -> Void) {
         let hub = gateway.hub
-        guard hub.hold != nil else { return desk.whenStored(done) }
-        desk.whenStored { isStored in hub.whenReleased(hub.replica.appliedIndex) { done(isStored) } }
+        guard hub.hold != nil else { return manager.whenStored(done) }
+        manager.whenStored { isStored in hub.whenReleased(hub.replica.appliedIndex) { done(isStored) } }
     }
 
     // MARK: The end

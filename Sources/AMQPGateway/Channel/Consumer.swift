@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastQueues
 import HoldfastRecords
 
 /// One subscription of a channel, to a queue or to direct replies.
@@ -15,7 +16,7 @@ final class Consumer: QueueConsumer {
     let channel: Channel
     let tag: ByteString
     let acknowledges: Bool
-    /// Nil until the desk has answered, after the end, and for direct replies.
+    /// Nil until the queue manager has answered, after the end, and for direct replies.
     var queue: QueueID?
     /// Name of the queue, for later checks of the rights; nil for direct replies.
     var queueName: ByteString?
@@ -30,7 +31,7 @@ final class Consumer: QueueConsumer {
     private var awaitsTurn = false
     /// Value of `AMQPMetrics.delivered` at the last delivery.
     private(set) var servedAt: UInt64 = 0
-    /// Whether the consumer is in `AMQPSession.starved`.
+    /// Whether the consumer is in `AMQPSession.blockedConsumers`.
     private var isStarved = false
 
     init(_ channel: Channel, tag: ByteString, acknowledges: Bool) {
@@ -49,7 +50,7 @@ final class Consumer: QueueConsumer {
         if session.hasRoomForDeliveries { return !acknowledges || channel.sharedPrefetch.admit(self) }
         if !isStarved {
             isStarved = true
-            session.starved.append(self)
+            session.blockedConsumers.append(self)
             session.link.awaitsDrain = true
         }
         return false
@@ -60,19 +61,19 @@ final class Consumer: QueueConsumer {
         return acknowledges ? max(min(ownRoom, channel.sharedPrefetch.room(for: self)), 0) : Self.largestPrefetch
     }
 
-    /// Called for each consumer that is taken from `AMQPSession.starved`.
+    /// Called for each consumer that is taken from `AMQPSession.blockedConsumers`.
     func endStarving() {
         isStarved = false
         if queue != nil, hasRoom { wake() }
     }
 
-    func wake() { if let queue { channel.desk.wake(queue) } }
+    func wake() { if let queue { channel.manager.wake(queue) } }
 
     /// Lets the queue use the reserved room, and frees the rest after that.
     func awaitTurn() {
         guard !awaitsTurn, let queue else { return }
         awaitsTurn = true
-        channel.desk.wake(queue, for: self)
+        channel.manager.wake(queue, for: self)
     }
 
     func onServed() {
@@ -80,11 +81,11 @@ final class Consumer: QueueConsumer {
         channel.sharedPrefetch.endTurn(of: self)
     }
 
-    func give(_ handout: Handout) {
-        let number = channel.record(handout.receipt, for: self)
+    func deliver(_ delivery: Delivery) {
+        let number = channel.record(delivery.receipt, for: self)
         servedAt = channel.gateway.metrics.delivered + 1
-        announce(handout.message, number, isRedelivered: handout.isRedelivered)
-        channel.sendContent(handout.message, failures: handout.failures)
+        announce(delivery.message, number, isRedelivered: delivery.isRedelivered)
+        channel.sendContent(delivery.message, failures: delivery.failures)
     }
 
     /// Delivers a direct reply. Replies are not stored, so one is lost if the client has too much to read already.
@@ -92,7 +93,7 @@ final class Consumer: QueueConsumer {
         let session = channel.session
         guard session.unsentBytes < session.link.hub.settings.maximumQueuedBytes,
             message.properties.count <= session.maximumPropertyBytes
-        else { return channel.desk.countDrop(.replyLost, at: channel.named(Channel.replyQueue)) }
+        else { return channel.manager.countDrop(.replyLost, at: channel.named(Channel.replyQueue)) }
         announce(message, channel.record(nil, for: self), isRedelivered: false)
         channel.sendContent(message, failures: 0)
     }
@@ -104,7 +105,7 @@ final class Consumer: QueueConsumer {
                 key: message.routingKey))
     }
 
-    func queueDeleted() {
+    func onQueueDeleted() {
         queue = nil
         cancel()
         if channel.session.terms.takesCancel { channel.announceCancel(tag) }
@@ -112,7 +113,7 @@ final class Consumer: QueueConsumer {
 
     /// Ends the subscription. Its unacked deliveries stay with the channel.
     func cancel() {
-        if let queue = queue.take() { channel.desk.cancel(self, of: queue, channel.session.cascade) }
+        if let queue = queue.take() { channel.manager.cancel(self, of: queue, channel.session.cascade) }
         if takesReplies, let key = channel.replyKey.take() { channel.gateway.replyConsumers[key] = nil }
         if channel.consumers.removeValue(forKey: tag) != nil { channel.session.heldBytes -= Self.cost }
         channel.sharedPrefetch.endTurn(of: self)

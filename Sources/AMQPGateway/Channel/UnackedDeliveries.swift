@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastNode
+import HoldfastQueues
 
 struct UnackedDelivery {
     /// Memory that a delivery counts as, in bytes. It is rounded up, because all deliveries of a connection return

@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastQueues
 import HoldfastRecords
 
 /// Results of a connection's handshake.
@@ -176,19 +177,19 @@ extension AMQPSession {
         if gateway.settings.virtualHosts?.contains(host) == false {
             throw AMQPError(.notAllowed, "vhost \(host) not found; add it to the setting amqp-vhosts of all nodes")
         }
-        guard let desk = gateway.currentDesk() else {
+        guard let manager = gateway.currentManager() else {
             guard gateway.replica.level >= .queues else {
                 throw AMQPError(.notImplemented, "the cluster's level has no queues; run `holdfast cluster upgrade`")
             }
             guard gateway.replica.isLeader else { throw .notLeading }
-            // A new leader has no desk until the first entry of its term is applied.
+            // A new leader has no queue manager until the first entry of its term is applied.
             return postpone(frame)
         }
         // A new spool creates its outboxes in its first moments.
         if gateway.settings.isSpool, gateway.hub.broker.topicNumber(named: Outbox.name(of: host).topicName) == nil {
             return postpone(frame)
         }
-        seat = Seat(desk: desk, client: desk.newClient(), host: host)
+        queueSession = QueueSession(manager: manager, client: manager.newClient(), host: host)
         phase = .open
         timeLeft = nil
         link.mayBeSilent = true

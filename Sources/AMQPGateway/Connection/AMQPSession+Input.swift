@@ -8,7 +8,7 @@ struct Intake {
     /// Memory of a frame in `deferred` besides its payload, in bytes.
     private static var frameCost: Int { 128 }
 
-    /// Whether an answer of the desk, or the comparison of a password, is missing.
+    /// Whether an answer of the queue manager, or the comparison of a password, is missing.
     var isWaiting = false
     /// Whether that answer has come, and the next frames have not been looked at yet.
     var wasAnswered = false
@@ -71,7 +71,8 @@ extension AMQPSession {
         if link.isPaused, !backlog.isFull { link.markDirty() }
     }
 
-    /// Ends a wait. The next frames are handled at the end of the turn, so that the desk is not in the middle of a job.
+    /// Ends a wait. The next frames are handled at the end of the turn, so that the queue manager is not in the middle
+    /// of a job.
     func answered() {
         intake.isWaiting = false
         intake.wasAnswered = true
@@ -143,7 +144,7 @@ extension AMQPSession {
     // MARK: Channels
 
     private func openChannel(_ frame: AMQPFrame) throws(AMQPError) {
-        guard frame.kind == .method, let seat else { throw .expectedMethod }
+        guard frame.kind == .method, let queueSession else { throw .expectedMethod }
         let method = try AMQPMethod(frame.payload)
         currentMethod = method.id
         // Client and server may close a channel at the same time. Then this answer comes when the channel is gone.
@@ -155,7 +156,7 @@ extension AMQPSession {
                 .notAllowed, "number of channels opened (\(limit)) has reached the negotiated channel_max (\(limit))")
         }
         try hold(Channel.cost)
-        channels[frame.channel] = Channel(frame.channel, of: self, seat)
+        channels[frame.channel] = Channel(frame.channel, of: self, queueSession)
         gateway.metrics.channels += 1
         send(.channelOpenOk, on: frame.channel)
     }

@@ -2,8 +2,10 @@ import HoldfastAMQPWire
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastQueues
 
-/// One AMQP connection. It handles frames in their order, and handles none while it waits for an answer of the desk.
+/// One AMQP connection. It handles frames in their order, and handles none while it waits for an answer of the queue
+/// manager.
 final class AMQPSession: ClientSession {
     enum Phase {
         case awaitsHeader, awaitsStartOk, awaitsTuneOk, awaitsOpen
@@ -25,8 +27,8 @@ final class AMQPSession: ClientSession {
     let link: ClientLink
     var phase = Phase.awaitsHeader
     var terms = ConnectionTerms()
-    /// The connection's place at the desk; nil until the connection is open.
-    var seat: Seat?
+    /// The connection's place at the queue manager; nil until the connection is open.
+    var queueSession: QueueSession?
     /// Deletions that follow from the end of this connection's consumers, or from its own end.
     let cascade = Cascade()
     var channels: [UInt16: Channel] = [:]
@@ -43,7 +45,7 @@ final class AMQPSession: ClientSession {
     /// Channels with publishes whose confirms were not asked for yet.
     var confirming: [Channel] = []
     /// Consumers that had no room because of the connection's socket, quota or memory.
-    var starved: [Consumer] = []
+    var blockedConsumers: [Consumer] = []
     /// Memory that counts against `AMQPSettings.maximumHeldBytesPerConnection`.
     var heldBytes = 0 { didSet { gateway.metrics.heldBytes += heldBytes - oldValue } }
     private var closeReason = ""
@@ -111,12 +113,12 @@ final class AMQPSession: ClientSession {
     }
 
     func wakeStarved() {
-        guard !starved.isEmpty else { return }
+        guard !blockedConsumers.isEmpty else { return }
         // The first queue may fill the socket again. So the consumer that has waited longest goes first.
-        let waiting = starved.sorted { $0.servedAt < $1.servedAt }
-        starved = []
+        let waiting = blockedConsumers.sorted { $0.servedAt < $1.servedAt }
+        blockedConsumers = []
         for consumer in waiting { consumer.endStarving() }
-        link.awaitsDrain = !starved.isEmpty
+        link.awaitsDrain = !blockedConsumers.isEmpty
     }
 
     // MARK: Memory
@@ -154,11 +156,11 @@ final class AMQPSession: ClientSession {
 
     /// Answers `connection.close` when the connection's acks and publishes are committed, and its queues are gone.
     func closeForClient() {
-        let desk = seat?.desk
+        let manager = queueSession?.manager
         leave(.closed, reason: "the client did not close its socket after connection.close")
-        guard let desk else { return send(.connectionCloseOk) }
+        guard let manager else { return send(.connectionCloseOk) }
         timeLeft = nil
-        desk.whenStored { [self] isStored in
+        manager.whenStored { [self] isStored in
             cascade.whenDone { [self] in
                 timeLeft = Self.closingMilliseconds
                 send(isStored ? .connectionCloseOk : .connectionClose(CloseReply(.notLeading, method: 0)))
@@ -177,21 +179,21 @@ final class AMQPSession: ClientSession {
         intake.forget()
         if next == .closed { input = FrameSplitter(maximumFrame: 0) }
         link.markDirty()
-        guard wasOpen, let seat else { return }
+        guard wasOpen, let queueSession else { return }
         for (_, channel) in channels.sorted(by: { $0.key < $1.key }) {
             channel.end()
             remove(channel)
         }
         confirming = []
-        starved = []
+        blockedConsumers = []
         gateway.metrics.connections -= 1
-        seat.desk.leave(seat.client, cascade)
+        queueSession.manager.leave(queueSession.client, cascade)
     }
 }
 
-/// The desk that serves a connection, and the connection's number there.
-struct Seat {
-    let desk: QueueDesk
+/// The queue manager that serves a connection, and the connection's number there.
+struct QueueSession {
+    let manager: QueueManager
     let client: QueueClient
     /// Virtual host.
     let host: ByteString

@@ -30,8 +30,8 @@ package struct Binding: Comparable, Sendable {
     package var memoryBytes: Int { 512 + key.count + packed.byteCount }
 
     /// Reason why a headers exchange cannot use this binding; nil if it can.
-    package var headersFault: ArgumentFault? {
-        do throws(ArgumentFault) {
+    package var headersFault: InvalidArgumentError? {
+        do throws(InvalidArgumentError) {
             for field in arguments.fields where field.name == HeadersRule.matchArgument {
                 _ = try field.word(of: ["all", "any", "all-with-x", "any-with-x"])
             }

@@ -64,8 +64,8 @@ package struct ExchangeDeclaration: Equatable, Sendable {
     /// Memory that the exchange counts as, in bytes. It is rounded up, so that exchanges stay few enough to list.
     package var memoryBytes: Int { 3_072 + owned.packed.byteCount + owner.count }
 
-    package var fault: ArgumentFault? {
-        do throws(ArgumentFault) {
+    package var fault: InvalidArgumentError? {
+        do throws(InvalidArgumentError) {
             for field in arguments.fields where field.name == Self.alternateArgument { _ = try field.shortText() }
             return nil
         } catch {

@@ -3,14 +3,14 @@ import HoldfastBytes
 /// Table before the batches in a log entry. It tells their partitions and places, so `apply` need not read the batches.
 ///
 /// Layout: kind (u8), version (u8), length of everything before the first batch (u32), row count (u32), rows, batches.
-/// `TransactionEnd`, `Replacement` and `Delivery` have more fields between the rows and the batches.
+/// `TransactionEnd`, `Replacement` and `QueueUpdate` have more fields between the rows and the batches.
 package struct ProduceTable: Equatable, Sendable {
     /// Kinds of commands that begin with a `ProduceTable`. Their numbers are unique among all commands.
     enum Kind: UInt8 {
         case produce = 6
         case transactionEnd = 18
         case replacement = 20
-        case delivery = 28
+        case queueUpdate = 28
     }
 
     /// Size of kind, version, length and row count, in bytes.

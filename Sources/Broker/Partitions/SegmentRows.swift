@@ -72,7 +72,7 @@ extension Command {
         switch self {
         case .records(.produce(let table)): table.items
         case .transactions(.end(let end)): end.table.items
-        case .queues(.deliver(let delivery)): delivery.table.items
+        case .queues(.update(let update)): update.table.items
         default: []
         }
     }

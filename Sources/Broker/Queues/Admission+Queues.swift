@@ -13,15 +13,15 @@ package struct QueueBatch: Sendable {
 }
 
 extension Admission {
-    /// Makes the payload of a `deliver` entry, and gives the batches their offsets. Batches of deleted queues are left
+    /// Makes the payload of a `QueueUpdate`, and gives the batches their offsets. Batches of deleted queues are left
     /// out. Call `seal` before this function, so that admitted batches get an earlier entry.
-    package mutating func deliver(
-        _ batches: [QueueBatch], _ steps: [Delivery.Step], index: UInt64, broker: Broker
+    package mutating func updateQueues(
+        _ batches: [QueueBatch], _ steps: [QueueUpdate.Step], index: UInt64, broker: Broker
     ) -> [ByteSlice] {
         guard openTails.isEmpty && index > lastSealed else {
             fatalError("Admission: entry \(index) after \(lastSealed)")
         }
-        var delivery = Delivery(steps: steps)
+        var update = QueueUpdate(steps: steps)
         var payload: [ByteSlice] = [.empty]
         var touched: [Int] = []
         for batch in batches {
@@ -30,7 +30,7 @@ extension Admission {
             let tail = openTail(key)
             let count = UInt32(bitPattern: RecordBatchFields(batch.bytes).recordCount)
             RecordBatch.assign(baseOffset: base, leaderEpoch: leaderEpoch, in: batch.bytes)
-            delivery.table.items.append(
+            update.table.items.append(
                 ProduceItem(
                     key: key, baseOffset: base, recordCount: count, position: 0, length: UInt32(batch.bytes.count),
                     maxTimestamp: RecordBatchFields(batch.bytes).maxTimestamp, flags: ProduceItem.logAppendTimeFlag))
@@ -39,9 +39,9 @@ extension Admission {
             tails[tail].endOffset = base + Int64(count)
             if touched.last != tail { touched.append(tail) }
         }
-        let fields = delivery.tail
-        delivery.table.place(after: fields.count)
-        payload[0] = delivery.table.encode(.delivery, tail: fields)
+        let fields = update.tail
+        update.table.place(after: fields.count)
+        payload[0] = update.table.encode(.queueUpdate, tail: fields)
         for tail in touched { tails[tail].onSealed(index) }
         sealed.append(Sealed(index: index, tails: touched))
         lastSealed = index

@@ -3,10 +3,10 @@ extension BrokerState {
         switch command {
         case .declare(let declaration, let id):
             return directory.declare(declaration, id: id, index: appliedIndex)
-        case .deliver(let delivery):
-            let rejected = produce(delivery.table, &changes)
+        case .update(let update):
+            let rejected = produce(update.table, &changes)
             let refusing = Set(rejected.map(\.key.topic))
-            for step in delivery.steps {
+            for step in update.steps {
                 let done = step.moves.filter { $0.targets.contains { hasTaken($0, refusing) } }
                 changes.insert(PartitionKey(queue: step.queue))
                 directory.apply(step, moved: done.map(\.offsets))

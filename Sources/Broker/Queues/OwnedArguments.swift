@@ -31,7 +31,7 @@ struct OwnedArguments: Equatable, Sendable, Coded {
 extension FieldTable {
     /// Arguments of a client, with each name once. Throws if a name has two different values: one of them could pass
     /// a check, and the other be used.
-    package func withoutRepetitions() throws(ArgumentFault) -> FieldTable {
+    package func withoutRepetitions() throws(InvalidArgumentError) -> FieldTable {
         var known: [ByteString: FieldValue] = [:]
         var result = FieldTable()
         for field in fields {

@@ -113,7 +113,7 @@ package struct PriorityIndex: Equatable, Sendable {
     }
 
     /// Whether the message that `candidate` has named has the highest priority. If not, it is no candidate any more.
-    mutating func confirm(_ message: Dispatch.Summary) -> Bool {
+    mutating func confirm(_ message: ReadyMessages.Summary) -> Bool {
         guard let highest = levels.last?.priority, highest != message.priority else { return true }
         levels[levels.count - 1].cover.remove(below: message.offset + 1)
         return false

@@ -4,7 +4,7 @@ import HoldfastBytes
 package enum QueueCommand: Equatable, Sendable {
     case declare(QueueDeclaration, id: TopicID)
     /// Appends batches, which follow the command in the log entry, and settles messages.
-    case deliver(Delivery)
+    case update(QueueUpdate)
 }
 
 extension QueueCommand {
@@ -15,7 +15,7 @@ extension QueueCommand {
     func encode(into writer: inout ByteWriter) {
         switch self {
         case .declare(let declaration, let id): writer.command(Kind.declare, declaration, id)
-        case .deliver(let delivery): writer.bytes(delivery.encode())
+        case .update(let update): writer.bytes(update.encode())
         }
     }
 

@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastRecords
 
 /// Reason why the arguments of a declaration are refused.
-package struct ArgumentFault: Error, Equatable, Sendable {
+package struct InvalidArgumentError: Error, Equatable, Sendable {
     package let argument: ByteString
     /// Description of the accepted values. It completes a sentence that ends with "expected".
     package let expected: String
@@ -27,7 +27,7 @@ package struct QueueSettings: Equatable, Sendable {
     private static let forStreams: [ByteString] = [
         "x-max-age", "x-stream-max-segment-size-bytes", "x-initial-cluster-size",
     ]
-    /// Delivery limit of a queue that is declared as `quorum`. Other queues have none unless they ask for one.
+    /// QueueUpdate limit of a queue that is declared as `quorum`. Other queues have none unless they ask for one.
     package static let defaultDeliveryLimit: Int64 = 20
 
     package private(set) var messageLifetime: Int64?
@@ -50,20 +50,20 @@ package struct QueueSettings: Equatable, Sendable {
     package private(set) var deliveryLimit: Int64?
     package private(set) var hasSingleActiveConsumer = false
     /// The first argument that is not valid. It has no effect.
-    package private(set) var fault: ArgumentFault?
+    package private(set) var fault: InvalidArgumentError?
 
     package init(_ arguments: FieldTable) {
         // The queue type comes first, because it sets a default. Of repeated arguments only the first one counts.
         for name in arguments.isEmpty ? [] : ["x-queue-type"] + Self.compared + Self.forStreams {
             guard let value = arguments[name] else { continue }
-            do throws(ArgumentFault) {
+            do throws(InvalidArgumentError) {
                 try set(FieldTable.Field(name: name, value: value))
             } catch {
                 fault = fault ?? error
             }
         }
         if deadLetterKey != nil, deadLetterExchange == nil, fault == nil {
-            fault = ArgumentFault(argument: "x-dead-letter-routing-key", expected: "x-dead-letter-exchange, too")
+            fault = InvalidArgumentError(argument: "x-dead-letter-routing-key", expected: "x-dead-letter-exchange, too")
         }
     }
 
@@ -72,7 +72,7 @@ package struct QueueSettings: Equatable, Sendable {
     /// The priority that counts for a message with this property.
     package func priority(of given: UInt8?) -> UInt8 { min(given ?? defaultPriority, maximumPriority) }
 
-    private mutating func set(_ field: FieldTable.Field) throws(ArgumentFault) {
+    private mutating func set(_ field: FieldTable.Field) throws(InvalidArgumentError) {
         let longest = MessageProperties.maximumLifetime
         switch field.name {
         case "x-message-ttl": messageLifetime = try field.integer(in: 0...longest)
@@ -103,21 +103,21 @@ package struct QueueSettings: Equatable, Sendable {
 }
 
 extension FieldTable.Field {
-    func fault(_ expected: String) -> ArgumentFault { ArgumentFault(argument: name, expected: expected) }
+    func fault(_ expected: String) -> InvalidArgumentError { InvalidArgumentError(argument: name, expected: expected) }
 
-    fileprivate func integer(in range: ClosedRange<Int64>) throws(ArgumentFault) -> Int64 {
+    fileprivate func integer(in range: ClosedRange<Int64>) throws(InvalidArgumentError) -> Int64 {
         guard let number = value.integer, range.contains(number) else {
             throw fault("an integer from \(range.lowerBound) to \(range.upperBound)")
         }
         return number
     }
 
-    func shortText() throws(ArgumentFault) -> ByteString {
+    func shortText() throws(InvalidArgumentError) -> ByteString {
         guard let text = value.text, text.count <= 255 else { throw fault("a text of at most 255 bytes") }
         return text
     }
 
-    func word(of words: [String]) throws(ArgumentFault) -> String {
+    func word(of words: [String]) throws(InvalidArgumentError) -> String {
         guard let word = value.text?.description, words.contains(word) else {
             throw fault("one of " + words.joined(separator: ", "))
         }

@@ -47,7 +47,7 @@ package struct QueueState: Equatable, Sendable {
 
     package let declaration: QueueDeclaration
     /// No message from this offset on was ever given to a consumer. It may be above the partition's end offset.
-    package internal(set) var handedOut: Int64 = 0
+    package internal(set) var deliveredLimit: Int64 = 0
     /// Settled offsets above the log start.
     package internal(set) var settled = OffsetRanges()
     package internal(set) var marks: Marks = []
@@ -88,14 +88,14 @@ extension QueueDeclaration: Coded {
 extension QueueState: Coded {
     /// Priorities make many gaps. So a queue with an index has its settled offsets behind it, as spans.
     func encode(into writer: inout ByteWriter) {
-        writer.write(declaration, handedOut, priorities == nil ? settled : OffsetRanges())
+        writer.write(declaration, deliveredLimit, priorities == nil ? settled : OffsetRanges())
         marks.encode(into: &writer, with: priorities)
         if priorities != nil { settled.encodeSpans(into: &writer) }
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         declaration = try reader.read()
-        handedOut = try reader.read()
+        deliveredLimit = try reader.read()
         settled = try reader.read()
         (marks, priorities) = try Marks.read(from: &reader)
         if priorities != nil { settled = try OffsetRanges(spansFrom: &reader) }

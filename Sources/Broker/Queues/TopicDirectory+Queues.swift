@@ -41,9 +41,9 @@ extension TopicDirectory {
     }
 
     /// `moved` has further offsets to settle. Does nothing if the queue was deleted meanwhile.
-    mutating func apply(_ step: Delivery.Step, moved: [OffsetRanges]) {
-        guard let slot = slot(step.queue), let handedOut = topics[slot].queue?.handedOut else { return }
-        topics[slot].queue?.handedOut = max(handedOut, step.handedOut)
+    mutating func apply(_ step: QueueUpdate.Step, moved: [OffsetRanges]) {
+        guard let slot = slot(step.queue), let deliveredLimit = topics[slot].queue?.deliveredLimit else { return }
+        topics[slot].queue?.deliveredLimit = max(deliveredLimit, step.deliveredLimit)
         topics[slot].queue?.marks.formUnion(step.marks)
         if let priorities = step.priorities { topics[slot].queue?.priorities = priorities }
         let stored = topics[slot].partitions[0].logStartOffset..<topics[slot].partitions[0].endOffset

@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
+import HoldfastQueues
 
 /// The leader moves dead letters for a user who need not be connected. That work has the user's rights and quota.
 extension GatewayHub: QueuePolicy {

@@ -4,6 +4,7 @@ import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastPorts
+import HoldfastQueues
 import HoldfastRecords
 
 /// Result of `RecordInspector` for one produce request.

@@ -25,7 +25,7 @@ package final class Leader {
     /// Gives records their offsets, and knows the state at the tail of the log.
     package private(set) var admission: Admission
     /// Runs the queues. Nil below `ClusterLevel.queues`, and until the clocks of a majority are known.
-    package private(set) var queues: QueueDesk?
+    package private(set) var queueService: (any QueueService)?
 
     private var waiters = WaiterQueue()
     private var proposals = OwnProposals()
@@ -54,7 +54,8 @@ package final class Leader {
 
     /// Whether `maximumUncommittedBytes` or `maximumUnflushedBytes` is exceeded. Gateways then stop reading.
     package var isCongested: Bool {
-        proposals.bytes + admission.openBytes + (queues?.openBytes ?? 0) > context.settings.maximumUncommittedBytes
+        proposals.bytes + admission.openBytes + (queueService?.openBytes ?? 0)
+            > context.settings.maximumUncommittedBytes
             || appender.unflushedBytes > context.settings.maximumUnflushedBytes
     }
 
@@ -107,7 +108,7 @@ package final class Leader {
         {
             return .refused(refusal)
         }
-        queues?.willPropose(command)
+        queueService?.willPropose(command)
         return appendInOrder(waiter, ticket) { index in
             admission.onProposed(command, index: index)
             return [payload]
@@ -122,8 +123,10 @@ package final class Leader {
     }
 
     /// Proposes new messages of queues, together with the steps that settle or move others.
-    package func deliver(_ batches: [QueueBatch], _ steps: [Delivery.Step], waiter: any CommitWaiter) -> AppendResult {
-        appendInOrder(waiter, 0) { admission.deliver(batches, steps, index: $0, broker: machine.broker) }
+    package func updateQueues(
+        _ batches: [QueueBatch], _ steps: [QueueUpdate.Step], waiter: any CommitWaiter
+    ) -> AppendResult {
+        appendInOrder(waiter, 0) { admission.updateQueues(batches, steps, index: $0, broker: machine.broker) }
     }
 
     /// Proposes batches that replace others.
@@ -162,7 +165,7 @@ package final class Leader {
         guard isActive else { return nil }
         var now = appender.nextTimestamp
         if machine.broker.queueCount > 0, machine.broker.queue(ofTopic: key.topic) != nil {
-            guard let queues else { return nil }
+            guard let queues = queueService else { return nil }
             guard queues.takesRecords(at: key) else { return .rejected(.queueFull) }
             now = max(now, queues.arrivalTime)
         }
@@ -208,7 +211,7 @@ package final class Leader {
     // MARK: Calls from the replica
 
     func start(_ tasks: LeaderTasks) { self.tasks = tasks }
-    func start(_ queues: QueueDesk) { self.queues = queues }
+    func start(_ queues: any QueueService) { queueService = queues }
 
     func runTasks() { tasks?.tick() }
 
@@ -228,7 +231,7 @@ package final class Leader {
     /// Called after one or more entries were applied.
     func onProgress() {
         admission.onApplied(through: machine.appliedIndex)
-        queues?.onApplied(machine.changes)
+        queueService?.onApplied(machine.changes)
     }
 
     /// Ends the term. With `answers`, all who wait are told; their entries may still be committed by the next leader.
@@ -236,7 +239,7 @@ package final class Leader {
         isActive = false
         readBarriers = ReadBarriers()
         tasks.take()?.stop()
-        queues.take()?.close(answers: answers)
+        queueService.take()?.close(answers: answers)
         for waiter in waiters.takeAll() where answers { waiter.target.onCommitOutcome(ticket: waiter.ticket, .unknown) }
     }
 }

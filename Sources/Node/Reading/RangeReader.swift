@@ -3,12 +3,12 @@ import HoldfastBytes
 import HoldfastRecords
 
 /// Reads a partition's stored batches in order, from memory or the disk. Each read returns a *stretch* of limited size.
-final class RangeReader {
+package final class RangeReader {
     /// Consecutive batches of the partition. The last one may end after `nextOffset`.
-    struct Stretch: Sendable {
+    package struct Stretch: Sendable {
         let ranges: [StoredRange]
         let bytes: [ByteSlice]
-        let nextOffset: Int64
+        package let nextOffset: Int64
 
         var baseOffset: Int64 { ranges[0].baseOffset }
         /// Largest log index of the entries that have the batches.
@@ -26,9 +26,9 @@ final class RangeReader {
     let end: Int64
     private var rows: PartitionRows?
     /// Whether the batches are only decoded, not stored again or sent as they are. See `LogReader.readRecords`.
-    var needsOnlyRecords = false
+    package var needsOnlyRecords = false
 
-    init(_ reader: PartitionReader, _ key: PartitionKey, from offset: Int64, to end: Int64) {
+    package init(_ reader: PartitionReader, _ key: PartitionKey, from offset: Int64, to end: Int64) {
         self.reader = reader
         self.key = key
         self.offset = offset
@@ -45,7 +45,7 @@ final class RangeReader {
     func skip(to offset: Int64) { self.offset = max(self.offset, offset) }
 
     /// Reads about `maximumBytes`, but at least one range. Answers nil if the batches are deleted or unreadable now.
-    func next(maximumBytes: Int, maximumRanges: Int = .max, _ answer: @escaping (Stretch?) -> Void) {
+    package func next(maximumBytes: Int, maximumRanges: Int = .max, _ answer: @escaping (Stretch?) -> Void) {
         var ranges: [StoredRange] = []
         let outcome = reader.locate(
             key, from: offset, before: end, maximumBytes: maximumBytes, held: rows, into: &ranges)
@@ -118,7 +118,7 @@ final class RangeReader {
 
 extension RangeReader.Stretch {
     /// Calls `body` for each batch that begins before `nextOffset`. False if the bytes are not batches.
-    func forEachBatch(_ body: (ByteSlice, RecordBatchHeader) -> Void) -> Bool {
+    package func forEachBatch(_ body: (ByteSlice, RecordBatchHeader) -> Void) -> Bool {
         for piece in bytes {
             var rest = piece
             while !rest.isEmpty {

@@ -28,7 +28,7 @@ package struct EntryCache {
 
     private mutating func count(_ entry: LogEntry, sign: Int) {
         bytes += sign * entry.payloadLength
-        guard entry.kind.isCommand, let start = entry.payload.first, Delivery.isKind(of: start) else { return }
+        guard entry.kind.isCommand, let start = entry.payload.first, QueueUpdate.isKind(of: start) else { return }
         queueBytes += sign * entry.payloadLength
     }
 

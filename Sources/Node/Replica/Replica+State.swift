@@ -24,6 +24,10 @@ extension Replica {
     package var metrics: ReplicaMetrics { context.metrics }
     /// Reason why this replica has stopped; nil while it runs.
     package var fault: NodeFault? { context.fault }
+    /// Number of ticks since this node has started.
+    package var ticks: Int { context.ticks }
+    /// Value that `ticks` will have after `milliseconds`.
+    package func tick(in milliseconds: Int) -> Int { context.tick(in: milliseconds) }
     package var raft: Raft { _read { yield consensus.raft } }
     package var log: LogStore { _read { yield storage.log } }
     package var broker: Broker { machine.broker }

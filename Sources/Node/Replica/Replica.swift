@@ -9,7 +9,7 @@ import HoldfastRaft
 /// initialiser gets; `connect` lists all calls in the other direction.
 package final class Replica {
     /// Number of bindings of deleted queues and exchanges that one tick frees.
-    static let bindingsSweptPerTick = 1_000
+    package static let bindingsSweptPerTick = 1_000
 
     /// This node's leadership. Nil unless this node leads and has applied the first entry of its term.
     package private(set) var leader: Leader?
@@ -19,9 +19,7 @@ package final class Replica {
     package let diskSpace: DiskSpaceMonitor
     package let clusterClock: ClusterClock
     package let backups: BackupServer
-    /// Rights and quotas for the queues' own work; nil if there are no clients.
-    /// Its owner resets it. A weak reference would slow down the owner's reference counting.
-    package unowned var queuePolicy: (any QueuePolicy)?
+    package let queueFactory: any QueueServiceFactory
 
     let context: ReplicaContext
     let storage: Storage
@@ -52,6 +50,7 @@ package final class Replica {
         storage = Storage(restored.log, environment.queue, context)
         consensus = Consensus(raft, Members(identity, settings, restored), environment.transport, context)
         machine = StateMachine(broker: restored.broker, appliedIndex: restored.appliedIndex)
+        queueFactory = environment.queueFactory
 
         let entries = LogReader(context, storage)
         reader = PartitionReader(context, storage, machine, entries)
@@ -85,7 +84,7 @@ package final class Replica {
         applier.onEntry = { [unowned self] in onApplied($0, $1) }
         applier.onProgress = { [unowned self] in onApplyProgress() }
         transfer.flush = { [unowned self] includingQueues in
-            if includingQueues { leader?.queues?.propose(isLast: true) }
+            if includingQueues { leader?.queueService?.flush() }
             leader?.sealTurn()
         }
         reader.entries.onSuspect = { [unowned self] in repair.suspect($0) }
@@ -112,7 +111,7 @@ package final class Replica {
     func tick() {
         guard context.fault == nil, !storage.restart.ignoresMessages else { return }
         context.countTick()
-        leader?.queues?.tick()
+        leader?.queueService?.tick()
         machine.broker.sweepBindings(limit: Self.bindingsSweptPerTick)
         consensus.raft.mustNotCampaign = mustNotCampaign
         consensus.raft.tick()
@@ -156,7 +155,7 @@ package final class Replica {
     func endTurn() {
         applier.resume()
         leader?.sealTurn()
-        leader?.queues?.endTurn()
+        leader?.queueService?.endTurn()
     }
 
     func onDisk(_ completion: DiskCompletion) {
@@ -262,10 +261,10 @@ package final class Replica {
             diskSpace.checkWrites()
             context.report(.admitting(term: new.term))
         }
-        guard let leader, leader.queues == nil, machine.broker.level >= .queues else { return }
+        guard let leader, leader.queueService == nil, machine.broker.level >= .queues else { return }
         // Messages expire by their timestamps, so queues need a time that does not rest on this node's clock alone.
         guard let time = clusterClock.plausibleMilliseconds else { return }
-        leader.start(QueueDesk(self, leader, entropy: context.entropy, time: time.upperBound))
+        leader.start(queueFactory.makeService(self, leader, time: time.upperBound))
     }
 
     private func endLeadership(answers: Bool) {

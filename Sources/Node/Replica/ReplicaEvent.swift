@@ -56,8 +56,6 @@ package enum ReplicaEvent {
     case awaitingMembership
     /// A member with this node's id has another data directory. That member must be removed before this node can join.
     case knownWithOtherData
-    /// Messages were dropped or have gone to `dlq.<queue>`, or a queue has an alarm.
-    case queues(QueueNotice)
 }
 
 /// Counters since the process started.

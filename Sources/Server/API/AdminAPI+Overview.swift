@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastLogStore
 import HoldfastNode
 import HoldfastPorts
+import HoldfastQueues
 import HoldfastRaft
 import HoldfastSystemIO
 

@@ -5,6 +5,7 @@ import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
+import HoldfastQueues
 
 /// Reads of topics and queues.
 extension AdminAPI {

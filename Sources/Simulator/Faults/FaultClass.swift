@@ -118,7 +118,7 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case deadExpired = "dead-expired"
     case deadMaxlen = "dead-maxlen"
     case deadDeliveryLimit = "dead-delivery-limit"
-    // Queues: a hostile client has got a message from `dlq.<queue>`; the desk has left work for the next turn.
+    // Queues: a hostile client has got a message from `dlq.<queue>`; the queue manager has left work for the next turn.
     case deadDiverted = "dead-diverted"
     case budgetSpent = "budget-spent"
 }

@@ -4,6 +4,7 @@ import HoldfastKafkaGateway
 import HoldfastLogStore
 import HoldfastNode
 import HoldfastPorts
+import HoldfastQueues
 import HoldfastRaft
 import HoldfastSimulatedIO
 
@@ -85,7 +86,8 @@ package final class Machine {
         settings.advertisement = advertisement ?? .simulated(id)
         let transport = SimulatedTransport(node: id, network: network)
         let environment = NodeEnvironment(
-            settings: settings, disk: disk, queue: queue, transport: transport, clock: clock, entropy: entropy)
+            settings: settings, disk: disk, queue: queue, transport: transport, clock: clock, entropy: entropy,
+            queueFactory: QueueEnvironment(clock: clock, entropy: entropy))
         let (node, findings) = try Node.open(environment, identity: identity)
         node.replica.callbacks.onFault = { [unowned self] in fault = $0 }
         node.replica.callbacks.onRemoved = { [unowned self] _ in isRemoved = true }

@@ -83,7 +83,7 @@ struct QueuePlan: Sendable {
     var hasKafkaReader: Bool
     var hasKafkaWriter: Bool
     var hasHostileClients = false
-    /// Values for `NodeSettings.stepsPerTurn` and `maximumRoutingSteps`. Small ones make the desk stop often.
+    /// Values for `NodeSettings.stepsPerTurn` and `maximumRoutingSteps`. Small ones make the queue manager stop often.
     var stepsPerTurn = 0
     var routingSteps = 0
     /// Fault that is aimed at queues. It makes up a third of the run's faults.

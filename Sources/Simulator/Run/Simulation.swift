@@ -5,6 +5,7 @@ import HoldfastKafkaWire
 import HoldfastLogStore
 import HoldfastNode
 import HoldfastPorts
+import HoldfastQueues
 import HoldfastRaft
 import HoldfastSimulatedIO
 
@@ -257,6 +258,9 @@ package final class Simulation {
             default: break
             }
             self.note("node \(machine.id)", "event", "\(event)")
+        }
+        node.replica.queueEnvironment.onNotice = { [unowned self, unowned machine] notice in
+            self.note("node \(machine.id)", "event", "queues(\(notice))")
         }
         observer.started(machine)
     }

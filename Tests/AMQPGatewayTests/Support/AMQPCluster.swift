@@ -49,7 +49,7 @@ final class AMQPCluster {
         return client
     }
 
-    /// Runs until all work is done, also that which the desk puts off for a moment.
+    /// Runs until all work is done, also that which the queue manager puts off for a moment.
     func settle() {
         nodes.settle()
         nodes.run(milliseconds: 2 * nodes.settings.tickMilliseconds)

@@ -6,6 +6,7 @@ import HoldfastTestSupport
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastQueues
 
 /// A confirmed message leaves only by its consumer's word, or by a limit that the user has set.
 struct DeadLetterTests {
@@ -40,22 +41,22 @@ struct DeadLetterTests {
         #expect(try rig.drain("jobs") == ["job"])
     }
 
-    @Test(arguments: [Verdict.fail, .requeue]) func aFailingMessageStaysInAClassicQueueAndRaisesAnAlarm(
-        verdict: Verdict
+    @Test(arguments: [Disposition.fail, .requeue]) func aFailingMessageStaysInAClassicQueueAndRaisesAnAlarm(
+        disposition: Disposition
     ) throws {
         let rig = try QueueRig()
         try rig.declare("q")
         try rig.publish(["poison"], to: "q")
-        for _ in 0..<30 { try rig.settle([try rig.get("q")], verdict) }
-        #expect(try rig.report("q").alarm == .failingMessage(offset: 0) && rig.desk.alarms(limit: 0).count == 1)
+        for _ in 0..<30 { try rig.settle([try rig.get("q")], disposition) }
+        #expect(try rig.report("q").alarm == .failingMessage(offset: 0) && rig.manager.alarms(limit: 0).count == 1)
         try rig.settle([try rig.get("q")], .ack)
-        #expect(try rig.report("q").alarm == nil && rig.desk.alarms(limit: 0).count == 0 && !rig.exists("dlq.q"))
+        #expect(try rig.report("q").alarm == nil && rig.manager.alarms(limit: 0).count == 0 && !rig.exists("dlq.q"))
     }
 
     @Test func limitsHoldForDeadLettersAndEachDropIsCounted() throws {
         let rig = try QueueRig()
         var notices: [QueueNotice] = []
-        try rig.replica.callbacks.onEvent = { if case .queues(let notice) = $0 { notices.append(notice) } }
+        try rig.replica.queueEnvironment.onNotice = { notices.append($0) }
         try rig.declare("readings", ["x-max-length": .int32(1), "x-dead-letter-exchange": .text("amq.fanout")])
         try rig.declare("dead", Self.holdsTwo)
         try rig.declare("offers", .deadLetters(to: "dead", ["x-message-ttl": .int32(10)]))
@@ -66,7 +67,7 @@ struct DeadLetterTests {
         #expect(notices.map(\.kind) == [.dropped(.noRoute), .dropped(.targetFull)] && notices.map(\.count) == [4, 3])
         _ = try rig.ask { $0.purge(queue: rig.name("dead"), by: 0, $1) }
         _ = try rig.ask { $0.delete(queue: rig.name("readings"), ifUnused: false, ifEmpty: false, by: 0, $1) }
-        #expect(try rig.desk.totals.counters.drops == [.noRoute: 4, .targetFull: 3, .purged: 2, .deleted: 1])
+        #expect(try rig.manager.totals.counters.drops == [.noRoute: 4, .targetFull: 3, .purged: 2, .deleted: 1])
     }
 
     @Test func theLogGetsFewLinesHoweverManyQueuesDropMessages() {
@@ -87,7 +88,7 @@ struct DeadLetterTests {
         try rig.publish(["a", "b", "c", "d"], to: "q")
         rig.cluster.run(milliseconds: 12_000)
         #expect(try rig.report("q").deadLettersWaiting == 2 && rig.report("q").alarm == .deadLettersWait(.targetFull))
-        #expect(throws: QueueRefusal.self) {
+        #expect(throws: QueueError.self) {
             try rig.ask { $0.delete(queue: rig.name("q"), ifUnused: false, ifEmpty: true, by: 0, $1) }
         }
         let taker = try rig.consume("q")
@@ -111,7 +112,7 @@ struct DeadLetterTests {
         let rig = try QueueRig()
         let topic = TopicCommand.create(name: "dlq.q", id: TopicID(high: 7, low: 7), partitionCount: 1, configs: [])
         _ = try rig.replica.leader?.propose(.topics(topic), waiter: Writer(rig.cluster), ticket: .max)
-        try rig.declare("dlq2.q", exclusiveTo: try rig.desk.newClient())
+        try rig.declare("dlq2.q", exclusiveTo: try rig.manager.newClient())
         try rig.declare("q", ["x-dead-letter-exchange": .text("not declared yet")])
         try rig.publish(["a"], to: "q", expiration: "10")
         rig.cluster.run(milliseconds: 200)
@@ -136,7 +137,7 @@ struct DeadLetterTests {
             let rig = try QueueRig()
             try rig.declare("q", arguments)
             let (taker, bodies) = (try rig.consume("q", room: 100), (0..<100).map { "\($0)" })
-            for body in bodies { #expect(try rig.desk.publish(try rig.route(body, to: "q"))) }
+            for body in bodies { #expect(try rig.manager.publish(try rig.route(body, to: "q"))) }
             // The commit takes 50 ms.
             for _ in 0..<5 { rig.cluster.tick() }
             rig.cluster.run(milliseconds: 50)
@@ -151,9 +152,9 @@ struct DeadLetterTests {
         let rig = try QueueRig()
         try rig.declare("q")
         try rig.bind("q", to: "amq.fanout")
-        let desk = try rig.desk
-        desk.delete(queue: rig.name("q"), ifUnused: false, ifEmpty: true, by: 0) { _ in }
-        while desk.changing.isEmpty { try #require(rig.cluster.step()) }
+        let manager = try rig.manager
+        manager.delete(queue: rig.name("q"), ifUnused: false, ifEmpty: true, by: 0) { _ in }
+        while manager.changing.isEmpty { try #require(rig.cluster.step()) }
         #expect(try rig.route("a", to: "q").queues.isEmpty && rig.route("a", to: "", by: "amq.fanout").queues.isEmpty)
     }
 
@@ -187,32 +188,33 @@ struct DeadLetterTests {
         arguments.fields.append(arguments.fields[1])
         try rig.declare("same", arguments)
         arguments.fields.append(.init(name: "x-dead-letter-routing-key", value: .text("payments")))
-        #expect(throws: QueueRefusal.self) { try rig.declare("other", arguments) }
-        #expect(throws: QueueRefusal.self) { try rig.declare("owned", ["hf.owner": .text("bank")]) }
+        #expect(throws: QueueError.self) { try rig.declare("other", arguments) }
+        #expect(throws: QueueError.self) { try rig.declare("owned", ["hf.owner": .text("bank")]) }
         #expect(QueueSettings(arguments).deadLetterKey == "sink", "an older build may have stored both")
     }
 
     @Test func anExclusiveQueueMovesItsDeadLettersAfterItsClientHasLeft() throws {
         let rig = try QueueRig()
-        let client = try rig.desk.newClient()
+        let client = try rig.manager.newClient()
         try rig.declare("mine", ["x-dead-letter-exchange": .text("amq.fanout")], exclusiveTo: client)
         try rig.declare("dead")
         try rig.bind("dead", to: "amq.fanout")
         try rig.publish(["a"], to: "mine")
-        try rig.desk.settle(try #require(try rig.get("mine")?.receipt), .reject)
-        try rig.desk.leave(client)
+        try rig.manager.settle(try #require(try rig.get("mine")?.receipt), .reject)
+        try rig.manager.leave(client)
         rig.cluster.run(milliseconds: 100)
-        #expect(try rig.drain("dead") == ["a"] && rig.desk.exclusive.memoryBytes == 0)
+        #expect(try rig.drain("dead") == ["a"] && rig.manager.exclusive.memoryBytes == 0)
     }
 
     @Test(arguments: [true, false], ["amq.direct", "missing"] as [ByteString])
     func aQueueThatEndsWithItsClientsLeavesNoDurableOne(isExclusive: Bool, exchange: ByteString) throws {
         let rig = try QueueRig(count: 1)
         let arguments: FieldTable = ["x-dead-letter-exchange": .text(exchange), "x-delivery-limit": .int32(0)]
-        try rig.declare("q", arguments, autoDelete: !isExclusive, exclusiveTo: isExclusive ? rig.desk.newClient() : 0)
+        try rig.declare(
+            "q", arguments, autoDelete: !isExclusive, exclusiveTo: isExclusive ? rig.manager.newClient() : 0)
         try rig.publish(["rejected", "failed"], to: "q")
         try rig.publish(["expired"], to: "q", expiration: "1")
-        for verdict in [Verdict.reject, .fail] { try rig.settle([try rig.get("q")], verdict) }
+        for disposition in [Disposition.reject, .fail] { try rig.settle([try rig.get("q")], disposition) }
         rig.cluster.run(milliseconds: 100)
         #expect(try !rig.exists("dlq.q") && rig.report("q").counters.drops == [.noRoute: 3])
     }

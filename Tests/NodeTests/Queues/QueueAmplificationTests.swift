@@ -6,6 +6,7 @@ import HoldfastTestSupport
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastQueues
 
 /// One message or request causes a bounded amount of work, however it is multiplied on its way.
 struct QueueAmplificationTests {
@@ -27,7 +28,7 @@ struct QueueAmplificationTests {
         let expiring: FieldTable = ["x-message-ttl": .int32(0), "x-dead-letter-exchange": .text("amq.direct")]
         try Self.fan(rig, "amq.fanout", to: Self.names("a", 4), expiring)
         try Self.fan(rig, "amq.direct", to: Self.names("b", 4), [:])
-        #expect(try rig.desk.publish(try rig.route("one", to: "", by: "amq.fanout")))
+        #expect(try rig.manager.publish(try rig.route("one", to: "", by: "amq.fanout")))
         rig.cluster.run(milliseconds: 200)
         for name in Self.names("b", 4) { #expect(try rig.drain(name) == []) }
         for name in Self.names("dlq.a", 4) { #expect(try rig.get(name)?.problem == .tooCostly) }
@@ -41,7 +42,7 @@ struct QueueAmplificationTests {
         try Self.fan(rig, "amq.fanout", to: Self.names("free", 5), [:])
         try Self.fan(rig, "amq.fanout", to: ["more"], .deadLetters(to: "dead", full))
         let publication = try rig.route(String(repeating: "x", count: 9_700), to: "", by: "amq.fanout")
-        #expect(try !rig.desk.publish(publication) && rig.desk.openBytes <= 100_000)
+        #expect(try !rig.manager.publish(publication) && rig.manager.openBytes <= 100_000)
         rig.cluster.settle()
         for name in Self.names("free", 5) { #expect(try rig.drain(name).count == 1) }
     }
@@ -56,7 +57,7 @@ struct QueueAmplificationTests {
         _ = try rig.ask { $0.consume(rig.name("q"), taker, options, by: 1, $1) }
         try rig.publish("wide", to: "q", headers: ["h": .text(ByteString(String(repeating: "y", count: 200)))])
         rig.cluster.run(milliseconds: 200)
-        #expect(try rig.report("q").counters.deadLettered == 1 && rig.desk.drops == [.cycle: 1])
+        #expect(try rig.report("q").counters.deadLettered == 1 && rig.manager.drops == [.cycle: 1])
     }
 
     @Test func manyReturnedMessagesKeepTheirOrderOverSeveralTurns() throws {
@@ -75,9 +76,9 @@ struct QueueAmplificationTests {
     @Test func aTransactionHasALimitOnItsCopies() throws {
         let rig = try QueueRig(count: 1) { $0.maximumQueuesPerMessage = 4 }
         try Self.fan(rig, "amq.fanout", to: ["a", "b"], [:])
-        let (desk, publication) = (try rig.desk, try rig.route("one", to: "", by: "amq.fanout"))
-        #expect(throws: QueueRefusal.self) { try desk.commit(Array(repeating: publication, count: 11), []) }
-        try desk.commit(Array(repeating: publication, count: 10), [])
+        let (manager, publication) = (try rig.manager, try rig.route("one", to: "", by: "amq.fanout"))
+        #expect(throws: QueueError.self) { try manager.commit(Array(repeating: publication, count: 11), []) }
+        try manager.commit(Array(repeating: publication, count: 10), [])
         #expect(try rig.drain("a").count == 10)
     }
 
@@ -123,7 +124,7 @@ struct QueueAmplificationTests {
         try rig.publish(["a", "b"], to: "q")
         try rig.changeLeader()
         let number = try #require(try rig.replica.broker.topicNumber(named: "q"))
-        #expect(try Self.propose(.topics(.delete(number)), rig) && rig.desk.drops == [.deleted: 2])
+        #expect(try Self.propose(.topics(.delete(number)), rig) && rig.manager.drops == [.deleted: 2])
     }
 
     @Test func groupsAndTransactionalIDsHaveALimitInBytes() throws {

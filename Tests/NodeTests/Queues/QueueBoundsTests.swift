@@ -7,6 +7,7 @@ import HoldfastTestSupport
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastQueues
 
 /// The leader's own work has the bounds of a client's.
 struct QueueBoundsTests {
@@ -35,7 +36,7 @@ struct QueueBoundsTests {
         try rig.publish(["narrow"], to: "q")
         var options = ConsumerOptions()
         options.maximumPropertyBytes = 4_000
-        #expect(try rig.ask { $0.get(rig.name("q"), options, by: 0, $1) }?.handout.message.body.text == "narrow")
+        #expect(try rig.ask { $0.get(rig.name("q"), options, by: 0, $1) }?.delivery.message.body.text == "narrow")
         #expect(try rig.get("dlq.q")?.problem == .headersTooLarge)
     }
 
@@ -59,7 +60,7 @@ struct QueueBoundsTests {
         var conditions = Self.headers(100)
         conditions["x-match"] = .text("any")
         for number in 0..<10 { try rig.bind("target", to: "amq.match", key: ByteString("\(number)"), conditions) }
-        #expect(throws: QueueRefusal.self) { try rig.route("a", to: "", by: "amq.match") }
+        #expect(throws: QueueError.self) { try rig.route("a", to: "", by: "amq.match") }
         try rig.publish(["a"], to: "source")
         rig.cluster.run(milliseconds: 200)
         #expect(try rig.get("dlq.source")?.problem == .tooCostly)
@@ -74,7 +75,7 @@ struct QueueBoundsTests {
         try rig.publish(["a"], to: "q0")
         rig.cluster.run(milliseconds: 500)
         // The third generation would have 5 × 4 × 3 copies. Its 20 parents are kept instead.
-        #expect(try rig.desk.totals.counters.published == 1 + 5 + 20 + 20 && rig.desk.totals.ready == 20)
+        #expect(try rig.manager.totals.counters.published == 1 + 5 + 20 + 20 && rig.manager.totals.ready == 20)
     }
 
     @Test func workThatIsDueAtOnceIsSpreadOverTurns() throws {
@@ -102,7 +103,7 @@ struct QueueBoundsTests {
         try rig.settle([try rig.get("q")], .reject)
         rig.cluster.run(milliseconds: 12_000)
         #expect(try rig.report("q").alarm == .deadLettersWait(.lowDisk) && rig.report("dead").ready == 0)
-        #expect(throws: QueueRefusal.self) { try rig.ask { $0.redrive(rig.name("dead"), limit: 1, $1) } }
+        #expect(throws: QueueError.self) { try rig.ask { $0.redrive(rig.name("dead"), limit: 1, $1) } }
         disk.capacity = disk.usedBytes + 1 << 24
         rig.cluster.run(milliseconds: 2_000)
         #expect(try rig.drain("dead") == ["a"])
@@ -112,15 +113,15 @@ struct QueueBoundsTests {
         let rig = try QueueRig { ($0.queueStateBytes, $0.routingStateBytes) = (100_000, 100_000) }
         func count(_ add: (ByteString) throws -> Void) throws -> Int {
             for number in 0..<1_000 {
-                do { try add(ByteString("\(number)")) } catch is QueueRefusal { return number }
+                do { try add(ByteString("\(number)")) } catch is QueueError { return number }
             }
             return .max
         }
         #expect(try count { try rig.declare($0, owner: "mallory") } == 24)
         #expect(try count { try rig.bind("0", to: "amq.direct", key: $0, Self.headers(400)) } == 17)
         try rig.changeLeader()
-        #expect(throws: QueueRefusal.self) { try rig.declare("more", owner: "mallory") }
-        #expect(throws: QueueRefusal.self) { try rig.bind("1", to: "amq.topic", Self.headers(400)) }
+        #expect(throws: QueueError.self) { try rig.declare("more", owner: "mallory") }
+        #expect(throws: QueueError.self) { try rig.bind("1", to: "amq.topic", Self.headers(400)) }
         try rig.declare("payments", owner: "bank")
         try rig.bind("payments", to: "amq.direct", Self.headers(400))
         for name in ["0", "2"] as [ByteString] {
@@ -133,16 +134,18 @@ struct QueueBoundsTests {
 
     @Test func oneConnectionCannotUseUpTheMemoryForExclusiveQueues() throws {
         let rig = try QueueRig { $0.exclusiveQueueBytes = 40_000 }
-        let (first, second, before) = (try rig.desk.newClient(), try rig.desk.newClient(), try rig.replica.appliedIndex)
+        let (first, second, before) = (
+            try rig.manager.newClient(), try rig.manager.newClient(), try rig.replica.appliedIndex
+        )
         try rig.declare("mine", exclusiveTo: first)
-        #expect(throws: QueueRefusal.self) { try rig.declare("mine", exclusiveTo: second) }
+        #expect(throws: QueueError.self) { try rig.declare("mine", exclusiveTo: second) }
         #expect(try rig.publish(Array(repeating: "a", count: 30), to: "mine").count { $0 } == 15)
         try rig.declare("other", exclusiveTo: second)
         #expect(try rig.publish(["b"], to: "other") == [true] && rig.drain("mine").count == 15)
         #expect(try rig.publish(["c"], to: "mine") == [true])
-        for client in [first, second] { try rig.desk.leave(client) }
+        for client in [first, second] { try rig.manager.leave(client) }
         rig.cluster.settle()
-        #expect(try !rig.exists("mine") && rig.desk.exclusive.memoryBytes == 0 && rig.replica.appliedIndex == before)
+        #expect(try !rig.exists("mine") && rig.manager.exclusive.memoryBytes == 0 && rig.replica.appliedIndex == before)
     }
 
     @Test func moreQueuesThanSlotsAreReadFromTheDisk() throws {
@@ -155,11 +158,11 @@ struct QueueBoundsTests {
         let takers = try names.map { try rig.consume($0, room: 0) }
         for taker in takers {
             taker.room = 1
-            try rig.desk.wake(taker.queue)
+            try rig.manager.wake(taker.queue)
         }
         try #require(rig.cluster.leader).endTurn()
-        #expect(try rig.desk.readAhead.usedSlots == ReadAhead.slots)
+        #expect(try rig.manager.readAhead.usedSlots == ReadAhead.slots)
         rig.cluster.settle()
-        #expect(try takers.allSatisfy { $0.bodies == ["a"] } && rig.desk.readAhead.usedSlots == 0)
+        #expect(try takers.allSatisfy { $0.bodies == ["a"] } && rig.manager.readAhead.usedSlots == 0)
     }
 }

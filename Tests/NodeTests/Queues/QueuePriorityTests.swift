@@ -6,6 +6,7 @@ import HoldfastTestSupport
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastQueues
 
 struct QueuePriorityTests {
     private static let ranked: FieldTable = ["x-max-priority": .int32(9)]
@@ -16,7 +17,7 @@ struct QueuePriorityTests {
         for (number, priority) in priorities.enumerated() {
             var properties = MessageProperties()
             properties.priority = priority
-            #expect(try rig.desk.publish(try rig.route("\(first + number)", to: "q", properties)))
+            #expect(try rig.manager.publish(try rig.route("\(first + number)", to: "q", properties)))
             if number % 1_000 == 999 { rig.cluster.settle() }
         }
         rig.cluster.settle()
@@ -55,18 +56,18 @@ struct QueuePriorityTests {
             let expected = priorities.indices.filter { !settled.contains($0) }
                 .sorted { (priorities[$1], $0) < (priorities[$0], $1) }
             #expect(taker.bodies == expected.prefix(600).map { "\($0)" })
-            try rig.desk.cancel(taker, of: taker.queue)
+            try rig.manager.cancel(taker, of: taker.queue)
             // Some messages are returned, and some are still held when the leader changes.
-            for (handout, number) in zip(taker.got, expected) where !random.happens(10) {
+            for (delivery, number) in zip(taker.got, expected) where !random.happens(10) {
                 let isAcked = random.happens(80)
-                try rig.desk.settle(try #require(handout.receipt), isAcked ? .ack : .requeue)
+                try rig.manager.settle(try #require(delivery.receipt), isAcked ? .ack : .requeue)
                 if isAcked { settled.insert(number) }
             }
             rig.cluster.settle()
         }
         let broker = try rig.replica.broker
         let restored = try Broker(snapshot: .joined(broker.encodeSnapshot()))
-        #expect(try restored.queue(ofTopic: 0) == broker.queue(ofTopic: 0) && restored.digest() == broker.digest())
+        #expect(restored.queue(ofTopic: 0) == broker.queue(ofTopic: 0) && restored.digest() == broker.digest())
         #expect(try state(rig).priorities?.byteCount ?? .max < 16_000 && state(rig).settled.spanCount < 100)
     }
 
@@ -75,7 +76,8 @@ struct QueuePriorityTests {
         try rig.declare("q", Self.quorum)
         try publish([nil, 9] + Array(repeating: nil, count: 3_000), rig)
         try rig.changeLeader()
-        var dispatch = try #require(try rig.replica.broker.topicNumber(named: "q").flatMap(rig.desk.restored)).dispatch
+        var dispatch = try #require(try rig.replica.broker.topicNumber(named: "q").flatMap(rig.manager.restored))
+            .dispatch
         #expect(dispatch.nextToRank ?? .max > 2_700)
         #expect(try rig.get("q")?.message.body.text == "1")
     }
@@ -105,7 +107,7 @@ struct QueuePriorityTests {
         standby.unacked = 0
         try rig.settle(standby.got, .ack)
         #expect(main.bodies == (isQuorum ? ["b"] : []))
-        try rig.desk.cancel(main, of: main.queue)
+        try rig.manager.cancel(main, of: main.queue)
         try rig.publish(["c"], to: "q")
         #expect(standby.bodies.last == "c")
     }

@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
+import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator

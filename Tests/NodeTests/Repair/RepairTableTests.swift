@@ -87,9 +87,9 @@ import Testing
                     defer { rest /= answers.count }
                     return answers[rest % answers.count]
                 }
-                let verdict = RepairTable.judge(5...8, given, voters: voters)
-                #expect((verdict == .open) == (voters == 0 || given.contains(nil)))
-                guard case .lost(let first, let last) = verdict else { continue }
+                let disposition = RepairTable.judge(5...8, given, voters: voters)
+                #expect((disposition == .open) == (voters == 0 || given.contains(nil)))
+                guard case .lost(let first, let last) = disposition else { continue }
                 let damaged = given.count {
                     if case .damaged(let start, let end) = $0 { start <= first && last <= end } else { false }
                 }

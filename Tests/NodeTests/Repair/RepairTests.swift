@@ -53,9 +53,9 @@ import Testing
         }
         for member in cluster.members {
             cluster.crash(member, losesPower: true)
-            let verdict = LogVerifier().verify(member.disk, directory: "group-0")
-            guard case .intact = verdict else {
-                Issue.record("\(context), node \(member.id): \(verdict)")
+            let disposition = LogVerifier().verify(member.disk, directory: "group-0")
+            guard case .intact = disposition else {
+                Issue.record("\(context), node \(member.id): \(disposition)")
                 continue
             }
         }

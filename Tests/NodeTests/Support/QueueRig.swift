@@ -7,8 +7,9 @@ import HoldfastTestSupport
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastQueues
 
-/// A simulated cluster, and a client of its leader's desk without a protocol. Each call waits for its answer.
+/// A simulated cluster, and a client of its leader's queue manager without a protocol. Each call waits for its answer.
 final class QueueRig {
     /// A consumer that keeps what it gets. `room` is the number of messages that it still takes.
     final class Taker: QueueConsumer {
@@ -16,7 +17,7 @@ final class QueueRig {
         var queue: QueueID = 0
         /// Tests that need this number set it.
         var unacked = 0
-        private(set) var got: [Handout] = []
+        private(set) var got: [Delivery] = []
         private(set) var isCancelled = false
 
         init(room: Int) { self.room = room }
@@ -25,13 +26,13 @@ final class QueueRig {
         var credit: Int { room }
         var bodies: [String] { got.map(\.message.body.text) }
 
-        func give(_ handout: Handout) {
+        func deliver(_ delivery: Delivery) {
             room -= 1
-            got.append(handout)
+            got.append(delivery)
         }
 
         func onServed() {}
-        func queueDeleted() { isCancelled = true }
+        func onQueueDeleted() { isCancelled = true }
     }
 
     let cluster: SimulatedCluster
@@ -49,13 +50,13 @@ final class QueueRig {
     }
 
     var replica: Replica { get throws { try #require(cluster.leader?.node?.replica) } }
-    var desk: QueueDesk { get throws { try #require(try replica.leader?.queues) } }
+    var manager: QueueManager { get throws { try #require(try replica.leader?.queues) } }
 
     func name(_ name: ByteString) -> QueueName { QueueName(host: "/", name: name) }
 
-    func ask<Value>(_ request: (QueueDesk, @escaping QueueAnswer<Value>) -> Void) throws -> Value {
-        var result: Result<Value, QueueRefusal>?
-        request(try desk) { result = $0 }
+    func ask<Value>(_ request: (QueueManager, @escaping QueueAnswer<Value>) -> Void) throws -> Value {
+        var result: Result<Value, QueueError>?
+        request(try manager) { result = $0 }
         cluster.settle()
         try #require(cluster.run(until: { result != nil }))
         return try #require(result).get()
@@ -81,7 +82,7 @@ final class QueueRig {
     func publish(_ body: String, to queue: ByteString, headers: FieldTable?) throws {
         var properties = MessageProperties()
         properties.headers = headers
-        #expect(try desk.publish(try route(body, to: queue, properties)))
+        #expect(try manager.publish(try route(body, to: queue, properties)))
         cluster.settle()
     }
 
@@ -108,7 +109,7 @@ final class QueueRig {
     ) throws -> Publication {
         let message = QueueMessage(
             exchange: exchange, routingKey: queue, properties: properties.encode(), body: ByteSlice(utf8: body))
-        return try desk.route(message, properties, host: "/")
+        return try manager.route(message, properties, host: "/")
     }
 
     /// Publishes in one turn of the event loop. Returns for each message whether it was taken.
@@ -118,7 +119,7 @@ final class QueueRig {
         var properties = MessageProperties()
         properties.expiration = expiration
         defer { cluster.settle() }
-        return try bodies.map { try desk.publish(try route($0, to: queue, properties)) }
+        return try bodies.map { try manager.publish(try route($0, to: queue, properties)) }
     }
 
     @discardableResult func consume(
@@ -131,27 +132,27 @@ final class QueueRig {
         return taker
     }
 
-    func get(_ queue: ByteString, acknowledges: Bool = true) throws -> Handout? {
+    func get(_ queue: ByteString, acknowledges: Bool = true) throws -> Delivery? {
         var options = ConsumerOptions()
         options.acknowledges = acknowledges
-        return try ask { $0.get(name(queue), options, by: 0, $1) }?.handout
+        return try ask { $0.get(name(queue), options, by: 0, $1) }?.delivery
     }
 
     /// Takes all ready messages for good, and returns their bodies.
     func drain(_ queue: ByteString) throws -> [String] {
         var bodies: [String] = []
-        while let handout = try get(queue, acknowledges: false) { bodies.append(handout.message.body.text) }
+        while let delivery = try get(queue, acknowledges: false) { bodies.append(delivery.message.body.text) }
         return bodies
     }
 
-    func settle(_ handouts: [Handout?], _ verdict: Verdict) throws {
-        for handout in handouts { try desk.settle(try #require(handout?.receipt), verdict) }
+    func settle(_ deliveries: [Delivery?], _ disposition: Disposition) throws {
+        for delivery in deliveries { try manager.settle(try #require(delivery?.receipt), disposition) }
         cluster.settle()
     }
 
-    func exists(_ queue: ByteString) throws -> Bool { try desk.report(of: name(queue)) != nil }
+    func exists(_ queue: ByteString) throws -> Bool { try manager.report(of: name(queue)) != nil }
 
-    func report(_ queue: ByteString) throws -> QueueReport { try #require(try desk.report(of: name(queue))) }
+    func report(_ queue: ByteString) throws -> QueueReport { try #require(try manager.report(of: name(queue))) }
 
     /// Stops the leader, waits for another one, and starts the old one again.
     func changeLeader() throws {
@@ -162,12 +163,12 @@ final class QueueRig {
     }
 }
 
-extension Handout {
+extension Delivery {
     var headers: FieldTable? { get throws { try MessageProperties(message.properties).headers } }
 
     /// Reason why the message is in `dlq.<queue>`.
-    var problem: DeadLetterProblem? {
-        get throws { try headers?["x-dlq-reason"]?.text.flatMap { DeadLetterProblem(rawValue: $0.description) } }
+    var problem: UnroutedReason? {
+        get throws { try headers?["x-dlq-reason"]?.text.flatMap { UnroutedReason(rawValue: $0.description) } }
     }
 }
 

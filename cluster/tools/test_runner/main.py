@@ -21,7 +21,7 @@ RESULTS = default_root() / "test-results"
 LIMIT_SECONDS = 75 * 60
 PROGRAMS = ("holdfast", "holdfast-devtools")
 # Modules whose tests are in the test target of another module.
-TESTED_WITH = {"CLICore": "CLI", "holdfast": "CLI", "SimulatedIO": "LogStore", "CSystem": "SystemIO"}
+TESTED_WITH = {"CLICore": "CLI", "holdfast": "CLI", "SimulatedIO": "LogStore", "CSystem": "SystemIO", "Queues": "Node"}
 # Messages of Swift Testing for tests that start or pass. The arguments of a test may contain line breaks.
 ROUTINE = re.compile(r"^◇ (?s:.*?)started\.\n|^✔ .*\n", re.MULTILINE)
 

@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
 import HoldfastNode
+import HoldfastQueues
 import HoldfastSimulatedIO
 
 /// The queues of a run, with their clients.
@@ -141,9 +142,11 @@ final class SimulatedQueues {
 
     /// Describes a queue that has ready messages, or more than `unacked` others. Starts the collectors that are needed.
     private func backlog(unacked: Int) -> String? {
-        guard let desk = leader?.leader?.queues, writer?.isIdle ?? true else { return "I17: the queues are not served" }
+        guard let manager = leader?.leader?.queues, writer?.isIdle ?? true else {
+            return "I17: the queues are not served"
+        }
         var wrong: String?
-        for report in desk.reports(host: nil, from: "", limit: 100) {
+        for report in manager.reports(host: nil, from: "", limit: 100) {
             let name = report.declaration.name.name
             guard report.ready > 0 || report.unacked > (name == ByteString(plan[.work].name) ? unacked : 0) else {
                 continue

@@ -1,0 +1,87 @@
+import HoldfastBytes
+
+/// Publishes, acknowledgements and dead letters of any number of queues, in one log entry. So they are atomic.
+///
+/// Layout: a `ProduceTable`, the steps, the batches.
+package struct QueueUpdate: Equatable, Sendable {
+    /// Changes of one queue's state.
+    package struct Step: Equatable, Sendable {
+        /// Number of the queue's topic.
+        package let queue: UInt32
+        package var settled = OffsetRanges()
+        package var moves: [Move] = []
+        /// New value of `QueueState.deliveredLimit`, unless that is larger already.
+        package var deliveredLimit: Int64 = 0
+        package var marks: QueueState.Marks = []
+        /// New value of `QueueState.priorities`; nil keeps the old one.
+        package var priorities: PriorityIndex?
+
+        package init(queue: UInt32) { self.queue = queue }
+    }
+
+    /// Messages that have copies in this entry. They are settled only if at least one of `targets` takes its batches.
+    /// Otherwise the deletion of a dead-letter queue could lose them.
+    package struct Move: Equatable, Sendable {
+        package var offsets = OffsetRanges()
+        /// Numbers of the topics that get the copies.
+        package let targets: [UInt32]
+
+        package init(targets: [UInt32]) { self.targets = targets }
+    }
+
+    package var steps: [Step]
+    /// One row for each batch. `Admission.updateQueues` adds these rows.
+    package internal(set) var table = ProduceTable(items: [])
+
+    package init(steps: [Step]) { self.steps = steps }
+
+    /// Whether the payload of a command is a `QueueUpdate`. Only its first byte is read.
+    package static func isKind(of payload: ByteSlice) -> Bool {
+        !payload.isEmpty && payload.uint8(at: 0) == ProduceTable.Kind.queueUpdate.rawValue
+    }
+
+    /// Encodes everything before the first batch.
+    func encode() -> ByteSlice { table.encode(.queueUpdate, tail: tail) }
+
+    var tail: ByteSlice {
+        var writer = ByteWriter(capacity: 4 + 40 * steps.count)
+        writer.write(steps)
+        return writer.finish()
+    }
+
+    /// Decodes the command. Reads only the part of `payload` before the first batch.
+    init(payload: ByteSlice) throws(DecodeError) {
+        let (table, tail) = try ProduceTable.decode(payload)
+        for item in table.items where item.isIdempotent || item.flags != ProduceItem.logAppendTimeFlag {
+            throw .badValue("flags", Int64(item.flags))
+        }
+        var reader = ByteReader(tail)
+        steps = try reader.read()
+        try reader.requireEnd()
+        self.table = table
+    }
+}
+
+extension QueueUpdate.Step: Coded {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(queue, settled, moves, deliveredLimit)
+        marks.encode(into: &writer, with: priorities)
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        queue = try reader.read()
+        settled = try reader.read()
+        moves = try reader.read()
+        deliveredLimit = try reader.read()
+        (marks, priorities) = try QueueState.Marks.read(from: &reader)
+    }
+}
+
+extension QueueUpdate.Move: Coded {
+    func encode(into writer: inout ByteWriter) { writer.write(offsets, targets) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        offsets = try reader.read()
+        targets = try reader.read()
+    }
+}

@@ -1,0 +1,52 @@
+import HoldfastBytes
+
+/// Messages of one queue that are neither ready nor held, and wait to become dead letters, oldest first.
+final class DeadLetterBacklog {
+    /// Time after which a problem raises an alarm.
+    private static let alarmDelay = Duration.seconds(10)
+    /// Shortest and longest time between two attempts.
+    private static let retryDelay = Duration.milliseconds(20)...Duration.seconds(1)
+
+    /// Whether the messages have expired or exceeded a length limit. These may wait for long, so all others have a
+    /// backlog of their own.
+    let isForLimits: Bool
+    private var runs = Deque<(offsets: Range<Int64>, reason: DeadLetterReason)>()
+    /// Number of messages, and size of their bodies in bytes.
+    private(set) var count: Int64 = 0
+    private(set) var bytes: Int64 = 0
+    /// Reason why the first message waits, and since when.
+    private var problem: (reason: UnroutedReason, since: Instant)?
+    /// No attempt is made before this time.
+    var retryAt = Instant.zero
+
+    init(isForLimits: Bool) { self.isForLimits = isForLimits }
+
+    var first: (offset: Int64, reason: DeadLetterReason)? { runs.first.map { ($0.offsets.lowerBound, $0.reason) } }
+    var offsets: [Range<Int64>] { runs.map(\.offsets) }
+
+    func append(_ offset: Int64, bytes size: Int, _ reason: DeadLetterReason) {
+        (count, bytes) = (count + 1, bytes + Int64(size))
+        guard let last = runs.last, last.reason == reason, last.offsets.upperBound == offset else {
+            return runs.append((offset..<offset + 1, reason))
+        }
+        runs[runs.count - 1].offsets = last.offsets.lowerBound..<offset + 1
+    }
+
+    func removeFirst(bytes size: Int) {
+        (count, bytes, problem) = (count - 1, bytes - Int64(size), nil)
+        runs[0].offsets.removeFirst()
+        if runs[0].offsets.isEmpty { runs.removeFirst() }
+    }
+
+    /// Puts off the next attempt. The longer the problem lasts, the rarer the attempts are.
+    func pause(for reason: UnroutedReason, now: Instant) {
+        let since = problem?.since ?? now
+        problem = (reason, since)
+        retryAt = now + min(max((now - since) / 2, Self.retryDelay.lowerBound), Self.retryDelay.upperBound)
+    }
+
+    /// The problem, if it has lasted long enough for an alarm.
+    func lastingProblem(now: Instant) -> UnroutedReason? {
+        problem.flatMap { now - $0.since >= Self.alarmDelay ? $0.reason : nil }
+    }
+}

@@ -1,0 +1,159 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastNode
+import HoldfastRecords
+
+struct StoredMessage: Sendable {
+    let offset: Int64
+    /// Time when the leader took the message, in milliseconds since 1970.
+    let timestamp: Int64
+    /// Value of the property `expiration`, in milliseconds.
+    let lifetime: Int64?
+    let priority: UInt8?
+    /// Whether this stands for a Kafka record that cannot be converted. The body is then a batch with that record.
+    var isUnreadable = false
+    let message: QueueMessage
+    /// A valid `MessageHistory`; nil if the broker has recorded none.
+    var history: ByteSlice?
+}
+
+/// Result of looking for the message at an offset.
+enum MessageLookUp {
+    case message(StoredMessage)
+    /// These offsets have no messages: they belong to transaction markers or aborted records, or were deleted.
+    case gap(Range<Int64>)
+    /// The message must be read first. The queue is looked at again after that.
+    case pending
+}
+
+/// Decoded messages of a range of offsets in one queue.
+struct MessageWindow: Sendable {
+    /// Decoding ends after this many messages or bytes, because a small compressed batch can have millions of records.
+    private static let maximumMessages = 16_384
+    private static let maximumBytes = 1 << 20
+    /// Approximate memory for a message besides its record, in bytes.
+    private static let overhead = 192
+    /// Headers of a record are not decoded if they are larger. The broker's own are always smaller.
+    private static let maximumHeaderBytes = 320 << 10
+
+    private(set) var offsets: Range<Int64>
+    private var messages: [StoredMessage] = []
+    /// Approximate size in memory, in bytes.
+    private(set) var byteCount = 0
+    /// Cost of the decoding.
+    private(set) var steps = 0
+    private let maximumSteps: Int
+
+    /// Stored batches of a queue, and what is needed to decode them on any thread.
+    struct Source: Sendable {
+        let queue: ByteString
+        /// Offsets to decode. The first batch may begin earlier.
+        let offsets: Range<Int64>
+        let batches: [(bytes: ByteSlice, header: RecordBatchHeader)]
+        let aborted: [PartitionTransactions.Aborted]
+
+        /// Whether decoding may take too long for the event loop. The broker's own batches never do.
+        var needsOtherThread: Bool {
+            batches.contains { _, header in
+                header.codec != CompressionCodec.none
+                    || header.recordCount > 1 && header.totalLength > 2 * PartitionIndex.mergedBytes
+            }
+        }
+
+        fileprivate func isAborted(_ header: RecordBatchHeader) -> Bool {
+            header.isTransactional && aborted.contains {
+                $0.producer == header.producerId && ($0.firstOffset...$0.lastOffset).contains(header.baseOffset)
+            }
+        }
+    }
+
+    /// Decoding ends after about `maximumSteps`, but not before the first message.
+    init(_ source: Source, maximumSteps: Int = .max) {
+        offsets = source.offsets
+        self.maximumSteps = maximumSteps
+        for (bytes, header) in source.batches {
+            steps += Steps.copying(bytes.count)
+            if header.lastOffset < offsets.lowerBound || header.isControl || source.isAborted(header) { continue }
+            if byteCount >= Self.maximumBytes { offsets = offsets.clamped(to: 0..<header.baseOffset) }
+            if header.baseOffset >= offsets.upperBound { break }
+            let before = messages.count
+            do {
+                try decode(bytes, header, of: source.queue)
+            } catch {
+                // To skip the batch would lose data, and to wait for it would block the queue. So the whole batch
+                // becomes one message, at the offset of the first unreadable record.
+                let decoded = messages.count > before ? messages[messages.count - 1].offset + 1 : header.baseOffset
+                addUnreadable(bytes, header, at: min(max(decoded, offsets.lowerBound), header.lastOffset), source.queue)
+            }
+        }
+    }
+
+    private mutating func decode(_ batch: ByteSlice, _ header: RecordBatchHeader, of queue: ByteString) throws {
+        let body = try Compression.records(of: batch, header)
+        byteCount += body.count
+        var records = RecordIterator(header: header, body: body)
+        // The headers of earlier records are skipped without a look.
+        records.maximumHeaderBytes = header.baseOffset < offsets.lowerBound ? 0 : Self.maximumHeaderBytes
+        var earlier = records
+        while let record = try records.next() {
+            if record.offset < offsets.lowerBound {
+                (earlier, steps) = (records, steps + 1)
+                continue
+            }
+            if records.maximumHeaderBytes == 0 {
+                records = earlier
+                records.maximumHeaderBytes = Self.maximumHeaderBytes
+                continue
+            }
+            if messages.count == Self.maximumMessages || steps >= maximumSteps && !messages.isEmpty {
+                return offsets = offsets.clamped(to: 0..<record.offset)
+            }
+            if records.headerBytes <= Self.maximumHeaderBytes, add(record, of: queue, header.isFromClient) { continue }
+            let codec = header.codec ?? .none
+            let bytes = try Compression.compress(body.slice(records.extent.lowerBound, records.extent.count), codec)
+            let alone = RecordBatch.changing(batch, body: bytes, codec, recordCount: 1, maxTimestamp: record.timestamp)
+            addUnreadable(alone, header, at: record.offset, queue)
+        }
+    }
+
+    private mutating func addUnreadable(
+        _ batch: ByteSlice, _ header: RecordBatchHeader, at offset: Int64, _ queue: ByteString
+    ) {
+        guard offset >= offsets.lowerBound, messages.last?.offset != offset else { return }
+        let mark = RecordHeader(name: "x-unreadable-batch", value: ByteSlice(utf8: "true"))
+        let record = Record(offset: offset, timestamp: header.maxTimestamp, key: nil, value: batch, headers: [mark])
+        if add(record, of: queue, true) { messages[messages.count - 1].isUnreadable = true }
+        byteCount += batch.count
+    }
+
+    /// Returns false, and adds nothing, if the properties do not fit into a frame or the history does not decode.
+    private mutating func add(_ record: Record, of queue: ByteString, _ isFromClient: Bool) -> Bool {
+        let (message, properties) = QueueMessage.read(record, of: queue, isFromClient: isFromClient)
+        steps += Steps.message + 4 * record.headers.count + Steps.coding(properties, bytes: message.properties.count)
+        guard message.properties.count <= QueueMessage.maximumPropertyBytes else { return false }
+        var stored = StoredMessage(
+            offset: record.offset, timestamp: record.timestamp, lifetime: properties.lifetime,
+            priority: properties.priority, message: message)
+        if !isFromClient, record.headers.count == 2, record.headers[1].name == QueueMessage.historyHeader {
+            guard let history = record.headers[1].value,
+                case .success = Result(catching: { try MessageHistory(history) })
+            else { return false }
+            stored.history = history
+            steps += Steps.decoding(bytes: history.count) / 4
+        }
+        messages.append(stored)
+        byteCount += Self.overhead + (isFromClient ? message.properties.count : 0)
+        return true
+    }
+
+    /// `offset` must be one of `offsets`.
+    func lookUp(_ offset: Int64) -> MessageLookUp {
+        var place = Int(offset - offsets.lowerBound)
+        if place >= messages.count || messages[place].offset != offset {
+            place = messages.lowerBound { $0.offset < offset }
+        }
+        guard place < messages.count else { return .gap(offset..<offsets.upperBound) }
+        return messages[place].offset == offset ? .message(messages[place]) : .gap(offset..<messages[place].offset)
+    }
+}

@@ -1,0 +1,157 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+
+/// Reason why a message is gone without an acknowledgement. The raw values are the names in metrics and documents.
+package enum DropReason: String, CaseIterable, Sendable {
+    /// The queue has no dead-letter exchange, and the message was rejected, has expired, or exceeded a length limit.
+    case rejected, expired
+    case maximumLength = "maxlen"
+    /// A dead letter has no place. The message has exceeded a limit, or its queue ends with its clients.
+    case noRoute = "no_route"
+    case targetFull = "target_full"
+    case cycle
+    case purged
+    /// The queue was deleted: by a client, by `x-expires` or auto-delete, or with its connection.
+    case deleted
+    /// A publish without the flag `mandatory` has reached no queue.
+    case unroutable
+    /// The receiver of a direct reply could not take it.
+    case replyLost = "reply_lost"
+}
+
+/// Reason why a dead letter does not reach the queues of its dead-letter exchange.
+package enum UnroutedReason: String, Sendable {
+    case noExchange = "the message has exceeded the delivery limit, and the queue has no dead-letter exchange"
+    case missingExchange = "the dead-letter exchange does not exist"
+    case noRoute = "the dead-letter exchange has no route for the message"
+    case targetFull = "the target queue is full"
+    case cycle = "the message has been in the target queue before, and nobody has rejected it since"
+    case denied = "an access rule forbids the dead-letter exchange or the target queue"
+    case tooCostly = "the message is too costly to route, would get too many copies, or has passed 100 queues"
+    case headersTooLarge = "the headers do not fit into a frame"
+    case unreadable = "the Kafka record cannot be converted; the body is its batch"
+    case lowDisk = "disks are low on space"
+    case overQuota = "the user has exceeded the quota producer_byte_rate"
+    case tooLarge = "the message is larger than max-request-bytes allows"
+    case noDeadLetterQueue = "the queue dlq.<queue> is full or cannot be created"
+}
+
+/// Something that has happened to the messages of a queue, for the operator's log.
+package struct QueueNotice: Sendable {
+    package enum Kind: Equatable, Sendable {
+        case dropped(DropReason)
+        /// The messages have gone to the queue with this name, usually `dlq.<queue>`.
+        case diverted(to: ByteString, UnroutedReason)
+        case alarm(QueueAlarm)
+
+        fileprivate var isAlarm: Bool { if case .alarm = self { true } else { false } }
+    }
+
+    package let kind: Kind
+    /// The queue; for unroutable messages, the exchange. Nil stands for all that have no notice of their own.
+    package let name: QueueName?
+    package fileprivate(set) var count: Int64
+}
+
+/// State of a queue that does not end without an operator or an application.
+package enum QueueAlarm: Equatable, Sendable {
+    /// Consumers keep returning the message at this offset, and no delivery limit has stopped that.
+    case failingMessage(offset: Int64)
+    case deadLettersWait(UnroutedReason)
+
+    /// Description for people. It completes a sentence that begins with the queue.
+    package var text: String {
+        switch self {
+        case .failingMessage(let offset): "has a message at offset \(offset) that consumers keep returning"
+        case .deadLettersWait(let problem): "has dead letters that wait, because \(problem.rawValue)"
+        }
+    }
+
+    /// Advice for the operator.
+    package var advice: String {
+        switch self {
+        case .failingMessage:
+            "Mend the consumer. It can also reject the message without requeue; that drops the message unless the "
+                + "queue has a dead-letter exchange."
+        case .deadLettersWait:
+            "They move on when the cause is gone; 'holdfast queue describe' shows their exchange and key. A purge of "
+                + "the queue drops them."
+        }
+    }
+}
+
+/// Adds up notices, so that the log gets few lines however many messages are dropped.
+struct QueueNotices {
+    /// Maximum number of alarms in one interval, and of other notices with a name.
+    private static let maximumNamed = 10
+    private static let interval = Duration.seconds(5)
+
+    private var pending: [QueueNotice] = []
+    /// Time before which `take` returns nothing.
+    private var quietUntil = Instant.zero
+
+    mutating func add(_ kind: QueueNotice.Kind, of name: QueueName, count: Int64) {
+        var place = pending.firstIndex { $0.kind == kind && $0.name == name }
+        // Alarms have their own allowance, so that drops do not crowd them out.
+        let isNamed = pending.count { $0.kind.isAlarm == kind.isAlarm } < Self.maximumNamed
+        if place == nil, !isNamed {
+            if kind.isAlarm { return }
+            place = pending.firstIndex { $0.kind == kind && $0.name == nil }
+        }
+        // Each target would make a notice of its own.
+        if place == nil, !isNamed, case .diverted(_, let problem) = kind, kind != .diverted(to: "", problem) {
+            return add(.diverted(to: "", problem), of: name, count: count)
+        }
+        guard let place else {
+            return pending.append(QueueNotice(kind: kind, name: isNamed ? name : nil, count: count))
+        }
+        pending[place].count += count
+    }
+
+    /// The notices that are due. If `now` is nil, all are due.
+    mutating func take(now: Instant?) -> [QueueNotice] {
+        guard !pending.isEmpty, now ?? quietUntil >= quietUntil else { return [] }
+        quietUntil = (now ?? .zero) + Self.interval
+        defer { pending = [] }
+        return pending
+    }
+}
+
+extension QueueManager {
+    /// Counts messages that are gone without an acknowledgement.
+    func countDrop(_ reason: DropReason, in queue: LeaderQueue, count: Int64 = 1) {
+        guard count > 0 else { return }
+        // A spool replaces its progress messages and empties its outboxes as a matter of course. Nothing is lost there.
+        let isRoutine = replica.settings.isSpool || reason == .maximumLength && queue.settings.maximumLength == 1
+        if isRoutine, queue.name.name.hasPrefix("holdfast.spool.") { return }
+        // The counters of a deleted queue are in `otherCounters` already.
+        if queue.isGone { otherCounters.add(count, reason) } else { queue.traffic.counters.add(count, reason) }
+        drops[reason, default: 0] += UInt64(count)
+        notices.add(.dropped(reason), of: queue.name, count: count)
+    }
+
+    /// Counts a published message that no queue and no client gets.
+    package func countDrop(_ reason: DropReason, at exchange: QueueName) {
+        otherCounters.add(1, reason)
+        drops[reason, default: 0] += 1
+        notices.add(.dropped(reason), of: exchange, count: 1)
+    }
+
+    /// Raises or ends the alarm of a queue.
+    func updateAlarm(of queue: LeaderQueue) {
+        guard queue.alarm != nil || queue.failing != nil || !queue.backlogs.isEmpty else { return }
+        let problem = queue.backlogs.lazy.compactMap { $0.lastingProblem(now: self.now) }.first
+        let alarm = problem.map(QueueAlarm.deadLettersWait) ?? queue.failing.map(QueueAlarm.failingMessage)
+        guard alarm != queue.alarm else { return }
+        queue.alarm = alarm
+        alarmed[queue.id] = alarm == nil ? nil : queue
+        if let alarm { notices.add(.alarm(alarm), of: queue.name, count: 1) }
+    }
+
+    /// Number of queues with an alarm, and at most `limit` of them.
+    package func alarms(limit: Int) -> (count: Int, some: [(queue: QueueName, alarm: QueueAlarm)]) {
+        let some = alarmed.values.prefix(limit).sorted { $0.id < $1.id }
+        return (alarmed.count, some.compactMap { queue in queue.alarm.map { (queue.name, $0) } })
+    }
+}

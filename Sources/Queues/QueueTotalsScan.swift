@@ -1,0 +1,51 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+
+/// Adds up the figures of all queues in steps, so that 100,000 queues do not hold up the event loop.
+///
+/// It counts the queues that existed when it began, also those that are deleted meanwhile. So no counter is missed or
+/// counted twice, and the sums of the counters never fall.
+package struct QueueTotalsScan {
+    private let desk: QueueManager
+    private let used: [QueueID: LeaderQueue]
+    private var topics: ArraySlice<UInt32>
+    private var exclusive: Slice<ChunkedArray<(topic: String, queue: LeaderQueue)>>
+    private var totals: QueueTotals
+
+    package init(_ desk: QueueManager) {
+        self.desk = desk
+        used = desk.queues
+        topics = desk.replica.broker.queueCount > 0 ? desk.replica.broker.topicNumbers[...] : []
+        exclusive = desk.exclusive.byName[...]
+        totals = QueueTotals(counters: desk.otherCounters)
+    }
+
+    /// Looks at up to `limit` topics and as many exclusive queues. Returns the sums when none is left.
+    package mutating func proceed(limit: Int) -> QueueTotals? {
+        var left = limit
+        while left > 0, let number = topics.popFirst() {
+            left -= 1
+            guard let queue = used[QueueID(number)] ?? desk.restored(number) else { continue }
+            // Large arguments take as long to decode as several queues.
+            left -= queue.declaration.argumentBytes / 128
+            add(queue)
+        }
+        for (_, queue) in exclusive.prefix(limit) { add(queue) }
+        exclusive = exclusive.dropFirst(limit)
+        return topics.isEmpty && exclusive.isEmpty ? totals : nil
+    }
+
+    private mutating func add(_ queue: LeaderQueue) {
+        let report = desk.report(of: queue, reads: false)
+        totals.queues += 1
+        totals.ready += report.ready
+        totals.unacked += report.unacked
+        totals.deadLettersWaiting += report.deadLettersWaiting
+        totals.consumers += report.consumers
+        totals.counters += report.counters
+        totals.publishedPerSecond += report.publishedPerSecond
+        totals.deliveredPerSecond += report.deliveredPerSecond
+        if let age = report.oldestMilliseconds { totals.oldestMilliseconds = max(totals.oldestMilliseconds ?? 0, age) }
+    }
+}

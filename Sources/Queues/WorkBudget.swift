@@ -1,0 +1,57 @@
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
+
+/// Costs of the work on queues.
+extension Steps {
+    /// Looking at one queue, or adding it to a log entry.
+    static let queue = 24
+    /// One request of a client, or one check of its rights.
+    static let request = 32
+
+    /// Copying bytes, with their checksum.
+    static func copying(_ bytes: Int) -> Int { bytes >> 7 }
+
+    /// Decoding or encoding properties, which take `bytes`.
+    static func coding(_ properties: MessageProperties, bytes: Int) -> Int {
+        2 * (properties.headers?.valueCount ?? 0) + copying(bytes)
+    }
+
+    /// Decoding a table of this size, at worst.
+    static func decoding(bytes: Int) -> Int { bytes / 2 }
+}
+
+/// Work that the queues may do in one turn of the event loop. The rest waits for the next turn.
+///
+/// Each kind of work has its own account, so that no kind starves another. Work is charged after it is done. So an
+/// account can exceed the limit by one operation, and `NodeSettings.maximumRoutingSteps` and the limits on sizes bound
+/// that.
+struct WorkBudget {
+    enum Account: Int {
+        /// Publishes, acknowledgements and other frames of clients.
+        case requests
+        /// Requests that have waited for a commit.
+        case answers
+        /// Deliveries, expiry, dead letters and deletions.
+        case queues
+    }
+
+    private let limit: Int
+    /// Account that `charge` and `isSpent` refer to.
+    var account = Account.requests
+    private var spent = SIMD4<Int>.zero
+
+    init(limit: Int) { self.limit = limit }
+
+    mutating func charge(_ steps: Int) { spent[account.rawValue] += steps }
+
+    var isSpent: Bool { isSpent(account) }
+    func isSpent(_ account: Account) -> Bool { steps(of: account) >= limit }
+    func steps(of account: Account) -> Int { spent[account.rawValue] }
+
+    /// Begins the next turn, and returns the work of the last one.
+    mutating func renew() -> TurnWork {
+        defer { spent = .zero }
+        return TurnWork(steps: spent.wrappedSum(), isCutShort: spent.max() >= limit)
+    }
+}
