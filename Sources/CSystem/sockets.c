@@ -20,8 +20,8 @@
 _Static_assert(sizeof(struct holdfast_piece) == sizeof(struct iovec), "a piece is an iovec");
 _Static_assert(offsetof(struct holdfast_piece, length) == offsetof(struct iovec, iov_len), "a piece is an iovec");
 
-// A static program asks only /etc/hosts and DNS, which are built into it. For other sources in /etc/nsswitch.conf it
-// would load shared libraries of the machine, and those can crash beside another version of the C library.
+// A static program uses only /etc/hosts and DNS, which are built in. For other sources in /etc/nsswitch.conf it would
+// load the machine's shared libraries, which can crash with another version of the C library.
 __attribute__((constructor)) static void choose_name_sources(void) {
     int is_static = getauxval(AT_BASE) == 0;
     if (is_static) __nss_configure_lookup("hosts", "files dns");

@@ -2,13 +2,13 @@
 public struct ClientSettings: Sendable {
     /// Kafka's `client.id`: a name that quotas can refer to.
     public var clientID = "holdfast-client"
-    /// Nil connects without TLS.
+    /// TLS settings; nil connects without TLS.
     public var tls: TLSSettings?
     /// User and password, for ports that require a login (SASL). Nil connects without a login.
     public var login: LoginSettings?
-    /// Longest time to open a connection, including the TLS handshake and the login.
+    /// Maximum time to open a connection, including the TLS handshake and the login.
     public var connectTimeoutMilliseconds = 3_000
-    /// Longest wait for the answer to a request. After that the client closes the connection and retries.
+    /// Maximum wait for the answer to a request. After that the client closes the connection and retries.
     public var requestTimeoutMilliseconds = 10_000
     /// Time after which a call that keeps failing throws `HoldfastError.timedOut`.
     public var operationTimeoutMilliseconds = 30_000

@@ -8,7 +8,7 @@ package struct PowerLoss: Equatable, Sendable {
 
     package init() {}
 
-    /// `touched`: number of sectors in each write, in order. `reached`: how many of them were stored.
+    /// Summarises a loss. `touched` is the number of sectors in each write, in order; `reached` is the number stored.
     init(touched: [Int], reached: [Int]) {
         for (touched, reached) in zip(touched, reached) where touched > 0 {
             if reached == 0 { lostWrites += 1 } else if reached < touched { tornWrites += 1 }

@@ -20,7 +20,7 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
     }
 
     package private(set) var cacheIdentity: UInt64 = 1
-    /// Creation time of all files. It changes when they are restored one by one.
+    /// Creation time of all files. It changes when they are restored as files, and not as a disk image.
     private var created: UInt64 = 1
     private var tree = SimulatedDiskTree()
     private var handles: [Int64: (file: SimulatedDiskFile, path: String)] = [:]
@@ -41,9 +41,9 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
     /// Number of calls so far that change the disk.
     package private(set) var changeCount = 0
     /// Number of calls that failed because `capacity` was reached.
-    package private(set) var refusedForSpace = 0
+    package private(set) var noSpaceErrorCount = 0
     /// True after a write has failed because it covers only a part of an unreadable block.
-    package var hasRefusedPart = false
+    package var hasFailedPartialWrite = false
     package private(set) var firedFaults: [Fault] = []
 
     package init(seed: UInt64) { random = SimulationRandom(seed: seed) }
@@ -173,7 +173,7 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
         let extra = size - file.size
         if extra <= 0 { return }
         if UInt64(tree.usedBytes + extra) > capacity {
-            refusedForSpace += 1
+            noSpaceErrorCount += 1
             throw failure(operation, path, 28, "No space left on device")
         }
     }
@@ -246,7 +246,7 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
             throw error
         }
         guard found.isWritable(Int(offset)..<Int(offset) + bytes.count) else {
-            hasRefusedPart = true
+            hasFailedPartialWrite = true
             throw failure("write", path, 5, "Input/output error")
         }
         try reserve(found, size: Int(offset) + bytes.count, "write", path)

@@ -66,11 +66,11 @@ final class SimulatedDiskFile {
     func write(offset: Int, _ bytes: [UInt8]) {
         let written = offset..<offset + bytes.count
         unreadable = unreadable.filter { Self.block($0).clamped(to: written) != Self.block($0) }
-        noteReplaced(offset, bytes.count)
+        recordReplaced(offset, bytes.count)
         change(.write(offset: offset, bytes))
     }
 
-    private func noteReplaced(_ offset: Int, _ count: Int) {
+    private func recordReplaced(_ offset: Int, _ count: Int) {
         let end = min(offset + count, (offset / Self.sectorSize + 1) * Self.sectorSize, current.count)
         guard offset < end else { return }
         if replaced.count == Self.replacedLimit { replaced.removeFirst() }
@@ -86,12 +86,12 @@ final class SimulatedDiskFile {
 
     func sync() {
         for change in pending { SimulatedDiskFile.apply(change, to: &durable) }
-        forget()
+        clearPending()
     }
 
     /// Treats all changes as synced, as Linux does even after a failed `fsync`. Reads still return the new bytes, but
     /// no later sync writes them.
-    func forget() { pending.removeAll() }
+    func clearPending() { pending.removeAll() }
 
     /// Simulates a power failure. Each sector, and the size, return to the state of some moment since the last sync.
     func losePower(_ random: inout SimulationRandom) -> PowerLoss {
@@ -100,8 +100,8 @@ final class SimulatedDiskFile {
             current = durable
             return PowerLoss()
         }
-        let mood = random.below(4)
-        func moment() -> Int { mood == 0 ? 0 : mood == 1 ? pending.count : random.below(pending.count + 1) }
+        let mode = random.below(4)
+        func moment() -> Int { mode == 0 ? 0 : mode == 1 ? pending.count : random.below(pending.count + 1) }
         var survived = durable
         for change in pending.prefix(moment()) {
             if case .resize(let size) = change { SimulatedDiskFile.apply(.resize(size), to: &survived) }
@@ -121,7 +121,7 @@ final class SimulatedDiskFile {
         }
         durable = survived
         current = survived
-        forget()
+        clearPending()
         return PowerLoss(touched: touched, reached: reached)
     }
 

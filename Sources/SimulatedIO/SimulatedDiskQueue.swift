@@ -2,7 +2,8 @@ import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
 
-/// Disk threads of a simulated node: log writer, reader and jobs. Work waits until `runNext` or a similar call runs it.
+/// Disk threads of a simulated node: log writer, reader and jobs. Queued work waits until `runNext` or a similar call
+/// runs it.
 package final class SimulatedDiskQueue: DiskQueue {
     private struct Batch {
         let operations: [DiskOperation]

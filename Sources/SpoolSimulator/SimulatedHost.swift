@@ -38,11 +38,11 @@ final class SimulatedHost: ForwarderHost, ClientNetwork {
     }
 
     /// Returns false if the time is over first. Throws if the spool has crashed, or after a violation.
-    fileprivate func wait(milliseconds: Int, until isDone: () -> Bool) throws(ConnectionLost) -> Bool {
+    fileprivate func wait(milliseconds: Int, until isDone: () -> Bool) throws(ConnectionError) -> Bool {
         let limit = UInt64(milliseconds).converted(from: .milliseconds, to: .microseconds)
         let isInTime = run.simulation.wait(microseconds: limit) { isDone() || !process.isRunning }
         if process.isRunning { run.perhapsCrash() }
-        guard process.isRunning, run.simulation.violation == nil else { throw ConnectionLost("the spool has ended") }
+        guard process.isRunning, run.simulation.violation == nil else { throw ConnectionError("the spool has ended") }
         return isInTime
     }
 
@@ -57,13 +57,13 @@ final class SimulatedHost: ForwarderHost, ClientNetwork {
 
     func connect(to address: BrokerAddress) throws -> any ByteStream { try stream(to: address, isAMQP: true) }
 
-    func connect(to address: BrokerAddress, timeoutMilliseconds: Int) throws(ConnectionLost) -> any ClientStream {
+    func connect(to address: BrokerAddress, timeoutMilliseconds: Int) throws(ConnectionError) -> any ClientStream {
         try stream(to: address, isAMQP: false)
     }
 
     /// The port of a simulated node ends with its id.
-    private func stream(to address: BrokerAddress, isAMQP: Bool) throws(ConnectionLost) -> SimulatedStream {
-        guard process.isRunning else { throw ConnectionLost("the spool has ended") }
+    private func stream(to address: BrokerAddress, isAMQP: Bool) throws(ConnectionError) -> SimulatedStream {
+        guard process.isRunning else { throw ConnectionError("the spool has ended") }
         if isLocal { return SimulatedStream(LocalSocket(to: process, isAMQP: false), self) }
         return SimulatedStream(run.simulation.connect(to: Int(address.port % 100), isAMQP: isAMQP), self)
     }
@@ -77,7 +77,7 @@ final class SimulatedHost: ForwarderHost, ClientNetwork {
         process.soon { [unowned process] in process.backlog.map { body($0) { isAnswered = true } } }
         if try wait(milliseconds: 20_000, until: { isAnswered }) { return }
         run.simulation.fail("spool: the event loop does not answer its forwarder")
-        throw ConnectionLost("the spool has ended")
+        throw ConnectionError("the spool has ended")
     }
 }
 
@@ -90,7 +90,7 @@ private final class SimulatedStream: ClientStream, ByteStream {
 
     deinit { socket.close(isSilent: host.process.hasVanished) }
 
-    func send(_ bytes: ByteSlice, timeoutMilliseconds: Int) throws(ConnectionLost) {
+    func send(_ bytes: ByteSlice, timeoutMilliseconds: Int) throws(ConnectionError) {
         var (rest, frames) = (bytes, [ByteSlice]())
         while !rest.isEmpty {
             frames.append(rest.slice(4, Int(rest.uint32(at: 0))))
@@ -99,42 +99,42 @@ private final class SimulatedStream: ClientStream, ByteStream {
         try send(frames)
     }
 
-    func send(_ pieces: [ByteSlice]) throws(ConnectionLost) {
-        guard host.process.isRunning else { throw ConnectionLost("the spool has ended") }
+    func send(_ pieces: [ByteSlice]) throws(ConnectionError) {
+        guard host.process.isRunning else { throw ConnectionError("the spool has ended") }
         for piece in pieces { socket.send(piece.detached()) }
     }
 
     /// Nil if nothing arrives in time. The connection may break before the answer is sent, or just when it arrives.
-    private func chunk(milliseconds: Int) throws(ConnectionLost) -> ByteSlice? {
+    private func chunk(milliseconds: Int) throws(ConnectionError) -> ByteSlice? {
         try perhapsBreak()
         guard try host.wait(milliseconds: milliseconds, until: { !socket.received.isEmpty || socket.isClosed }) else {
             return nil
         }
         try perhapsBreak()
-        guard !socket.received.isEmpty else { throw ConnectionLost("the node has closed the connection", .closed) }
+        guard !socket.received.isEmpty else { throw ConnectionError("the node has closed the connection", .closed) }
         return socket.received.removeFirst()
     }
 
-    private func perhapsBreak() throws(ConnectionLost) {
+    private func perhapsBreak() throws(ConnectionError) {
         guard socket is GuestSocket, host.run.shouldBreakLink() else { return }
         socket.close(isSilent: false)
-        throw ConnectionLost("the connection has broken")
+        throw ConnectionError("the connection has broken")
     }
 
     func receive() throws -> ByteSlice {
         guard let chunk = try chunk(milliseconds: host.run.settings.client.requestTimeoutMilliseconds) else {
-            throw ConnectionLost("the node has not answered")
+            throw ConnectionError("the node has not answered")
         }
         return chunk
     }
 
-    func receiveFrame(maximum: Int, timeoutMilliseconds: Int) throws(ConnectionLost) -> ByteSlice? {
+    func receiveFrame(maximum: Int, timeoutMilliseconds: Int) throws(ConnectionError) -> ByteSlice? {
         while true {
             do throws(FrameError) {
                 if let frame = try assembler.next() { return frame }
             } catch {
                 host.run.simulation.fail("spool: \(error)")
-                throw ConnectionLost("\(error)")
+                throw ConnectionError("\(error)")
             }
             guard let chunk = try chunk(milliseconds: timeoutMilliseconds) else { return nil }
             assembler.append(chunk)

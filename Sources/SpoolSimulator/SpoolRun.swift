@@ -73,7 +73,7 @@ package final class SpoolRun: Guest {
                 try connection.open()
                 let request = CreateTopicsRequest(topics: [topic], timeoutMs: 1_000)
                 let code = try connection.ask(request, CreateTopicsResponse.self).topics.first?.errorCode
-                guard code?.isError == false || code == .topicAlreadyExists else { throw ConnectionLost("no topic") }
+                guard code?.isError == false || code == .topicAlreadyExists else { throw ConnectionError("no topic") }
             }
         }
     }
@@ -161,7 +161,7 @@ package final class SpoolRun: Guest {
 
     /// Repeats `body` until it succeeds, for at most `drainMicroseconds`. The spool must be running.
     private func retrying<Value>(_ body: (SimulatedHost) throws -> Value) throws -> Value {
-        guard let process else { throw ConnectionLost("the spool has ended") }
+        guard let process else { throw ConnectionError("the spool has ended") }
         let (host, end) = (SimulatedHost(process, in: self), simulation.now + Self.drainMicroseconds)
         while true {
             do {
@@ -183,13 +183,13 @@ package final class SpoolRun: Guest {
                 partitions: [.init(index: place.partition, fetchOffset: offset, maxBytes: 1 << 20)])
             let partition = try connection.ask(request, FetchResponse.self).partitions.first ?? .init()
             if partition.errorCode == .unknownTopicOrPartition { return [] }
-            if partition.errorCode.isError { throw ConnectionLost("reading \(place.topic): \(partition.errorCode)") }
+            if partition.errorCode.isError { throw ConnectionError("reading \(place.topic): \(partition.errorCode)") }
             if offset >= partition.highWatermark { return numbers }
             let stored = try StoredBatches(partition, from: offset)
-            guard let end = stored.end else { throw ConnectionLost("\(place.topic) has an open transaction") }
+            guard let end = stored.end else { throw ConnectionError("\(place.topic) has an open transaction") }
             for record in try stored.pieces.flatMap({ try $0.records() }) {
                 guard let number = record.value?.text.split(separator: " ").first.flatMap({ Int($0) }) else {
-                    throw ConnectionLost("\(place.topic) has a record that no producer has sent")
+                    throw ConnectionError("\(place.topic) has a record that no producer has sent")
                 }
                 numbers.append(number)
             }

@@ -3,7 +3,7 @@ import HoldfastCSystem
 /// Random number that the kernel chooses at each boot. If it has changed since a write without a sync, the machine was
 /// restarted, and the write may be lost. Containers have the number of their host, and also share its page cache.
 enum BootIdentity {
-    /// Never 0. If the kernel gives no number, each start of the process counts as a new boot.
+    /// Id of the current boot; never 0. If the kernel gives none, each start of the process counts as a new boot.
     static let current: UInt64 = {
         var identity: UInt64 = 0
         guard holdfast_boot_identity(&identity) == 0 else { return max(SystemEntropy().next(), 1) }

@@ -1,6 +1,6 @@
 import HoldfastCSystem
 
-/// Figures about this process from the operating system. Each reading costs a few system calls.
+/// Metrics of this process, from the operating system. Each read costs a few system calls.
 package enum ProcessMetrics {
     /// Resident memory in bytes; nil if /proc is not mounted.
     package static var residentBytes: Int? { reading(holdfast_resident_bytes()) }

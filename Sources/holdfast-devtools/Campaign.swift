@@ -30,7 +30,7 @@ struct Campaign: Sendable {
         let campaign = self
         var threads: [WorkerThread] = []
         do {
-            try ProcessTraps.announce()
+            try CrashReporter.install()
             for number in 0..<jobs {
                 threads.append(try WorkerThread("simulate-\(number)") { campaign.work(shared) })
             }
@@ -65,7 +65,7 @@ struct Campaign: Sendable {
                 return next
             }
             guard let seed else { return }
-            ProcessTraps.note("seed \(seed) of the simulation")
+            CrashReporter.setContext("seed \(seed) of the simulation")
             let result =
                 withSpool
                 ? SpoolRun(seed: seed).run() : Simulation(plan: .init(seed: seed, withQueues: withQueues)).run()

@@ -169,7 +169,7 @@ struct RelayTests {
         let bytes = pattern(2 * Self.window)
         socket.write(bytes)
         nodes.settle()
-        #expect(!socket.isReading && session.received.count == RelayLink.pieceBytes)
+        #expect(!socket.isReading && session.received.count == RelayLink.chunkBytes)
         socket.input?.connectionEnded()
         nodes.cluster.run(milliseconds: 100)
         #expect(!session.hasEnded)
@@ -200,7 +200,7 @@ struct RelayTests {
         nodes.leader.endTurn()
         #expect(nodes.leader.gateways?.unreadBytes == 12 * Self.window - RelayLink.budget)
         while clients[11].socket.received.isEmpty, nodes.cluster.step() {}
-        #expect(clients[8].socket.received.count == RelayLink.pieceBytes)
+        #expect(clients[8].socket.received.count == RelayLink.chunkBytes)
         nodes.settle()
         #expect(clients.allSatisfy { $0.socket.received == bytes })
     }

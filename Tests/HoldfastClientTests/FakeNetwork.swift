@@ -28,16 +28,16 @@ final class FakeNetwork: ClientNetwork {
 
     func connect(
         to address: BrokerAddress, timeoutMilliseconds: Int
-    ) throws(ConnectionLost) -> any ClientStream {
+    ) throws(ConnectionError) -> any ClientStream {
         connects.append(address)
         cluster.onConnect(address)
         guard let node = cluster.node(at: address), !cluster.down.contains(node) else {
             if let refusalMilliseconds, refusalMilliseconds > timeoutMilliseconds {
                 advance(.milliseconds(timeoutMilliseconds))
-                throw ConnectionLost("connecting to \(address) took too long")
+                throw ConnectionError("connecting to \(address) took too long")
             }
             advance(.microseconds(refusalMilliseconds.map { $0 * 1_000 } ?? timeoutMilliseconds))
-            throw ConnectionLost("connection refused by \(address)")
+            throw ConnectionError("connection refused by \(address)")
         }
         return FakeStream(node: node, network: self)
     }
@@ -56,7 +56,7 @@ private final class FakeStream: ClientStream {
         self.network = network
     }
 
-    func send(_ bytes: ByteSlice, timeoutMilliseconds: Int) throws(ConnectionLost) {
+    func send(_ bytes: ByteSlice, timeoutMilliseconds: Int) throws(ConnectionError) {
         try checkAlive()
         assembler.append(bytes)
         while !isLost {
@@ -64,7 +64,7 @@ private final class FakeStream: ClientStream {
                 guard let frame = try assembler.next() else { return }
                 handle(frame)
             } catch {
-                throw ConnectionLost("\(error)")
+                throw ConnectionError("\(error)")
             }
         }
     }
@@ -79,7 +79,7 @@ private final class FakeStream: ClientStream {
         }
     }
 
-    func receiveFrame(maximum: Int, timeoutMilliseconds: Int) throws(ConnectionLost) -> ByteSlice? {
+    func receiveFrame(maximum: Int, timeoutMilliseconds: Int) throws(ConnectionError) -> ByteSlice? {
         if network.cluster.down.contains(node) { isLost = true }
         if let next = inbox.first, !(next.isProduce && network.holdsAnswers) { return inbox.removeFirst().frame }
         try checkAlive()
@@ -87,7 +87,7 @@ private final class FakeStream: ClientStream {
         return nil
     }
 
-    private func checkAlive() throws(ConnectionLost) {
-        if isLost { throw ConnectionLost("node \(node) closed the connection", .closed) }
+    private func checkAlive() throws(ConnectionError) {
+        if isLost { throw ConnectionError("node \(node) closed the connection", .closed) }
     }
 }

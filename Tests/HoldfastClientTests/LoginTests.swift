@@ -11,7 +11,7 @@ struct LoginTests {
 
     /// Example from RFC 7677, section 3.
     @Test func theMessagesEqualTheExampleOfTheStandard() throws {
-        var proof = ScramProof(.sha256, user: "user", password: "pencil", nonce: nonce)
+        var proof = ScramClient(.sha256, user: "user", password: "pencil", nonce: nonce)
         #expect(proof.firstMessage.text == "n,,n=user,r=rOprNGfwEbeRWgbNEkqO")
         let answer = try proof.finalMessage(for: ByteSlice(utf8: challenge))
         #expect(
@@ -19,12 +19,12 @@ struct LoginTests {
                 + "p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=")
         try proof.verify(ByteSlice(utf8: "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="))
         for wrong in ["v=7rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=", "v=", "", "e=other-error"] {
-            #expect(throws: ScramProof.Problem.self) { try proof.verify(ByteSlice(utf8: wrong)) }
+            #expect(throws: ScramClient.ScramError.self) { try proof.verify(ByteSlice(utf8: wrong)) }
         }
     }
 
     @Test func commasAndEqualsSignsInNamesAreEscaped() {
-        let proof = ScramProof(.sha512, user: "a,b=c", password: "", nonce: "n")
+        let proof = ScramClient(.sha512, user: "a,b=c", password: "", nonce: "n")
         #expect(proof.firstMessage.text == "n,,n=a=2Cb=3Dc,r=n")
     }
 
@@ -35,8 +35,8 @@ struct LoginTests {
         "r=rOprNGfwEbeRWgbNEkqOx,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4000000000", "r=rOprNGfwEbeRWgbNEkqOx,s=!,i=4096", "",
     ])
     func aBadChallengeIsRefused(_ challenge: String) {
-        var proof = ScramProof(.sha256, user: "user", password: "pencil", nonce: nonce)
-        #expect(throws: ScramProof.Problem.self) { try proof.finalMessage(for: ByteSlice(utf8: challenge)) }
+        var proof = ScramClient(.sha256, user: "user", password: "pencil", nonce: nonce)
+        #expect(throws: ScramClient.ScramError.self) { try proof.finalMessage(for: ByteSlice(utf8: challenge)) }
     }
 
     // MARK: With a cluster

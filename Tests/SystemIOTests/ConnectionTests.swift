@@ -44,7 +44,7 @@ import Testing
         var served: [(turn: UInt64, connection: UInt64)] = []
         let server = try TestServer(loop: loop, settings) { connection, _ in
             served.append((loop.turns, connection.id))
-            while !loop.isTurnSpent {}
+            while !loop.isTurnOverBudget {}
         }
         defer { server.close() }
         server.onAccept = { $0.pauseReading() }

@@ -87,12 +87,12 @@ import Testing
     }
 
     @Test func eventsWithEverNewTextsShareOneBudget() {
-        var budget = LogBudget()
+        var budget = LogRateLimiter()
         #expect(budget.advance(to: .zero).isEmpty)
         let admitted = (0..<10_000).count { budget.admit("event \($0)", about: "") }
         #expect(admitted == 256 + 20)
-        #expect(budget.advance(to: .zero + LogBudget.period + .nanoseconds(-1)).isEmpty)
-        #expect(budget.advance(to: .zero + LogBudget.period).map(\.leftOut) == [10_000 - admitted])
+        #expect(budget.advance(to: .zero + LogRateLimiter.period + .nanoseconds(-1)).isEmpty)
+        #expect(budget.advance(to: .zero + LogRateLimiter.period).map(\.suppressed) == [10_000 - admitted])
     }
 
     @Test func droppedLinesAreCounted() {

@@ -243,7 +243,7 @@ import Testing
 
     @Test func outsidersAreBounded() throws {
         let loop = try EventLoop()
-        let one = try Peer(loop, 1) { $0.maximumOutsiders = 1 }
+        let one = try Peer(loop, 1) { $0.maximumNonMembers = 1 }
         let others = try (2...3).map { try Peer(loop, $0) { $0.reverseDialDelay = .milliseconds(2) } }
         for other in others { other.links.setPeers([one.address]) }
         #expect(turn(loop) { one.links.connectedPeers.count == 1 && others.contains { !$0.refusals.isEmpty } })
@@ -300,14 +300,14 @@ import Testing
     @Test func everyTruncatedHelloIsRefusedWithoutHarm() throws {
         let whole = ByteSlice(hello(1, 2)[4...])
         for count in 0..<whole.count {
-            #expect(throws: PeerHandshake.Problem.self) { try PeerHandshake.decode(whole.slice(0, count)) }
+            #expect(throws: PeerHandshake.HandshakeError.self) { try PeerHandshake.decode(whole.slice(0, count)) }
         }
         var generator = SplitMix64(seed: 41)
         for _ in 0..<5_000 {
             var bytes = whole.array
             bytes[Int.random(in: 0..<bytes.count, using: &generator)] = UInt8.random(in: 0...255, using: &generator)
             bytes.removeLast(Int.random(in: 0..<8, using: &generator))
-            do throws(PeerHandshake.Problem) {
+            do throws(PeerHandshake.HandshakeError) {
                 _ = try PeerHandshake.decode(ByteSlice(bytes))
             } catch {
                 continue
@@ -382,7 +382,7 @@ import Testing
     @Test func silentStrangersAreBoundedAndLockNoPeerOut() throws {
         let loop = try EventLoop()
         let one = try Peer(loop, 1)
-        let two = try Peer(loop, 2) { ($0.maximumUnproven, $0.handshakeTimeout) = (4, .seconds(600)) }
+        let two = try Peer(loop, 2) { ($0.maximumUnauthenticated, $0.handshakeTimeout) = (4, .seconds(600)) }
         var strangers: [RawClient] = []
         for _ in 1...2 {
             strangers += try (1...20).map { _ in try RawClient(port: two.links.port) }

@@ -15,12 +15,12 @@ import Testing
 
     /// The memory is enough for two of these frames.
     init() throws {
-        (loop, memory, server) = try Self.serve(limit: 70_000, patience: .seconds(60))
+        (loop, memory, server) = try Self.serve(limit: 70_000, frameTimeout: .seconds(60))
     }
 
-    private static func serve(limit: Int, patience: Duration) throws -> (EventLoop, ReceiveMemory, TestServer) {
+    private static func serve(limit: Int, frameTimeout: Duration) throws -> (EventLoop, ReceiveMemory, TestServer) {
         let loop = try EventLoop()
-        let memory = ReceiveMemory(loop: loop, limit: limit, patience: patience)
+        let memory = ReceiveMemory(loop: loop, limit: limit, frameTimeout: frameTimeout)
         var settings = ConnectionSettings(receive: .frames(maximum: 1 << 20))
         settings.receiveBuffer = 4096
         let server = try TestServer(loop: loop, settings)
@@ -70,7 +70,7 @@ import Testing
     }
 
     @Test func aFrameAboveTheLimitArrivesAlone() throws {
-        let (loop, memory, server) = try Self.serve(limit: 1000, patience: .seconds(60))
+        let (loop, memory, server) = try Self.serve(limit: 1000, frameTimeout: .seconds(60))
         defer { server.close() }
         let first = try begin(server, loop)
         let second = try begin(server, loop)
@@ -98,7 +98,7 @@ import Testing
     }
 
     @Test func aSlowConnectionIsClosedWhileOthersWait() throws {
-        let (loop, memory, server) = try Self.serve(limit: 1000, patience: .milliseconds(50))
+        let (loop, memory, server) = try Self.serve(limit: 1000, frameTimeout: .milliseconds(50))
         defer { server.close() }
         let silent = try begin(server, loop)
         #expect(turn(loop) { memory.usedBytes == 30_000 })
@@ -113,7 +113,7 @@ import Testing
     }
 
     @Test func aResetWhileWaitingEndsTheConnection() throws {
-        let (loop, memory, server) = try Self.serve(limit: 1000, patience: .seconds(60))
+        let (loop, memory, server) = try Self.serve(limit: 1000, frameTimeout: .seconds(60))
         defer { server.close() }
         _ = try begin(server, loop)
         let waiting = try begin(server, loop)

@@ -157,9 +157,8 @@ void holdfast_directory_close(struct holdfast_directory *directory);
 
 // Threads and the process (process.c)
 
-/// A gate at which one thread waits until others open it. The thread closes the gate when it passes, so several
-/// openings before that let it pass only once. Opening and passing cost one uncontended atomic operation each, unless
-/// the thread sleeps.
+/// Binary semaphore: one thread waits at the gate until another one opens it. Passing closes the gate again, so several
+/// openings let the thread pass only once. Each call costs one atomic operation, unless the thread sleeps.
 struct holdfast_gate;
 struct holdfast_gate *holdfast_gate_create(void);
 void holdfast_gate_destroy(struct holdfast_gate *gate);

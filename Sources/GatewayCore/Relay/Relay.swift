@@ -7,18 +7,18 @@ import HoldfastPorts
 /// bytes on over the links between the nodes. A relayed connection ends with its link, with the leader's term, and when
 /// one of its messages is out of order.
 final class Relay: RelayReceiver {
-    /// Time for which the last bytes of a client that has closed wait for a session that does not read.
+    /// Time that a paused session has to read the last bytes of a client that has closed its connection.
     static let lingerTime = Duration.seconds(30)
     static let leaderChanged = "the leader has changed"
-    /// Most bytes that sessions read in one turn of the event loop after a pause, so that the turn stays short.
+    /// Maximum number of buffered bytes that sessions read in one turn of the event loop, so that the turn stays short.
     private static let bytesPerTurn = 2 << 20
 
     unowned let hub: GatewayHub
     private var links: [RelayLink] = []
     private var openedStreams: UInt32 = 0
     /// Clients of this node that wait for a leader, oldest first.
-    private var waiting: [LeaderClient] = []
-    /// Whether a leader may have appeared since `waiting` was last looked at. A refusal is repeated only with a tick.
+    private var waiting: [ProxiedClient] = []
+    /// Whether a leader may have appeared since `waiting` was last checked. A refused client retries at the next tick.
     private var mayFindLeader = false
     private var due = Deque<RelayedConnection>()
     private var bytesInTurn = 0
@@ -36,35 +36,35 @@ final class Relay: RelayReceiver {
     }
 
     /// Number of this node's clients whose bytes go to another node.
-    var clientCount: Int { links.reduce(0) { $0 + $1.streams.values.count { $0.end is LeaderClient } } }
+    var clientCount: Int { links.reduce(0) { $0 + $1.streams.values.count { $0.end is ProxiedClient } } }
 
     // MARK: Clients of this node
 
-    func place(_ client: LeaderClient) {
+    func route(_ client: ProxiedClient) {
         let replica = hub.replica
         // Below this level, the leader may be a build without a relay. The session on this node refuses the client.
-        if takesClients || replica.level < .queues { return client.openHere() }
+        if acceptsClients || replica.level < .queues { return client.openLocally() }
         guard let leader = replica.leaderID, !replica.isLeader, hub.node.connectedPeers.contains(leader) else {
             return keepWaiting(client)
         }
-        // Both nodes of a link may open streams while leadership changes, so the number names the node.
+        // The stream number contains the node id, because both nodes may open streams while leadership changes.
         openedStreams &+= 1
-        client.ask(over: link(to: leader), number: UInt64(replica.node.rawValue) << 32 | UInt64(openedStreams))
+        client.openStream(over: link(to: leader), number: UInt64(replica.node.rawValue) << 32 | UInt64(openedStreams))
     }
 
-    func keepWaiting(_ client: LeaderClient) { waiting.append(client) }
+    func keepWaiting(_ client: ProxiedClient) { waiting.append(client) }
 
-    func leadsToLeader(_ stream: RelayStream) -> Bool {
+    func isConnectedToLeader(_ stream: RelayStream) -> Bool {
         stream.term == hub.replica.term && stream.link?.peer == hub.replica.leaderID
     }
 
-    private var takesClients: Bool { hub.replica.leader != nil && !hub.replica.isHandingOver }
+    private var acceptsClients: Bool { hub.replica.leader != nil && !hub.replica.isHandingOver }
 
-    private func placeWaiting() {
+    private func routeWaiting() {
         let clients = waiting
         waiting = []
         for client in clients where client.isWaiting {
-            if client.deadline <= hub.now { client.giveUp() } else { place(client) }
+            if client.deadline <= hub.now { client.timeOut() } else { route(client) }
         }
     }
 
@@ -77,7 +77,7 @@ final class Relay: RelayReceiver {
 
     private func accept(_ number: UInt64, term: UInt64, _ client: RelayedIdentity, over link: RelayLink) {
         closeStreamsOfEndedTerm()
-        guard takesClients, term == hub.replica.term, link.streams[number] == nil,
+        guard acceptsClients, term == hub.replica.term, link.streams[number] == nil,
             let gateway = hub.gateways.first(where: { $0.channel == client.channel })
         else { return link.send(.close(stream: number, isAbort: true, reason: "this node does not lead")) }
         servedTerm = term
@@ -109,7 +109,7 @@ final class Relay: RelayReceiver {
 
     func receive(_ message: RelayMessage, at position: RelayPosition, from peer: NodeID) {
         let link = link(to: peer)
-        if case .bytes(_, let pieces) = message { for piece in pieces { link.noteArrival(of: piece.count) } }
+        if case .bytes(_, let pieces) = message { for piece in pieces { link.recordArrival(of: piece.count) } }
         if link.stream(of: message)?.admit(position) == false { return }
         switch message {
         case .open(let number, let term, let client): accept(number, term: term, client, over: link)
@@ -142,11 +142,11 @@ final class Relay: RelayReceiver {
         mayFindLeader = true
     }
 
-    /// To be called once at the end of a turn, after the gateways have had their last word for an ended term.
+    /// Call this once at the end of a turn, after the gateways have sent their last responses for an ended term.
     func endTurn() {
         bytesInTurn = 0
         closeStreamsOfEndedTerm()
-        if !waiting.isEmpty, mayFindLeader || takesClients { placeWaiting() }
+        if !waiting.isEmpty, mayFindLeader || acceptsClients { routeWaiting() }
         mayFindLeader = false
     }
 
@@ -171,8 +171,8 @@ extension GatewayHub {
     package func openOnLeader(
         _ connection: any ClientConnection, by listener: ClientListener, of gateway: any Gateway, user: String? = nil
     ) -> any ClientInput {
-        let client = LeaderClient(connection, by: listener, of: gateway, user: user, relay: relay)
-        relay.place(client)
+        let client = ProxiedClient(connection, by: listener, of: gateway, user: user, relay: relay)
+        relay.route(client)
         return client
     }
 

@@ -4,10 +4,10 @@ import HoldfastPorts
 
 /// All relayed connections on the link to one other node. They take turns, and share `budget`.
 final class RelayLink {
-    /// Most bytes of all streams that are on their way in one direction. Raft's messages wait behind no more than this.
+    /// Maximum number of bytes in flight in one direction, over all streams. This limits the delay of Raft's messages.
     static let budget = 2 << 20
-    /// Most bytes that a stream sends before the next one has its turn.
-    static let pieceBytes = 64 << 10
+    /// Maximum number of bytes that a stream sends before the next one has its turn.
+    static let chunkBytes = 64 << 10
 
     let peer: NodeID
     private unowned let node: Node
@@ -15,7 +15,7 @@ final class RelayLink {
     /// Streams that have both bytes and credit, in the order of their turns.
     private var ready = Deque<RelayStream>()
     /// Bytes that were sent, and whose arrival the peer has not reported yet.
-    private var bytesUnderWay = 0
+    private var bytesInFlight = 0
     /// Bytes that have arrived here and are not reported yet.
     private var unreportedBytes = 0
 
@@ -33,7 +33,7 @@ final class RelayLink {
         node.send(message, at: stream(of: message)?.takeSendPosition() ?? .unknown, to: peer)
     }
 
-    /// Nil if the message concerns the whole link, or if its stream is not open on this side.
+    /// Stream of a message; nil if the message concerns the whole link, or if its stream is not open on this side.
     func stream(of message: RelayMessage) -> RelayStream? { message.stream.flatMap { streams[$0] } }
 
     func enqueue(_ stream: RelayStream) {
@@ -41,20 +41,20 @@ final class RelayLink {
         proceed()
     }
 
-    /// Sends the bytes of waiting streams while the link has room.
+    /// Sends the bytes of waiting streams while the link has capacity.
     func proceed() {
-        while !ready.isEmpty, bytesUnderWay < Self.budget, node.transport.hasRoom(for: Self.pieceBytes, to: peer) {
+        while !ready.isEmpty, bytesInFlight < Self.budget, node.transport.hasRoom(for: Self.chunkBytes, to: peer) {
             let stream = ready.removeFirst()
-            let limit = min(Self.pieceBytes, Self.budget - bytesUnderWay)
+            let limit = min(Self.chunkBytes, Self.budget - bytesInFlight)
             guard let (pieces, count) = stream.takeTurn(limit: limit) else { continue }
-            bytesUnderWay += count
+            bytesInFlight += count
             send(.bytes(stream: stream.number, pieces))
             if stream.endTurn() { ready.append(stream) }
         }
     }
 
     /// Counts bytes that have come from the peer, even if their stream has ended.
-    func noteArrival(of count: Int) {
+    func recordArrival(of count: Int) {
         unreportedBytes += count
         guard unreportedBytes >= Self.budget / 4 else { return }
         send(.arrived(count: UInt32(clamping: unreportedBytes)))
@@ -62,7 +62,7 @@ final class RelayLink {
     }
 
     func onArrived(_ count: Int) {
-        bytesUnderWay = max(bytesUnderWay - count, 0)
+        bytesInFlight = max(bytesInFlight - count, 0)
         proceed()
     }
 

@@ -2,8 +2,8 @@ import HoldfastBytes
 import HoldfastNode
 
 /// Owner of one side of a `RelayStream`: the client's socket on a follower, or its session on the leader.
-protocol RelayEnd: AnyObject {
-    /// Called with the next bytes from the other side. The end reports with `RelayStream.release` when they are gone.
+protocol RelayEndpoint: AnyObject {
+    /// Called with the next bytes from the other side. Call `RelayStream.release` when they are consumed.
     func onBytes(_ bytes: ByteSlice)
     func onCredit()
     /// Called when all queued bytes are sent.
@@ -20,30 +20,30 @@ protocol RelayEnd: AnyObject {
 
 /// Bytes of one relayed connection, with flow control in both directions. The window acts like a socket's buffer.
 final class RelayStream {
-    /// Most bytes that a side sends before the other side has passed them on.
+    /// Maximum number of bytes that one side may send before the other side has consumed them.
     static let window = 256 << 10
     static let outOfOrder = "messages between the nodes have arrived out of order"
 
     let number: UInt64
     /// Term in which the stream was opened. It ends with that term.
     let term: UInt64
-    /// Nil when the stream has ended.
+    /// Link that carries the stream; nil when the stream has ended.
     private(set) var link: RelayLink?
-    private(set) var end: (any RelayEnd)?
+    private(set) var end: (any RelayEndpoint)?
     private var output = Deque<ByteSlice>()
     private(set) var queuedBytes = 0
     /// Bytes that this side may still send.
     private var credit: Int
-    private var isInLine = false
+    private var isQueued = false
     /// Bytes that were received and not yet given back as credit.
-    private var owedBytes = 0
+    private var uncreditedBytes = 0
     /// Positions of the next message that this side sends, and of the next one that it expects.
     private var sendPosition = RelayPosition.first
     private var expectedPosition = RelayPosition.first
     /// Reason and time limit of a close that waits for `output`; nil while the stream is open.
     private var closing: (reason: String, deadline: Instant)?
 
-    init(number: UInt64, term: UInt64, credit: Int, on link: RelayLink, end: any RelayEnd) {
+    init(number: UInt64, term: UInt64, credit: Int, on link: RelayLink, end: any RelayEndpoint) {
         self.number = number
         self.term = term
         self.credit = credit
@@ -63,7 +63,7 @@ final class RelayStream {
             output.append(piece)
             queuedBytes += piece.count
         }
-        getInLine()
+        enqueueIfReady()
     }
 
     func takeSendPosition() -> RelayPosition {
@@ -74,12 +74,12 @@ final class RelayStream {
     func onCredit(_ count: Int) {
         credit = min(credit + count, Self.window)
         end?.onCredit()
-        getInLine()
+        enqueueIfReady()
     }
 
-    private func getInLine() {
-        guard !isInLine, queuedBytes > 0, credit > 0 else { return }
-        isInLine = true
+    private func enqueueIfReady() {
+        guard !isQueued, queuedBytes > 0, credit > 0 else { return }
+        isQueued = true
         link?.enqueue(self)
     }
 
@@ -102,16 +102,16 @@ final class RelayStream {
 
     /// Returns whether the stream needs another turn.
     func endTurn() -> Bool {
-        isInLine = queuedBytes > 0 && credit > 0
-        guard queuedBytes == 0 else { return isInLine }
+        isQueued = queuedBytes > 0 && credit > 0
+        guard queuedBytes == 0 else { return isQueued }
         if let closing { finish(isAbort: false, reason: closing.reason) } else { end?.onSent() }
         return false
     }
 
     // MARK: Receiving
 
-    /// Counts a message of the other side. Returns false, and ends the stream, if it is not the next one. Otherwise a
-    /// commit could overtake its publishes, and the client would take them for stored.
+    /// Checks the position of a received message. Returns false, and ends the stream, if it is out of order. Otherwise
+    /// a commit could overtake its publishes, and the client would believe that they are stored.
     @discardableResult func admit(_ position: RelayPosition) -> Bool {
         guard position == expectedPosition || position == .unknown else {
             fail(Self.outOfOrder)
@@ -122,20 +122,20 @@ final class RelayStream {
     }
 
     func onBytes(_ bytes: ByteSlice) {
-        owedBytes += bytes.count
-        guard owedBytes <= Self.window else { return fail("the other node has exceeded the relay's window") }
+        uncreditedBytes += bytes.count
+        guard uncreditedBytes <= Self.window else { return fail("the other node has exceeded the relay's window") }
         end?.onBytes(bytes)
     }
 
-    /// Gives the other side credit for all received bytes but `keptBytes`. Small amounts wait, to save messages.
+    /// Gives the other side credit for all received bytes except `keptBytes`. Small amounts wait, to save messages.
     func release(keeping keptBytes: Int) {
-        let count = owedBytes - keptBytes
+        let count = uncreditedBytes - keptBytes
         guard count >= Self.window / 4 else { return }
-        owedBytes -= count
+        uncreditedBytes -= count
         link?.send(.credit(stream: number, count: UInt32(count)))
     }
 
-    // MARK: The end
+    // MARK: Closing
 
     /// Sends the queued bytes, then closes. Gives up at `deadline`.
     func close(reason: String, deadline: Instant) {
@@ -156,7 +156,7 @@ final class RelayStream {
 
     func onClosed(isAbort: Bool, reason: String) { forget()?.onClosed(isAbort: isAbort, reason: reason) }
 
-    /// Ends the stream on both sides. This side's end is told as if the other side had closed.
+    /// Aborts the stream on both sides. The local endpoint is notified as if the other side had closed it.
     func fail(_ reason: String) {
         link?.send(.close(stream: number, isAbort: true, reason: reason))
         onClosed(isAbort: true, reason: reason)
@@ -167,8 +167,8 @@ final class RelayStream {
         forget()?.onFinished()
     }
 
-    /// Ends the stream on this side, and returns its end, which has not been told; nil if it had ended before.
-    @discardableResult func forget() -> (any RelayEnd)? {
+    /// Ends the stream on this side without notifying its endpoint. Returns the endpoint; nil if it had ended before.
+    @discardableResult func forget() -> (any RelayEndpoint)? {
         link?.streams[number] = nil
         defer { (link, end, output, queuedBytes) = (nil, nil, [], 0) }
         return end

@@ -3,20 +3,20 @@ import HoldfastNode
 
 /// Replaces the socket, on the leader, for a client of another node. Like a socket, it never calls its link from inside
 /// one of the link's own calls: such work waits for `serve`.
-final class RelayedConnection: ClientConnection, RelayEnd {
+final class RelayedConnection: ClientConnection, RelayEndpoint {
     /// Time that a closing connection has to send its last bytes, as on a socket.
     private static let closeTimeout = Duration.seconds(5)
 
     private unowned let relay: Relay
     let clientHost: String
     var stream: RelayStream?
-    /// Nil when the link has ended. The hub owns it until then.
+    /// Link to the client's session, owned by the hub; nil when it has ended.
     weak var link: ClientLink?
     private var isReading = true
     /// Bytes that arrived while the link did not read. They are copied, or they would keep whole buffers in memory.
     private var input: [UInt8] = []
     /// Whether the client sends nothing more. The link ends when it has read `input`.
-    private var isInputOver = false
+    private var hasInputEnded = false
     /// Whether the link must end now.
     private var isOver = false
     private var hasDrained = false
@@ -38,11 +38,11 @@ final class RelayedConnection: ClientConnection, RelayEnd {
 
     func setReading(_ enabled: Bool) {
         isReading = enabled
-        if enabled, isInputOver || !input.isEmpty { becomeDue() }
+        if enabled, hasInputEnded || !input.isEmpty { schedule() }
     }
 
     func close(reason: String) {
-        if isInputOver { return onFinished() }
+        if hasInputEnded { return onFinished() }
         stream?.close(reason: reason, deadline: relay.hub.now + Self.closeTimeout)
     }
 
@@ -53,7 +53,7 @@ final class RelayedConnection: ClientConnection, RelayEnd {
 
     var queuedBytes: Int { stream?.queuedBytes ?? 0 }
 
-    // MARK: RelayEnd
+    // MARK: RelayEndpoint
 
     func onBytes(_ bytes: ByteSlice) {
         guard isReading, input.isEmpty else { return bytes.withUnsafeBytes { input.append(contentsOf: $0) } }
@@ -64,33 +64,33 @@ final class RelayedConnection: ClientConnection, RelayEnd {
 
     func onSent() {
         hasDrained = true
-        becomeDue()
+        schedule()
     }
 
     func onClosed(isAbort: Bool, reason: String) {
         guard !isAbort, link?.isOpen == true else { return onFinished() }
-        isInputOver = true
+        hasInputEnded = true
         relay.linger(self)
-        // The bytes for the client are dropped. A link that has stopped reading because of them must go on.
+        // The output for the client is dropped. Wake the link, which may have stopped reading because of that output.
         onSent()
     }
 
     func onFinished() {
         isOver = true
-        becomeDue()
+        schedule()
     }
 
     var needsTick: Bool { false }
     func tick(now: Instant) {}
 
-    // MARK: Work between the link's calls
+    // MARK: Deferred work
 
     private func deliver(_ bytes: ByteSlice) {
         link?.receive(bytes)
         stream?.release(keeping: 0)
     }
 
-    private func becomeDue() {
+    private func schedule() {
         guard !isDue, link != nil else { return }
         isDue = true
         relay.markDue(self)
@@ -107,7 +107,7 @@ final class RelayedConnection: ClientConnection, RelayEnd {
             input = []
             deliver(bytes)
         }
-        if isOver || isInputOver && isReading, let link {
+        if isOver || hasInputEnded && isReading, let link {
             (self.link, stream, input) = (nil, nil, [])
             relay.hub.close(link)
         }

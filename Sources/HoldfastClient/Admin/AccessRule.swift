@@ -90,7 +90,7 @@ extension HoldfastAdmin {
         let all = KafkaAclFilter(
             resourceType: 1, resourceName: nil, patternType: 1, principal: nil, host: nil, operation: 1,
             permissionType: 1)
-        return try askingController("listing the access rules") { () throws(ExchangeFailure) in
+        return try withController("listing the access rules") { () throws(RequestError) in
             let answer = try self.cluster.ask(
                 DescribeAclsRequest(filter: all), DescribeAclsResponse.self, .controller)
             if answer.errorCode.isError {
@@ -102,27 +102,27 @@ extension HoldfastAdmin {
 
     /// Adds a rule. If the same rule exists already, the call succeeds and changes nothing.
     public func addAccessRule(_ rule: AccessRule) throws(HoldfastError) {
-        var mayBeDone = false
-        try cluster.retrying("adding an access rule") { attempt throws(ExchangeFailure) in
-            let answer = try self.tell(
-                CreateAclsRequest(creations: [rule.acl]), CreateAclsResponse.self, attempt, &mayBeDone)
+        var mayHaveExecuted = false
+        try cluster.retrying("adding an access rule") { attempt throws(RequestError) in
+            let answer = try self.sendToController(
+                CreateAclsRequest(creations: [rule.acl]), CreateAclsResponse.self, attempt, &mayHaveExecuted)
             guard let result = answer.results.first else { throw .failed(.malformed("no outcome for the rule")) }
-            try Self.check(result.errorCode, "the access rule", result.errorMessage, &mayBeDone)
+            try Self.check(result.errorCode, "the access rule", result.errorMessage, &mayHaveExecuted)
         }
     }
 
     /// Removes the rule that equals `rule`. Returns whether it existed. If the answer to an earlier attempt was lost,
     /// returns true in any case, because that attempt may have removed the rule.
     public func removeAccessRule(_ rule: AccessRule) throws(HoldfastError) -> Bool {
-        var mayBeDone = false
-        return try cluster.retrying("removing an access rule") { attempt throws(ExchangeFailure) in
-            let answer = try self.tell(
-                DeleteAclsRequest(filters: [rule.filter]), DeleteAclsResponse.self, attempt, &mayBeDone)
+        var mayHaveExecuted = false
+        return try cluster.retrying("removing an access rule") { attempt throws(RequestError) in
+            let answer = try self.sendToController(
+                DeleteAclsRequest(filters: [rule.filter]), DeleteAclsResponse.self, attempt, &mayHaveExecuted)
             guard let result = answer.filterResults.first else {
                 throw .failed(.malformed("no outcome for the rule"))
             }
-            try Self.check(result.errorCode, "the access rule", result.errorMessage, &mayBeDone)
-            return !result.matchingAcls.isEmpty || mayBeDone
+            try Self.check(result.errorCode, "the access rule", result.errorMessage, &mayHaveExecuted)
+            return !result.matchingAcls.isEmpty || mayHaveExecuted
         }
     }
 }

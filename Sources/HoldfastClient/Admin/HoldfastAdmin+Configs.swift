@@ -5,7 +5,7 @@ extension HoldfastAdmin {
     public func topicConfigs(_ name: String) throws(HoldfastError) -> [TopicConfig] {
         let request = DescribeConfigsRequest(
             resources: [.init(resourceType: 2, resourceName: name, configurationKeys: nil)])
-        return try cluster.retrying("reading the settings of topic '\(name)'") { _ throws(ExchangeFailure) in
+        return try cluster.retrying("reading the settings of topic '\(name)'") { _ throws(RequestError) in
             let answer = try self.cluster.ask(request, DescribeConfigsResponse.self, .any)
             guard let result = answer.results.first(where: { $0.resourceName == name }) else {
                 throw .failed(.malformed("no settings for topic '\(name)'"))
@@ -30,15 +30,16 @@ extension HoldfastAdmin {
             })
         ])
         // This value is not read: if an earlier attempt succeeded, sending the same request again changes nothing.
-        var mayBeDone = false
-        try cluster.retrying("changing the settings of topic '\(name)'") { attempt throws(ExchangeFailure) in
-            let answer = try self.tell(request, IncrementalAlterConfigsResponse.self, attempt, &mayBeDone)
+        var mayHaveExecuted = false
+        try cluster.retrying("changing the settings of topic '\(name)'") { attempt throws(RequestError) in
+            let answer = try self.sendToController(
+                request, IncrementalAlterConfigsResponse.self, attempt, &mayHaveExecuted)
             guard let result = answer.responses.first(where: { $0.resourceName == name }) else {
                 throw .failed(.malformed("no outcome for topic '\(name)'"))
             }
             // The controller knows every topic, so a retry would not help.
             if result.errorCode == .unknownTopicOrPartition { throw Self.unknown(name) }
-            try Self.check(result.errorCode, "topic '\(name)'", result.errorMessage, &mayBeDone)
+            try Self.check(result.errorCode, "topic '\(name)'", result.errorMessage, &mayHaveExecuted)
         }
     }
 }

@@ -5,7 +5,7 @@ import HoldfastKafkaWire
 extension HoldfastAdmin {
     /// All groups, sorted by name.
     public func listGroups() throws(HoldfastError) -> [GroupListing] {
-        try askingController("listing the groups") { () throws(ExchangeFailure) in
+        try withController("listing the groups") { () throws(RequestError) in
             let answer = try self.cluster.ask(ListGroupsRequest(), ListGroupsResponse.self, .controller)
             if answer.errorCode.isError { throw ClusterClient.failure(answer.errorCode, "the groups") }
             return answer.groups.map {
@@ -16,7 +16,7 @@ extension HoldfastAdmin {
 
     /// State, members and offsets of a group. Throws `refused` (GROUP_ID_NOT_FOUND) if there is no such group.
     public func describeGroup(_ name: String) throws(HoldfastError) -> GroupDescription {
-        let group = try askingController("describing group '\(name)'") { () throws(ExchangeFailure) in
+        let group = try withController("describing group '\(name)'") { () throws(RequestError) in
             let answer = try self.cluster.ask(
                 DescribeGroupsRequest(groups: [name]), DescribeGroupsResponse.self, .controller)
             guard let group = answer.groups.first(where: { $0.groupId == name }) else {
@@ -37,7 +37,7 @@ extension HoldfastAdmin {
     }
 
     /// Describes a group of the new consumer protocol (KIP-848). DescribeGroups reports such a group as Dead.
-    private func describeConsumerProtocolGroup(_ name: String) throws(ExchangeFailure) -> GroupDescription {
+    private func describeConsumerProtocolGroup(_ name: String) throws(RequestError) -> GroupDescription {
         let answer = try cluster.ask(
             ConsumerGroupDescribeRequest(groupIds: [name]), ConsumerGroupDescribeResponse.self, .controller)
         guard let group = answer.groups.first(where: { $0.groupId == name }) else {
@@ -55,16 +55,16 @@ extension HoldfastAdmin {
     ) throws(HoldfastError) -> [GroupDescription.Progress] {
         let committed = try committedOffsets(of: name)
         var progress: [GroupDescription.Progress] = []
-        for place in Set(committed.keys).union(assigned).sorted() {
-            let end = try cluster.offset(of: place.topic, place.partition, at: OffsetLookup.latest)
-            progress.append(.init(partition: place, committed: committed[place], end: end))
+        for key in Set(committed.keys).union(assigned).sorted() {
+            let end = try cluster.offset(of: key.topic, key.partition, at: OffsetLookup.latest)
+            progress.append(.init(partition: key, committed: committed[key], end: end))
         }
         return progress
     }
 
     /// Committed offset of each partition that has one. This is the offset of the next record to read.
     public func committedOffsets(of name: String) throws(HoldfastError) -> [TopicPartition: Int64] {
-        try askingController("reading the offsets of group '\(name)'") { () throws(ExchangeFailure) in
+        try withController("reading the offsets of group '\(name)'") { () throws(RequestError) in
             let answer = try self.cluster.ask(
                 OffsetFetchRequest(groups: [.init(groupId: name, topics: nil)]), OffsetFetchResponse.self, .controller)
             guard let group = answer.groups.first else { throw .failed(.malformed("no answer for group '\(name)'")) }
@@ -72,8 +72,8 @@ extension HoldfastAdmin {
             var offsets: [TopicPartition: Int64] = [:]
             for topic in group.topics {
                 for partition in topic.partitions where partition.committedOffset >= 0 {
-                    let place = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
-                    offsets[place] = partition.committedOffset
+                    let key = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
+                    offsets[key] = partition.committedOffset
                 }
             }
             return offsets
@@ -88,7 +88,7 @@ extension HoldfastAdmin {
                 .init(partitionIndex: $0.key.partition, committedOffset: $0.value)
             }.sorted { $0.partitionIndex < $1.partitionIndex })
         }
-        try askingController("setting the offsets of group '\(name)'") { () throws(ExchangeFailure) in
+        try withController("setting the offsets of group '\(name)'") { () throws(RequestError) in
             let answer = try self.cluster.ask(
                 OffsetCommitRequest(groupId: name, topics: topics), OffsetCommitResponse.self, .controller)
             for topic in answer.topics {
@@ -105,14 +105,14 @@ extension HoldfastAdmin {
     /// Deletes a group and its committed offsets. Throws `refused` (NON_EMPTY_GROUP) if the group has members. If the
     /// answer to an earlier attempt was lost, a missing group counts as success: that attempt may have deleted it.
     public func deleteGroup(_ name: String) throws(HoldfastError) {
-        var mayBeDone = false
-        try askingController("deleting group '\(name)'") { () throws(ExchangeFailure) in
+        var mayHaveExecuted = false
+        try withController("deleting group '\(name)'") { () throws(RequestError) in
             let request = DeleteGroupsRequest(groupsNames: [name])
             let answer: DeleteGroupsResponse
-            do throws(ExchangeFailure) {
+            do throws(RequestError) {
                 answer = try self.cluster.ask(request, DeleteGroupsResponse.self, .controller)
             } catch {
-                if case .lost = error { mayBeDone = true }
+                if case .lost = error { mayHaveExecuted = true }
                 throw error
             }
             guard let result = answer.results.first(where: { $0.groupId == name }) else {
@@ -120,22 +120,22 @@ extension HoldfastAdmin {
             }
             switch result.errorCode {
             case .none: return
-            case .groupIdNotFound where mayBeDone: return
+            case .groupIdNotFound where mayHaveExecuted: return
             case .groupIdNotFound: throw Self.unknownGroup(name)
             case .nonEmptyGroup: throw Self.hasMembers(name)
             default:
-                mayBeDone = mayBeDone || result.errorCode.isRetriable
+                mayHaveExecuted = mayHaveExecuted || result.errorCode.isRetriable
                 throw ClusterClient.failure(result.errorCode, "group '\(name)'")
             }
         }
     }
 
-    private static func unknownGroup(_ name: String) -> ExchangeFailure {
+    private static func unknownGroup(_ name: String) -> RequestError {
         let code = KafkaErrorCode.groupIdNotFound
         return .failed(.refused(code: code.rawValue, name: code.name, detail: "there is no group '\(name)'"))
     }
 
-    private static func hasMembers(_ name: String) -> ExchangeFailure {
+    private static func hasMembers(_ name: String) -> RequestError {
         let code = KafkaErrorCode.nonEmptyGroup
         return .failed(.refused(
             code: code.rawValue, name: code.name, detail: "group '\(name)' has members; stop them first"))

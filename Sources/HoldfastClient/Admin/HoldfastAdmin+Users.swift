@@ -13,7 +13,7 @@ extension HoldfastAdmin {
     public func listUsers() throws(HoldfastError) -> [String] { try describeUsers().map(\.user) }
 
     private func describeUsers() throws(HoldfastError) -> [DescribeUserScramCredentialsResponse.Result] {
-        try askingController("listing the users") { () throws(ExchangeFailure) in
+        try withController("listing the users") { () throws(RequestError) in
             let answer = try self.cluster.ask(
                 DescribeUserScramCredentialsRequest(users: nil), DescribeUserScramCredentialsResponse.self, .controller)
             if answer.errorCode.isError {
@@ -49,12 +49,13 @@ extension HoldfastAdmin {
     }
 
     private func alterUser(_ what: String, _ request: AlterUserScramCredentialsRequest) throws(HoldfastError) {
-        var mayBeDone = false
-        try cluster.retrying(what) { attempt throws(ExchangeFailure) in
-            let answer = try self.tell(request, AlterUserScramCredentialsResponse.self, attempt, &mayBeDone)
+        var mayHaveExecuted = false
+        try cluster.retrying(what) { attempt throws(RequestError) in
+            let answer = try self.sendToController(
+                request, AlterUserScramCredentialsResponse.self, attempt, &mayHaveExecuted)
             guard let result = answer.results.first else { throw .failed(.malformed("no outcome for the user")) }
-            if result.errorCode == .resourceNotFound, mayBeDone { return }
-            try Self.check(result.errorCode, "the user", result.errorMessage, &mayBeDone)
+            if result.errorCode == .resourceNotFound, mayHaveExecuted { return }
+            try Self.check(result.errorCode, "the user", result.errorMessage, &mayHaveExecuted)
         }
     }
 }

@@ -36,14 +36,14 @@ public final class HoldfastAdmin {
             name: name, numPartitions: partitions ?? -1, replicationFactor: -1, assignments: [],
             configs: configs.map { .init(name: $0.name, value: $0.value) })
         let request = CreateTopicsRequest(topics: [topic], timeoutMs: requestTimeout)
-        var mayBeDone = false
-        try cluster.retrying("creating topic '\(name)'") { attempt throws(ExchangeFailure) in
-            let answer = try self.tell(request, CreateTopicsResponse.self, attempt, &mayBeDone)
+        var mayHaveExecuted = false
+        try cluster.retrying("creating topic '\(name)'") { attempt throws(RequestError) in
+            let answer = try self.sendToController(request, CreateTopicsResponse.self, attempt, &mayHaveExecuted)
             guard let result = answer.topics.first(where: { $0.name == name }) else {
                 throw .failed(.malformed("no outcome for topic '\(name)'"))
             }
-            if result.errorCode == .topicAlreadyExists && mayBeDone { return }
-            try Self.check(result.errorCode, "topic '\(name)'", result.errorMessage, &mayBeDone)
+            if result.errorCode == .topicAlreadyExists && mayHaveExecuted { return }
+            try Self.check(result.errorCode, "topic '\(name)'", result.errorMessage, &mayHaveExecuted)
         }
     }
 
@@ -51,23 +51,23 @@ public final class HoldfastAdmin {
     /// the answer to an earlier attempt was lost: that attempt may have deleted it.
     public func deleteTopic(_ name: String) throws(HoldfastError) {
         let request = DeleteTopicsRequest(topics: [.init(name: name)], timeoutMs: requestTimeout)
-        var mayBeDone = false
-        try cluster.retrying("deleting topic '\(name)'") { attempt throws(ExchangeFailure) in
-            let answer = try self.tell(request, DeleteTopicsResponse.self, attempt, &mayBeDone)
+        var mayHaveExecuted = false
+        try cluster.retrying("deleting topic '\(name)'") { attempt throws(RequestError) in
+            let answer = try self.sendToController(request, DeleteTopicsResponse.self, attempt, &mayHaveExecuted)
             guard let result = answer.responses.first(where: { $0.name == name }) else {
                 throw .failed(.malformed("no outcome for topic '\(name)'"))
             }
             if result.errorCode == .unknownTopicOrPartition {
-                if mayBeDone { return }
+                if mayHaveExecuted { return }
                 throw Self.unknown(name)
             }
-            try Self.check(result.errorCode, "topic '\(name)'", result.errorMessage, &mayBeDone)
+            try Self.check(result.errorCode, "topic '\(name)'", result.errorMessage, &mayHaveExecuted)
         }
     }
 
     /// All topics, sorted by name.
     public func listTopics() throws(HoldfastError) -> [TopicDescription] {
-        try cluster.retrying("listing the topics") { attempt throws(ExchangeFailure) in
+        try cluster.retrying("listing the topics") { attempt throws(RequestError) in
             try self.cluster.refresh(topics: nil, rotating: attempt > 0, from: .controller)
             let metadata = self.cluster.metadata
             return metadata.lastNames.compactMap { name in
@@ -77,9 +77,9 @@ public final class HoldfastAdmin {
     }
 
     public func describeTopic(_ name: String) throws(HoldfastError) -> TopicDescription {
-        try cluster.retrying("describing topic '\(name)'") { attempt throws(ExchangeFailure) in
-            try self.cluster.refreshKnown(
-                name, attempt: attempt, patience: Self.unknownTopicAttempts, from: .controller)
+        try cluster.retrying("describing topic '\(name)'") { attempt throws(RequestError) in
+            try self.cluster.refreshTopic(
+                name, attempt: attempt, maximumAttempts: Self.unknownTopicAttempts, from: .controller)
             guard let topic = self.cluster.metadata.topics[name] else { throw Self.unknown(name) }
             return TopicDescription(name, topic)
         }
@@ -100,7 +100,7 @@ public final class HoldfastAdmin {
     // MARK: Cluster
 
     public func describeCluster() throws(HoldfastError) -> ClusterDescription {
-        try cluster.retrying("describing the cluster") { _ throws(ExchangeFailure) in
+        try cluster.retrying("describing the cluster") { _ throws(RequestError) in
             let answer = try self.cluster.ask(
                 DescribeClusterRequest(includeClusterAuthorizedOperations: false), DescribeClusterResponse.self, .any)
             if answer.errorCode.isError {
@@ -116,51 +116,53 @@ public final class HoldfastAdmin {
         }
     }
 
-    // MARK: Parts
+    // MARK: Helpers
 
     private var requestTimeout: Int32 {
         Int32(clamping: max(cluster.settings.requestTimeoutMilliseconds * 3 / 4, 1))
     }
 
     /// Finds the controller and calls `body`. Repeats both after a temporary error.
-    func askingController<Result>(
-        _ operation: String, _ body: () throws(ExchangeFailure) -> Result
+    func withController<Result>(
+        _ operation: String, _ body: () throws(RequestError) -> Result
     ) throws(HoldfastError) -> Result {
-        try cluster.retrying(operation) { attempt throws(ExchangeFailure) in
+        try cluster.retrying(operation) { attempt throws(RequestError) in
             try self.findController(attempt)
             return try body()
         }
     }
 
     /// Asks a broker for the controller if none is known, and again after a failed attempt: it may have changed.
-    private func findController(_ attempt: Int) throws(ExchangeFailure) {
+    private func findController(_ attempt: Int) throws(RequestError) {
         guard attempt > 0 || cluster.metadata.controller == nil else { return }
         try cluster.refresh(topics: [], rotating: attempt > 0)
     }
 
-    /// Sends a request to the controller. If the answer is lost, sets `mayBeDone`: the request may have been executed.
-    func tell<Request: KafkaRequestBody, Response: KafkaResponseBody>(
-        _ request: Request, _ type: Response.Type, _ attempt: Int, _ mayBeDone: inout Bool
-    ) throws(ExchangeFailure) -> Response {
+    /// Sends a request to the controller. If the answer is lost, sets `mayHaveExecuted`: the request may have been
+    /// executed.
+    func sendToController<Request: KafkaRequestBody, Response: KafkaResponseBody>(
+        _ request: Request, _ type: Response.Type, _ attempt: Int, _ mayHaveExecuted: inout Bool
+    ) throws(RequestError) -> Response {
         try findController(attempt)
         do {
             return try cluster.ask(request, type, .controller)
         } catch {
-            if case .lost = error { mayBeDone = true }
+            if case .lost = error { mayHaveExecuted = true }
             throw error
         }
     }
 
-    /// Throws if `code` is an error. Sets `mayBeDone` if the request may have been executed in spite of the error.
+    /// Throws if `code` is an error. Sets `mayHaveExecuted` if the request may have been executed in spite of the
+    /// error.
     static func check(
-        _ code: KafkaErrorCode, _ what: String, _ message: String?, _ mayBeDone: inout Bool
-    ) throws(ExchangeFailure) {
+        _ code: KafkaErrorCode, _ what: String, _ message: String?, _ mayHaveExecuted: inout Bool
+    ) throws(RequestError) {
         guard code.isError else { return }
-        if code == .requestTimedOut || code == .notLeaderOrFollower { mayBeDone = true }
+        if code == .requestTimedOut || code == .notLeaderOrFollower { mayHaveExecuted = true }
         throw ClusterClient.failure(code, what, message)
     }
 
-    static func unknown(_ name: String) -> ExchangeFailure {
+    static func unknown(_ name: String) -> RequestError {
         let code = KafkaErrorCode.unknownTopicOrPartition
         return .failed(.refused(code: code.rawValue, name: code.name, detail: "there is no topic '\(name)'"))
     }

@@ -32,7 +32,7 @@ public struct Quota: Equatable, Sendable {
 extension HoldfastAdmin {
     /// All quotas, sorted by owner and name.
     public func listQuotas() throws(HoldfastError) -> [Quota] {
-        try askingController("listing the quotas") { () throws(ExchangeFailure) in
+        try withController("listing the quotas") { () throws(RequestError) in
             let answer = try self.cluster.ask(
                 DescribeClientQuotasRequest(components: []), DescribeClientQuotasResponse.self, .controller)
             if answer.errorCode.isError {
@@ -56,11 +56,11 @@ extension HoldfastAdmin {
             })
         ])
         // This value is not read: if an earlier attempt succeeded, sending the same request again changes nothing.
-        var mayBeDone = false
-        try cluster.retrying("setting quotas") { attempt throws(ExchangeFailure) in
-            let answer = try self.tell(request, AlterClientQuotasResponse.self, attempt, &mayBeDone)
+        var mayHaveExecuted = false
+        try cluster.retrying("setting quotas") { attempt throws(RequestError) in
+            let answer = try self.sendToController(request, AlterClientQuotasResponse.self, attempt, &mayHaveExecuted)
             guard let result = answer.entries.first else { throw .failed(.malformed("no outcome for the quotas")) }
-            try Self.check(result.errorCode, "the quotas", result.errorMessage, &mayBeDone)
+            try Self.check(result.errorCode, "the quotas", result.errorMessage, &mayHaveExecuted)
         }
     }
 }

@@ -57,6 +57,6 @@ public struct ClusterDescription: Equatable, Sendable {
     public let clusterID: String
     /// Broker id of the controller, which is the leader in Holdfast. Nil while there is none.
     public let controller: Int32?
-    /// Sorted by id.
+    /// Brokers of the cluster, sorted by id.
     public let brokers: [Broker]
 }

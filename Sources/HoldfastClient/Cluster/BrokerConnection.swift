@@ -21,43 +21,43 @@ final class BrokerConnection {
     private var output = ByteWriter(capacity: 0)
     private var nextCorrelationId: Int32 = 0
     private var pending = Deque<Pending>()
-    /// True after the first answer to a normal request: if the broker closes the connection later, no login is missing.
+    /// Whether the broker has answered a normal request. If so, a later close is not caused by a missing login.
     var hasServed = false
 
     /// Connects, asks for the broker's API versions (KIP-511) and logs in, all within `timeoutMilliseconds`.
     init(
         _ network: any ClientNetwork, _ address: BrokerAddress, _ settings: ClientSettings, timeoutMilliseconds: Int
-    ) throws(ExchangeFailure) {
+    ) throws(RequestError) {
         self.address = address
         self.network = network
         self.settings = settings
         clientID = ByteSlice(utf8: settings.clientID)
         let deadline = network.now + .milliseconds(max(timeoutMilliseconds, 1))
-        do throws(ConnectionLost) {
+        do throws(ConnectionError) {
             stream = try network.connect(to: address, timeoutMilliseconds: timeoutMilliseconds)
         } catch {
-            throw Self.unopened(error)
+            throw Self.connectError(error)
         }
-        do throws(ExchangeFailure) {
-            try agreeOnVersions(until: deadline)
+        do throws(RequestError) {
+            try negotiateVersions(until: deadline)
             if let login = settings.login { try logIn(login, until: deadline) }
         } catch {
             // The caller's request was not sent yet, so the error must not say that it may have been executed.
             guard case .lost(let lost) = error else { throw error }
-            throw Self.unopened(versions.count > 1 ? lost : firstSilence(lost))
+            throw Self.connectError(versions.count > 1 ? lost : addingLikelyCause(lost))
         }
     }
 
     /// Adds the likely cause to the error of a connection that fails before the broker has answered anything.
-    private func firstSilence(_ lost: ConnectionLost) -> ConnectionLost {
+    private func addingLikelyCause(_ lost: ConnectionError) -> ConnectionError {
         switch lost.kind {
-        case .broken: ConnectionLost(lost.reason + "; it may be no Kafka port")
-        case .closed where settings.tls == nil: ConnectionLost(lost.reason + "; it may want TLS")
+        case .broken: ConnectionError(lost.reason + "; it may be no Kafka port")
+        case .closed where settings.tls == nil: ConnectionError(lost.reason + "; it may want TLS")
         case .closed, .untrusted, .tlsMismatch, .notKafka: lost
         }
     }
 
-    private static func unopened(_ lost: ConnectionLost) -> ExchangeFailure {
+    private static func connectError(_ lost: ConnectionError) -> RequestError {
         switch lost.kind {
         case .broken, .closed, .notKafka: .unreachable(lost.reason)
         case .untrusted: .failed(.untrusted(lost.reason))
@@ -65,7 +65,7 @@ final class BrokerConnection {
         }
     }
 
-    private func agreeOnVersions(until deadline: Instant) throws(ExchangeFailure) {
+    private func negotiateVersions(until deadline: Instant) throws(RequestError) {
         // Every broker answers version 0 of ApiVersions.
         versions[ApiKey.apiVersions.rawValue] = 0
         let answer = try exchange(
@@ -97,19 +97,19 @@ final class BrokerConnection {
     var hasOutput: Bool { output.count > 0 }
 
     func enqueue<Request: KafkaRequestBody>(
-        _ request: Request, expectsAnswer: Bool = true
-    ) throws(ExchangeFailure) {
+        _ request: Request, expectsResponse: Bool = true
+    ) throws(RequestError) {
         let version = min(try version(of: Request.apiKey), request.newestVersion)
         nextCorrelationId &+= 1
         request.encodeFrame(
             into: &output, version: version, correlationId: nextCorrelationId, clientId: clientID)
-        guard expectsAnswer else { return }
+        guard expectsResponse else { return }
         pending.append(Pending(
             correlationId: nextCorrelationId, key: Request.apiKey, version: version,
             sentAt: network.now))
     }
 
-    func flush() throws(ExchangeFailure) {
+    func flush() throws(RequestError) {
         guard output.count > 0 else { return }
         let bytes = output.finish()
         do {
@@ -122,7 +122,7 @@ final class BrokerConnection {
     /// Answer to the oldest unanswered request; nil if it does not arrive in time.
     func receive<Response: KafkaResponseBody>(
         _ type: Response.Type, timeoutMilliseconds: Int
-    ) throws(ExchangeFailure) -> Response? {
+    ) throws(RequestError) -> Response? {
         let frame: ByteSlice
         do {
             guard let next = try stream.receiveFrame(
@@ -133,16 +133,16 @@ final class BrokerConnection {
             throw .lost(error)
         }
         guard let expected = pending.popFirst() else {
-            throw .lost(ConnectionLost("\(address) sent an answer without a request"))
+            throw .lost(ConnectionError("\(address) sent an answer without a request"))
         }
         guard expected.key == Response.apiKey else { fatalError("waiting for \(Response.apiKey), not \(expected.key)") }
         do {
             let (correlationId, body) = try Response.decode(frame: frame, version: expected.version)
             guard correlationId == expected.correlationId else {
-                throw ExchangeFailure.lost(ConnectionLost("\(address) answers out of order"))
+                throw RequestError.lost(ConnectionError("\(address) answers out of order"))
             }
             return body
-        } catch let failure as ExchangeFailure {
+        } catch let failure as RequestError {
             throw failure
         } catch {
             throw .failed(.malformed("\(expected.key) from \(address): \(error)"))
@@ -152,21 +152,21 @@ final class BrokerConnection {
     /// Sends a request and waits for its answer. Call it only while no other request waits for an answer.
     func exchange<Request: KafkaRequestBody, Response: KafkaResponseBody>(
         _ request: Request, _ type: Response.Type, timeoutMilliseconds: Int
-    ) throws(ExchangeFailure) -> Response {
+    ) throws(RequestError) -> Response {
         try enqueue(request)
-        return try awaitAnswer(type, timeoutMilliseconds: timeoutMilliseconds)
+        return try awaitResponse(type, timeoutMilliseconds: timeoutMilliseconds)
     }
 
     /// Sends the collected requests, and returns the answer to the oldest unanswered one. Throws if it is late.
-    func awaitAnswer<Response: KafkaResponseBody>(
+    func awaitResponse<Response: KafkaResponseBody>(
         _ type: Response.Type, timeoutMilliseconds: Int
-    ) throws(ExchangeFailure) -> Response {
+    ) throws(RequestError) -> Response {
         try flush()
         if let answer = try receive(type, timeoutMilliseconds: timeoutMilliseconds) { return answer }
-        throw .lost(ConnectionLost("\(address) has not answered \(Response.apiKey) within \(timeoutMilliseconds) ms"))
+        throw .lost(ConnectionError("\(address) has not answered \(Response.apiKey) within \(timeoutMilliseconds) ms"))
     }
 
-    private func version(of key: ApiKey) throws(ExchangeFailure) -> Int16 {
+    private func version(of key: ApiKey) throws(RequestError) -> Int16 {
         guard let version = versions[key.rawValue] else {
             throw .failed(.unsupported("\(address) and this client have no version of \(key) in common"))
         }
@@ -175,11 +175,11 @@ final class BrokerConnection {
 }
 
 /// Reason why a request failed, and whether a retry can help.
-enum ExchangeFailure: Error {
+enum RequestError: Error {
     /// No connection could be opened, so the request was not sent. A retry can succeed.
     case unreachable(String)
     /// The connection failed before the answer arrived. The request may have been executed. A retry can succeed.
-    case lost(ConnectionLost)
+    case lost(ConnectionError)
     /// A broker answered with a temporary error, or the leader is unknown. A retry can succeed.
     case retriable(String)
     /// The broker does not know the topic. A retry can succeed if the topic was created a moment ago.

@@ -10,18 +10,18 @@ package protocol ClientNetwork: AnyObject {
     func pause(for duration: Duration)
     func connect(
         to address: BrokerAddress, timeoutMilliseconds: Int
-    ) throws(ConnectionLost) -> any ClientStream
+    ) throws(ConnectionError) -> any ClientStream
 }
 
 /// An open connection. It cannot be used after an error. Releasing the last reference closes it.
 package protocol ClientStream: AnyObject {
-    func send(_ bytes: ByteSlice, timeoutMilliseconds: Int) throws(ConnectionLost)
+    func send(_ bytes: ByteSlice, timeoutMilliseconds: Int) throws(ConnectionError)
     /// Next frame, without its length prefix; nil if none is complete in time. A timeout of 0 does not wait.
-    func receiveFrame(maximum: Int, timeoutMilliseconds: Int) throws(ConnectionLost) -> ByteSlice?
+    func receiveFrame(maximum: Int, timeoutMilliseconds: Int) throws(ConnectionError) -> ByteSlice?
 }
 
 /// A connection could not be opened, or has failed. Requests sent on it may have been executed.
-package struct ConnectionLost: Error, Equatable {
+package struct ConnectionError: Error, Equatable {
     package enum Kind: Sendable {
         /// A network error or a timeout.
         case broken

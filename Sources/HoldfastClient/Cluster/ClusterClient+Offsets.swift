@@ -10,9 +10,9 @@ extension ClusterClient {
     /// Offset of the first record that is not older than `timestamp`, or the end of the partition if there is none.
     /// - Parameter timestamp: milliseconds since 1970, or a value of `OffsetLookup`.
     func offset(of topic: String, _ partition: Int32, at timestamp: Int64) throws(HoldfastError) -> Int64 {
-        try retrying("looking up an offset of \(topic)-\(partition)") { attempt throws(ExchangeFailure) in
+        try retrying("looking up an offset of \(topic)-\(partition)") { attempt throws(RequestError) in
             if attempt > 0 || self.metadata.leader(of: topic, partition) == nil {
-                try self.refreshKnown(topic, attempt: attempt, patience: Self.unknownTopicAttempts)
+                try self.refreshTopic(topic, attempt: attempt, maximumAttempts: Self.unknownTopicAttempts)
             }
             let found = try self.lookUp(topic, partition, timestamp)
             if found >= 0 || timestamp < 0 { return found }
@@ -22,7 +22,7 @@ extension ClusterClient {
 
     private func lookUp(
         _ topic: String, _ partition: Int32, _ timestamp: Int64
-    ) throws(ExchangeFailure) -> Int64 {
+    ) throws(RequestError) -> Int64 {
         let wanted = ListOffsetsRequest.Partition(partitionIndex: partition, timestamp: timestamp)
         let answer = try ask(
             ListOffsetsRequest(replicaId: -1, topics: [.init(name: topic, partitions: [wanted])]),

@@ -18,7 +18,7 @@ final class ClusterClient {
     /// index is taken modulo the number of addresses.
     private var preferred: Int
     /// Time at which the current call stops trying to connect; nil between calls.
-    private var reachDeadline: Instant?
+    private var connectDeadline: Instant?
 
     init(
         bootstrap: [BrokerAddress], settings: ClientSettings, network: any ClientNetwork
@@ -44,12 +44,12 @@ final class ClusterClient {
     ///   - target: broker to ask. The controller knows new and deleted topics at once, other brokers a little later.
     func refresh(
         topics: [String]?, createsTopics: Bool = false, rotating: Bool = false, from target: Target = .any
-    ) throws(ExchangeFailure) {
+    ) throws(RequestError) {
         if rotating { preferred &+= 1 }
         if case .controller = target, rotating || metadata.controller == nil { try refresh(topics: []) }
         let request = MetadataRequest(
             topics: topics.map { $0.map { MetadataRequest.Topic(name: $0) } }, allowAutoTopicCreation: createsTopics)
-        let answer = try askMetadata(request, target)
+        let answer = try requestMetadata(request, target)
         if answer.errorCode.isError { throw .retriable("metadata: \(answer.errorCode)") }
         metadata.update(answer)
         for topic in answer.topics where topic.errorCode.isError {
@@ -60,10 +60,11 @@ final class ClusterClient {
 
     /// Sends a metadata request. If the broker closes the connection instead of answering, the error names the likely
     /// cause: at the first request, a missing login; later, that the broker cannot reach the leader.
-    private func askMetadata(_ request: MetadataRequest, _ target: Target) throws(ExchangeFailure) -> MetadataResponse {
+    private func requestMetadata(_ request: MetadataRequest, _ target: Target) throws(RequestError) -> MetadataResponse
+    {
         let connection = try connection(for: target)
         let hadServed = connection.hasServed
-        do throws(ExchangeFailure) {
+        do throws(RequestError) {
             return try ask(request, MetadataResponse.self, on: connection)
         } catch {
             guard case .lost(let lost) = error, lost.kind == .closed else { throw error }
@@ -76,14 +77,14 @@ final class ClusterClient {
     /// Number of attempts before an unknown topic counts as missing. A new topic reaches some brokers a little later.
     static let unknownTopicAttempts = 8
 
-    /// Asks for one topic. If it is unknown, the error is temporary for the first `patience` - 1 attempts, then final.
-    func refreshKnown(
-        _ topic: String, createsTopics: Bool = false, attempt: Int, patience: Int, from target: Target = .any
-    ) throws(ExchangeFailure) {
+    /// Fetches the metadata of one topic. An unknown topic is a retriable error until `maximumAttempts` is reached.
+    func refreshTopic(
+        _ topic: String, createsTopics: Bool = false, attempt: Int, maximumAttempts: Int, from target: Target = .any
+    ) throws(RequestError) {
         do {
             try refresh(topics: [topic], createsTopics: createsTopics, rotating: attempt > 0, from: target)
         } catch {
-            guard case .unknownTopic(let name) = error, attempt + 1 >= patience else { throw error }
+            guard case .unknownTopic(let name) = error, attempt + 1 >= maximumAttempts else { throw error }
             let code = KafkaErrorCode.unknownTopicOrPartition
             throw .failed(.refused(code: code.rawValue, name: code.name, detail: "there is no topic '\(name)'"))
         }
@@ -93,9 +94,9 @@ final class ClusterClient {
     /// - Parameter createsTopics: lets the broker create a missing topic, if its setting `auto-create-topics` is on.
     func topic(_ name: String, createsTopics: Bool) throws(HoldfastError) -> ClusterMetadata.Topic {
         if let known = metadata.topics[name] { return known }
-        return try retrying("looking up topic '\(name)'") { attempt throws(ExchangeFailure) in
-            try self.refreshKnown(
-                name, createsTopics: createsTopics, attempt: attempt, patience: Self.unknownTopicAttempts)
+        return try retrying("looking up topic '\(name)'") { attempt throws(RequestError) in
+            try self.refreshTopic(
+                name, createsTopics: createsTopics, attempt: attempt, maximumAttempts: Self.unknownTopicAttempts)
             guard let known = self.metadata.topics[name] else {
                 throw .retriable("the brokers do not know topic '\(name)'")
             }
@@ -104,7 +105,7 @@ final class ClusterClient {
     }
 
     /// Converts an error code to a temporary or a final failure. `what` is the subject, such as "topic 'orders'".
-    static func failure(_ code: KafkaErrorCode, _ what: String, _ message: String? = nil) -> ExchangeFailure {
+    static func failure(_ code: KafkaErrorCode, _ what: String, _ message: String? = nil) -> RequestError {
         // Do not repeat the subject: many brokers' messages already begin with it.
         let detail = message.map { $0.hasPrefix(what) ? $0 : "\(what): \($0)" } ?? what
         if code == .unknownTopicOrPartition || code.isRetriable { return .retriable("\(detail): \(code)") }
@@ -116,13 +117,13 @@ final class ClusterClient {
     /// Sends a request and waits for its answer, without retries.
     func ask<Request: KafkaRequestBody, Response: KafkaResponseBody>(
         _ request: Request, _ type: Response.Type, _ target: Target
-    ) throws(ExchangeFailure) -> Response {
+    ) throws(RequestError) -> Response {
         try ask(request, type, on: connection(for: target))
     }
 
     private func ask<Request: KafkaRequestBody, Response: KafkaResponseBody>(
         _ request: Request, _ type: Response.Type, on connection: BrokerConnection
-    ) throws(ExchangeFailure) -> Response {
+    ) throws(RequestError) -> Response {
         do {
             let answer = try connection.exchange(
                 request, type, timeoutMilliseconds: settings.requestTimeoutMilliseconds)
@@ -137,18 +138,18 @@ final class ClusterClient {
 
     /// Calls `attempt` until it succeeds, throws `failed` or runs out of time. It gets the number of earlier attempts.
     func retrying<Result>(
-        _ operation: String, _ attempt: (Int) throws(ExchangeFailure) -> Result
+        _ operation: String, _ attempt: (Int) throws(RequestError) -> Result
     ) throws(HoldfastError) -> Result {
         let deadline = operationDeadline
-        let patience = Duration.milliseconds(max(settings.reachTimeoutMilliseconds, 0))
+        let connectTimeout = Duration.milliseconds(max(settings.reachTimeoutMilliseconds, 0))
         var lastReached = network.now
-        defer { reachDeadline = nil }
+        defer { connectDeadline = nil }
         var attempts = 0
-        var previous: ExchangeFailure?
+        var previous: RequestError?
         while true {
-            reachDeadline = min(deadline, lastReached + patience)
-            let failure: ExchangeFailure
-            do throws(ExchangeFailure) {
+            connectDeadline = min(deadline, lastReached + connectTimeout)
+            let failure: RequestError
+            do throws(RequestError) {
                 return try attempt(attempts)
             } catch {
                 failure = error
@@ -156,7 +157,7 @@ final class ClusterClient {
             var end = deadline
             switch failure {
             case .failed(let error): throw error
-            case .unreachable: end = min(deadline, lastReached + patience)
+            case .unreachable: end = min(deadline, lastReached + connectTimeout)
             case .lost, .retriable, .unknownTopic: lastReached = network.now
             }
             let pause = backoff(after: attempts)
@@ -164,7 +165,7 @@ final class ClusterClient {
                 guard case .unreachable(let reason) = failure else {
                     throw .timedOut(operation: operation, reason: failure.reason)
                 }
-                // An attempt that used up the last millisecond says only that it had too little time.
+                // An attempt that ran into the deadline reports only a timeout. The previous error says more.
                 let wasCutShort = network.now + .milliseconds(1) >= end
                 if wasCutShort, case .unreachable(let earlier) = previous { throw .unreachable(earlier) }
                 throw .unreachable(reason)
@@ -187,18 +188,18 @@ final class ClusterClient {
     // MARK: Connections
 
     /// Opens a connection to the leader `node` that only the caller uses.
-    func connect(to node: Int32) throws(ExchangeFailure) -> BrokerConnection {
+    func connect(to node: Int32) throws(RequestError) -> BrokerConnection {
         let address = try address(ofLeader: node)
-        return try naming(node) { () throws(ExchangeFailure) in try open(address, sharedBy: 1) }
+        return try explainingAddress(node) { () throws(RequestError) in try open(address, sharedBy: 1) }
     }
 
     /// Broker id of the cluster's leader, as far as `metadata` knows.
-    func controller() throws(ExchangeFailure) -> Int32 {
+    func controller() throws(RequestError) -> Int32 {
         if let controller = metadata.controller { return controller }
         throw .retriable("no leader is known; more than half of the nodes must run and reach each other")
     }
 
-    private func connection(for target: Target) throws(ExchangeFailure) -> BrokerConnection {
+    private func connection(for target: Target) throws(RequestError) -> BrokerConnection {
         switch target {
         case .any: return try anyConnection()
         case .controller: return try connection(toLeader: controller())
@@ -210,14 +211,14 @@ final class ClusterClient {
         }
     }
 
-    private func connection(toLeader node: Int32) throws(ExchangeFailure) -> BrokerConnection {
+    private func connection(toLeader node: Int32) throws(RequestError) -> BrokerConnection {
         let address = try address(ofLeader: node)
-        return try naming(node) { () throws(ExchangeFailure) in try connection(to: address, sharedBy: 1) }
+        return try explainingAddress(node) { () throws(RequestError) in try connection(to: address, sharedBy: 1) }
     }
 
     /// Address of the leader `node`. Brokers tell a client only about ports of the kind (TLS, login) that it uses
     /// itself. If the leader has no such port, the error names the setting that opens one.
-    private func address(ofLeader node: Int32) throws(ExchangeFailure) -> BrokerAddress {
+    private func address(ofLeader node: Int32) throws(RequestError) -> BrokerAddress {
         if let address = metadata.brokers[node] { return address }
         let problem =
             switch (settings.tls != nil, settings.login != nil) {
@@ -231,10 +232,10 @@ final class ClusterClient {
 
     /// Opens a connection to the broker `node`. If that fails at an address that the cluster has announced, the error
     /// says where the address comes from, because it may be wrong for clients.
-    private func naming(
-        _ node: Int32, _ connect: () throws(ExchangeFailure) -> BrokerConnection
-    ) throws(ExchangeFailure) -> BrokerConnection {
-        do throws(ExchangeFailure) {
+    private func explainingAddress(
+        _ node: Int32, _ connect: () throws(RequestError) -> BrokerConnection
+    ) throws(RequestError) -> BrokerConnection {
+        do throws(RequestError) {
             return try connect()
         } catch {
             guard case .unreachable(let reason) = error, let address = metadata.brokers[node],
@@ -248,33 +249,33 @@ final class ClusterClient {
 
     private func connection(
         to address: BrokerAddress, sharedBy count: Int
-    ) throws(ExchangeFailure) -> BrokerConnection {
+    ) throws(RequestError) -> BrokerConnection {
         if let open = connections[address] { return open }
         let made = try open(address, sharedBy: count)
         connections[address] = made
         return made
     }
 
-    /// Opens a connection. The time until `reachDeadline` is divided among the `count` addresses still to try.
-    private func open(_ address: BrokerAddress, sharedBy count: Int) throws(ExchangeFailure) -> BrokerConnection {
+    /// Opens a connection. The time until `connectDeadline` is divided among the `count` addresses still to try.
+    private func open(_ address: BrokerAddress, sharedBy count: Int) throws(RequestError) -> BrokerConnection {
         var milliseconds = settings.connectTimeoutMilliseconds
-        if let reachDeadline {
+        if let connectDeadline {
             let now = network.now
-            let left = reachDeadline > now ? Int((reachDeadline - now).wholeMilliseconds) : 0
+            let left = connectDeadline > now ? Int((connectDeadline - now).wholeMilliseconds) : 0
             milliseconds = min(milliseconds, max(left / count, 1))
         }
         return try BrokerConnection(network, address, settings, timeoutMilliseconds: milliseconds)
     }
 
     /// Connection to the preferred broker, or to the next one that can be reached.
-    private func anyConnection() throws(ExchangeFailure) -> BrokerConnection {
+    private func anyConnection() throws(RequestError) -> BrokerConnection {
         let known = metadata.brokers.keys.sorted().compactMap { metadata.brokers[$0] }
         let candidates = known + bootstrap.filter { !known.contains($0) }
         var reasons = [String](repeating: "", count: candidates.count)
-        var refusal: ExchangeFailure?
+        var refusal: RequestError?
         for step in 0..<candidates.count {
             let position = (preferred &+ step) % candidates.count
-            do throws(ExchangeFailure) {
+            do throws(RequestError) {
                 let connection = try connection(to: candidates[position], sharedBy: candidates.count - step)
                 preferred = position
                 return connection

@@ -13,7 +13,7 @@ struct ClusterMetadata {
     struct Topic {
         var id: KafkaUUID
         var isInternal: Bool
-        /// The index is the number of the partition.
+        /// Partitions, indexed by partition number.
         var partitions: [Partition]
     }
 

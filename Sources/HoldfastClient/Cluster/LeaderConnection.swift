@@ -10,11 +10,10 @@ package final class LeaderConnection {
 
     private let cluster: ClusterClient
     private var connection: BrokerConnection?
-    /// Time that the cluster has said it holds this client back for a quota. Answers may take that much longer.
+    /// Throttle time that the cluster has announced because of a quota. Responses may take that much longer.
     package var throttleMilliseconds = 0
 
-    /// Reads the files that `settings.tls` names, but does not connect yet.
-    /// `network` is nil for that of the operating system.
+    /// Reads the files that `settings.tls` names, but does not connect yet. A nil `network` uses real sockets.
     package init(
         bootstrap: [BrokerAddress], settings: ClientSettings, network: (any ClientNetwork)? = nil
     ) throws(HoldfastError) {
@@ -22,10 +21,10 @@ package final class LeaderConnection {
         cluster = try ClusterClient(bootstrap: bootstrap, settings: settings, network: used)
     }
 
-    /// Closes the connection, asks a node who leads, and connects to the leader.
+    /// Closes the connection, looks up the leader, and connects to the leader.
     package func open() throws(Failure) {
         connection = nil
-        do throws(ExchangeFailure) {
+        do throws(RequestError) {
             try cluster.refresh(topics: [], rotating: true)
             connection = try cluster.connect(to: cluster.controller())
         } catch {
@@ -43,7 +42,7 @@ package final class LeaderConnection {
 
     /// Sends a request without waiting for its answer. Small requests are collected until the next `receive`.
     package func send(_ request: some KafkaRequestBody) throws(Failure) {
-        try using { connection throws(ExchangeFailure) in
+        try using { connection throws(RequestError) in
             try connection.enqueue(request)
             if connection.outputBytes >= 256 << 10 { try connection.flush() }
         }
@@ -51,14 +50,14 @@ package final class LeaderConnection {
 
     /// Waits for the answer to the oldest unanswered request.
     package func receive<Response: KafkaResponseBody>(_ type: Response.Type) throws(Failure) -> Response {
-        try using { connection throws(ExchangeFailure) in
+        try using { connection throws(RequestError) in
             let limit = cluster.settings.requestTimeoutMilliseconds + throttleMilliseconds
-            return try connection.awaitAnswer(type, timeoutMilliseconds: limit)
+            return try connection.awaitResponse(type, timeoutMilliseconds: limit)
         }
     }
 
     private func using<Result>(
-        _ body: (BrokerConnection) throws(ExchangeFailure) -> Result
+        _ body: (BrokerConnection) throws(RequestError) -> Result
     ) throws(Failure) -> Result {
         guard let connection else { throw Failure(description: "the connection is not open") }
         do {

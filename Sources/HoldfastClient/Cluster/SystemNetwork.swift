@@ -26,18 +26,18 @@ final class SystemNetwork: ClientNetwork {
 
     func connect(
         to address: BrokerAddress, timeoutMilliseconds: Int
-    ) throws(ConnectionLost) -> any ClientStream {
+    ) throws(ConnectionError) -> any ClientStream {
         do throws(BlockingError) {
             return SystemStream(
                 try BlockingConnection(
                     host: address.host, port: address.port, timeoutMilliseconds: timeoutMilliseconds, tls: tls))
         } catch {
-            throw ConnectionLost(error)
+            throw ConnectionError(error)
         }
     }
 }
 
-extension ConnectionLost {
+extension ConnectionError {
     fileprivate init(_ error: BlockingError) {
         let kind: Kind =
             switch error {
@@ -68,24 +68,24 @@ private final class SystemStream: ClientStream {
 
     init(_ connection: BlockingConnection) { self.connection = connection }
 
-    func send(_ bytes: ByteSlice, timeoutMilliseconds: Int) throws(ConnectionLost) {
+    func send(_ bytes: ByteSlice, timeoutMilliseconds: Int) throws(ConnectionError) {
         connection.timeoutMilliseconds = timeoutMilliseconds
         do throws(BlockingError) {
             try connection.send([bytes])
         } catch {
-            throw ConnectionLost(error)
+            throw ConnectionError(error)
         }
     }
 
-    func receiveFrame(maximum: Int, timeoutMilliseconds: Int) throws(ConnectionLost) -> ByteSlice? {
+    func receiveFrame(maximum: Int, timeoutMilliseconds: Int) throws(ConnectionError) -> ByteSlice? {
         connection.timeoutMilliseconds = timeoutMilliseconds
         do throws(BlockingError) {
             return try connection.receiveFrame(maximum: maximum)
         } catch {
             switch error {
             case .timedOut: return nil
-            case .badFrame(let problem): throw ConnectionLost(problem, from: connection.target)
-            default: throw ConnectionLost(error)
+            case .badFrame(let problem): throw ConnectionError(problem, from: connection.target)
+            default: throw ConnectionError(error)
             }
         }
     }

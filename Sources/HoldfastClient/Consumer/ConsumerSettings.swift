@@ -15,14 +15,14 @@ public struct ConsumerSettings: Sendable {
     public enum OutOfRange: Sendable { case fail, earliest, latest }
 
     public var client = ClientSettings()
-    /// Longest time that a broker waits for `minimumBytes` before it answers.
+    /// Maximum time that a broker waits for `minimumBytes` before it answers.
     public var maximumWaitMilliseconds = 500
     public var minimumBytes = 1
-    /// Largest size of one answer. A single batch that is larger is still sent whole.
+    /// Maximum size of one answer. A single batch that is larger is still sent whole.
     public var maximumBytes = 50 << 20
-    /// Largest size of the records that one answer has for one partition.
+    /// Maximum size of the records that one answer has for one partition.
     public var maximumPartitionBytes = 4 << 20
-    /// Largest decompressed size of a batch. One `poll` stops decoding when its records have this size in total.
+    /// Maximum decompressed size of a batch. One `poll` stops decoding when its records have this size in total.
     public var maximumDecompressedBytes = 128 << 20
     public var outOfRange = OutOfRange.fail
     public var checksChecksums = true

@@ -12,19 +12,19 @@ package struct FetchedBatches: Sendable {
     var bytes: ByteSlice
 
     /// A decompressed batch, and its size in bytes.
-    struct Opened {
+    struct DecompressedBatch {
         var records: RecordIterator
         let size: Int
     }
 
     /// Takes and decompresses the next batch that has records for the application; nil after the last one.
-    /// - Parameter limit: largest size of a batch after decompression, in bytes.
-    mutating func open(checksChecksums: Bool, limit: Int) throws(HoldfastError) -> Opened? {
+    /// - Parameter limit: maximum size of a batch after decompression, in bytes.
+    mutating func open(checksChecksums: Bool, limit: Int) throws(HoldfastError) -> DecompressedBatch? {
         while let (header, stored) = try nextStored(checksChecksums) {
             // Control batches only mark the ends of transactions. A batch can also be empty after compaction.
             if header.isControl || header.recordCount == 0 { continue }
             let body = try decompress(stored, header, limit)
-            return Opened(records: RecordIterator(header: header, body: body), size: body.count)
+            return DecompressedBatch(records: RecordIterator(header: header, body: body), size: body.count)
         }
         return nil
     }
@@ -49,7 +49,7 @@ package struct FetchedBatches: Sendable {
         _ stored: ByteSlice, _ header: RecordBatchHeader, _ limit: Int
     ) throws(HoldfastError) -> ByteSlice {
         guard let codec = header.codec else {
-            throw .unsupported("\(place): the records are compressed with a codec that this client does not know")
+            throw .unsupported("\(location): the records are compressed with a codec that this client does not know")
         }
         if codec == .none { return stored }
         do throws(CompressionError) {
@@ -59,14 +59,14 @@ package struct FetchedBatches: Sendable {
             case .damaged: throw malformed("the \(codec) data of a batch is damaged")
             case .tooLarge:
                 throw .unsupported(
-                    "\(place): a batch decompresses to more than \(limit) bytes, the most that this client accepts")
+                    "\(location): a batch decompresses to more than \(limit) bytes, the most that this client accepts")
             }
         }
     }
 
-    private var place: String { "\(topic)-\(partition) from offset \(next)" }
+    private var location: String { "\(topic)-\(partition) from offset \(next)" }
 
-    private func malformed(_ reason: String) -> HoldfastError { .malformed("\(place): \(reason)") }
+    private func malformed(_ reason: String) -> HoldfastError { .malformed("\(location): \(reason)") }
 
     /// Calls `body` with every record from offset `next` on.
     package func forEachRecord(
@@ -79,7 +79,7 @@ package struct FetchedBatches: Sendable {
     }
 
     func forEachRecord(
-        of opened: inout Opened, _ body: (Record) throws(HoldfastError) -> Void
+        of opened: inout DecompressedBatch, _ body: (Record) throws(HoldfastError) -> Void
     ) throws(HoldfastError) {
         while let record = try read(&opened.records) {
             if record.offset >= next { try body(record) }

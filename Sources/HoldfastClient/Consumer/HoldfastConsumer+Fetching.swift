@@ -8,21 +8,21 @@ extension HoldfastConsumer {
         var byLeader: [Int32: [Int]] = [:]
         for (position, partition) in assigned.enumerated() where now >= partition.retryAt {
             guard let leader = cluster.metadata.leader(of: partition.topic, partition.number) else {
-                noteTrouble("no leader is known for \(partition.topic)-\(partition.number)")
+                recordError("no leader is known for \(partition.topic)-\(partition.number)")
                 continue
             }
             byLeader[leader, default: []].append(position)
         }
         for leader in byLeader.keys.sorted() {
-            guard let positions = byLeader[leader], let lane = lane(leader, positions, now),
-                lane.connection.inFlight == 0
+            guard let positions = byLeader[leader], let channel = channel(leader, positions, now),
+                channel.connection.inFlight == 0
             else { continue }
-            do throws(ExchangeFailure) {
-                try lane.connection.enqueue(request(for: positions))
-                try lane.connection.flush()
-                lane.asked = positions.map { (assigned[$0].topic, assigned[$0].number, assigned[$0].position) }
+            do throws(RequestError) {
+                try channel.connection.enqueue(request(for: positions))
+                try channel.connection.flush()
+                channel.requested = positions.map { (assigned[$0].topic, assigned[$0].number, assigned[$0].position) }
             } catch {
-                lose(lane, error)
+                disconnect(channel, error)
             }
         }
     }
@@ -45,26 +45,26 @@ extension HoldfastConsumer {
         return request
     }
 
-    private func lane(_ node: Int32, _ positions: [Int], _ now: Instant) -> ConsumerLane? {
-        if let lane = lanes.first(where: { $0.node == node }) { return lane }
-        do throws(ExchangeFailure) {
-            let lane = ConsumerLane(node: node, connection: try cluster.connect(to: node))
-            lanes.append(lane)
-            return lane
+    private func channel(_ node: Int32, _ positions: [Int], _ now: Instant) -> ConsumerChannel? {
+        if let channel = channels.first(where: { $0.node == node }) { return channel }
+        do throws(RequestError) {
+            let channel = ConsumerChannel(node: node, connection: try cluster.connect(to: node))
+            channels.append(channel)
+            return channel
         } catch {
-            noteTrouble(error.reason)
+            recordError(error.reason)
             if case .failed(let reason) = error { failure = reason }
             for position in positions { delay(position) }
             return nil
         }
     }
 
-    private func lose(_ lane: ConsumerLane, _ error: ExchangeFailure) {
-        lanes.removeAll { $0 === lane }
-        noteTrouble(error.reason)
+    private func disconnect(_ channel: ConsumerChannel, _ error: RequestError) {
+        channels.removeAll { $0 === channel }
+        recordError(error.reason)
         if case .failed(let reason) = error { failure = reason }
         for (position, partition) in assigned.enumerated()
-        where cluster.metadata.leader(of: partition.topic, partition.number) == lane.node {
+        where cluster.metadata.leader(of: partition.topic, partition.number) == channel.node {
             delay(position)
         }
     }
@@ -75,69 +75,71 @@ extension HoldfastConsumer {
     }
 
     func refreshLeaders(_ now: Instant) {
-        guard needsLeaders, now >= leadersRetryAt, !assigned.isEmpty else { return }
-        needsLeaders = false
+        guard needsMetadata, now >= metadataRetryAt, !assigned.isEmpty else { return }
+        needsMetadata = false
         var topics: [String] = []
         for partition in assigned where !topics.contains(partition.topic) { topics.append(partition.topic) }
-        do throws(ExchangeFailure) {
+        do throws(RequestError) {
             try cluster.refresh(topics: topics, rotating: true)
-            leaderFailures = 0
+            metadataFailures = 0
         } catch {
-            noteTrouble(error.reason)
-            leaderFailures += 1
+            recordError(error.reason)
+            metadataFailures += 1
         }
-        leadersRetryAt = network.now + cluster.backoff(after: leaderFailures)
+        metadataRetryAt = network.now + cluster.backoff(after: metadataFailures)
     }
 
     // MARK: Answers
 
-    func takeAnswers() {
-        for lane in lanes where lane.connection.inFlight > 0 { takeAnswer(lane, timeoutMilliseconds: 0) }
-    }
-
-    func waitForAnswer(_ wait: Duration) {
-        let busy = lanes.filter { $0.connection.inFlight > 0 }
-        let isBlockedByTime = needsLeaders || busy.isEmpty || assigned.contains { $0.failures > 0 }
-        let milliseconds = Int(min(max(wait.wholeMilliseconds, 1), isBlockedByTime ? 5 : 1_000))
-        guard !busy.isEmpty else { return network.pause(for: .milliseconds(milliseconds)) }
-        // A blocking read waits for one connection only. So if there are several, wait for each of them briefly.
-        for lane in busy { takeAnswer(lane, timeoutMilliseconds: busy.count == 1 ? milliseconds : 2) }
-    }
-
-    private func takeAnswer(_ lane: ConsumerLane, timeoutMilliseconds: Int) {
-        do throws(ExchangeFailure) {
-            guard
-                let answer = try lane.connection.receive(
-                    FetchResponse.self, timeoutMilliseconds: timeoutMilliseconds)
-            else { return try checkPatience(lane) }
-            if answer.errorCode.isError { throw ClusterClient.failure(answer.errorCode, "fetching") }
-            for topic in answer.topics {
-                let name = topic.nameText
-                for partition in answer.partitions[topic.partitions] { handle(partition, of: name, lane) }
-            }
-        } catch {
-            lose(lane, error)
+    func receiveResponses() {
+        for channel in channels where channel.connection.inFlight > 0 {
+            receiveResponse(channel, timeoutMilliseconds: 0)
         }
     }
 
-    private func checkPatience(_ lane: ConsumerLane) throws(ExchangeFailure) {
+    func waitForResponse(_ wait: Duration) {
+        let busy = channels.filter { $0.connection.inFlight > 0 }
+        let isBlockedByTime = needsMetadata || busy.isEmpty || assigned.contains { $0.failures > 0 }
+        let milliseconds = Int(min(max(wait.wholeMilliseconds, 1), isBlockedByTime ? 5 : 1_000))
+        guard !busy.isEmpty else { return network.pause(for: .milliseconds(milliseconds)) }
+        // A blocking read waits for one connection only. So if there are several, wait for each of them briefly.
+        for channel in busy { receiveResponse(channel, timeoutMilliseconds: busy.count == 1 ? milliseconds : 2) }
+    }
+
+    private func receiveResponse(_ channel: ConsumerChannel, timeoutMilliseconds: Int) {
+        do throws(RequestError) {
+            guard
+                let answer = try channel.connection.receive(
+                    FetchResponse.self, timeoutMilliseconds: timeoutMilliseconds)
+            else { return try checkRequestTimeout(channel) }
+            if answer.errorCode.isError { throw ClusterClient.failure(answer.errorCode, "fetching") }
+            for topic in answer.topics {
+                let name = topic.nameText
+                for partition in answer.partitions[topic.partitions] { handle(partition, of: name, channel) }
+            }
+        } catch {
+            disconnect(channel, error)
+        }
+    }
+
+    private func checkRequestTimeout(_ channel: ConsumerChannel) throws(RequestError) {
         let limit = Duration.milliseconds(max(settings.client.requestTimeoutMilliseconds, 0))
             + .milliseconds(max(settings.maximumWaitMilliseconds, 0))
         let now = network.now
-        guard let sentAt = lane.connection.oldestSentAt, now - min(sentAt, now) > limit else { return }
-        throw .lost(ConnectionLost("\(lane.connection.address) has not answered a fetch"))
+        guard let sentAt = channel.connection.oldestSentAt, now - min(sentAt, now) > limit else { return }
+        throw .lost(ConnectionError("\(channel.connection.address) has not answered a fetch"))
     }
 
-    private func handle(_ answer: FetchResponse.Partition, of topic: String, _ lane: ConsumerLane) {
-        guard let asked = lane.asked.first(where: { $0.number == answer.index && $0.topic == topic }),
+    private func handle(_ answer: FetchResponse.Partition, of topic: String, _ channel: ConsumerChannel) {
+        guard let requested = channel.requested.first(where: { $0.number == answer.index && $0.topic == topic }),
             let position = assigned.firstIndex(where: { $0.number == answer.index && $0.topic == topic }),
-            assigned[position].position == asked.offset
+            assigned[position].position == requested.offset
         else { return }
         switch answer.errorCode {
         case .none: take(answer, at: position)
         case .offsetOutOfRange: resetPosition(position)
         case let code where code.isRetriable || code == .unknownTopicOrPartition:
-            noteTrouble("\(topic)-\(answer.index): \(code)")
+            recordError("\(topic)-\(answer.index): \(code)")
             let isRedirected = answer.currentLeader.map { cluster.metadata.learn(leader: $0, of: topic, answer.index) }
             if isRedirected != true { delay(position) }
         case let code:
@@ -147,7 +149,7 @@ extension HoldfastConsumer {
     }
 
     private func take(_ answer: FetchResponse.Partition, at position: Int) {
-        trouble = nil
+        pendingError = nil
         assigned[position].failures = 0
         assigned[position].highWatermark = answer.highWatermark
         guard case .inline(let bytes) = answer.records, !bytes.isEmpty else { return }

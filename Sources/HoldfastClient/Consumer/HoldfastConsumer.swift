@@ -23,17 +23,17 @@ public final class HoldfastConsumer {
     let cluster: ClusterClient
     let network: any ClientNetwork
     var assigned: [Assigned] = []
-    var lanes: [ConsumerLane] = []
+    var channels: [ConsumerChannel] = []
     var fetched: [FetchedBatches] = []
     /// Fetched batches that `poll` has not yet decoded, in order within each partition.
     private var undecoded: [FetchedBatches] = []
     /// Error that `poll` throws after it has returned all records that were fetched before.
     var failure: HoldfastError?
-    var needsLeaders = false
-    var leadersRetryAt = Instant.zero
-    var leaderFailures = 0
+    var needsMetadata = false
+    var metadataRetryAt = Instant.zero
+    var metadataFailures = 0
     /// Time of the first error since the last successful fetch, and text of the newest error.
-    var trouble: (since: Instant, reason: String)?
+    var pendingError: (since: Instant, reason: String)?
 
     /// Reads the files that `settings.client.tls` names, but does not connect yet.
     public convenience init(
@@ -109,8 +109,8 @@ public final class HoldfastConsumer {
     public func poll(timeoutMilliseconds: Int) throws(HoldfastError) -> [ConsumedRecord] {
         var records: [ConsumedRecord] = []
         if undecoded.isEmpty { undecoded = try pollBatches(timeoutMilliseconds: timeoutMilliseconds) }
-        var room = settings.maximumDecompressedBytes
-        while room > 0, !undecoded.isEmpty { room -= decodeOne(into: &records) }
+        var budget = settings.maximumDecompressedBytes
+        while budget > 0, !undecoded.isEmpty { budget -= decodeOne(into: &records) }
         if records.isEmpty { try throwFailure() }
         return records
     }
@@ -136,8 +136,8 @@ public final class HoldfastConsumer {
         } catch {
             failure = error
             dropUndecoded(topic, partition)
-            let place = assigned.firstIndex { $0.topic == topic && $0.number == partition }
-            if let place { assigned[place].position = next }
+            let index = assigned.firstIndex { $0.topic == topic && $0.number == partition }
+            if let index { assigned[index].position = next }
             return 0
         }
     }
@@ -156,41 +156,43 @@ public final class HoldfastConsumer {
     package func pollBatches(timeoutMilliseconds: Int) throws(HoldfastError) -> [FetchedBatches] {
         let end = network.now + .milliseconds(max(timeoutMilliseconds, 0))
         try throwFailure()
-        takeAnswers()
+        receiveResponses()
         while true {
             let now = network.now
             refreshLeaders(now)
             sendFetches(now)
             if !fetched.isEmpty { break }
             try throwFailure()
-            try checkTrouble(now)
+            try checkOperationTimeout(now)
             if now >= end { break }
-            waitForAnswer(end - now)
+            waitForResponse(end - now)
         }
         let result = fetched
         fetched = []
         return result
     }
 
-    private func checkTrouble(_ now: Instant) throws(HoldfastError) {
-        guard let trouble else { return }
+    private func checkOperationTimeout(_ now: Instant) throws(HoldfastError) {
+        guard let pendingError else { return }
         let limit = Duration.milliseconds(max(settings.client.operationTimeoutMilliseconds, 0))
-        if now - min(trouble.since, now) >= limit { throw .timedOut(operation: "fetching", reason: trouble.reason) }
+        if now - min(pendingError.since, now) >= limit {
+            throw .timedOut(operation: "fetching", reason: pendingError.reason)
+        }
     }
 
-    func noteTrouble(_ reason: String) {
-        trouble = (trouble?.since ?? network.now, reason)
-        needsLeaders = true
+    func recordError(_ reason: String) {
+        pendingError = (pendingError?.since ?? network.now, reason)
+        needsMetadata = true
         settings.client.onRetry?(reason)
     }
 }
 
 /// A connection to a leader, with at most one unanswered fetch request.
-final class ConsumerLane {
+final class ConsumerChannel {
     let node: Int32
     let connection: BrokerConnection
     /// Partitions in the newest fetch request, each with the offset from which the request asks for records.
-    var asked: [(topic: String, number: Int32, offset: Int64)] = []
+    var requested: [(topic: String, number: Int32, offset: Int64)] = []
 
     init(node: Int32, connection: BrokerConnection) {
         self.node = node

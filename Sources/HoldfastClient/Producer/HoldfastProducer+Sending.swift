@@ -6,12 +6,12 @@ extension HoldfastProducer {
     func sendReady(_ now: Instant) {
         guard pendingRecords > 0, !settings.keepsSequences || identity != nil else { return }
         for position in partitions.indices {
-            while isReady(position, now), let lane = lane(for: position, now) {
+            while isReady(position, now), let channel = channel(for: position, now) {
                 guard let batch = takeReady(position) else { break }
-                guard transmit(batch, on: lane) else { break }
+                guard transmit(batch, on: channel) else { break }
             }
         }
-        for lane in lanes.open where lane.connection.hasOutput { flush(lane) }
+        for channel in channels.open where channel.connection.hasOutput { flush(channel) }
     }
 
     /// Whether a partition may send a batch now. After a failure it sends one at a time: the broker refuses every batch
@@ -28,36 +28,36 @@ extension HoldfastProducer {
     }
 
     private func takeReady(_ position: Int) -> ProducerBatch? {
-        if needsNewIdentity { return partitions[position].takeUndecided() }
+        if needsNewIdentity { return partitions[position].takeIndeterminate() }
         if partitions[position].waiting.isEmpty { close(position) }
         return partitions[position].waiting.popFirst()
     }
 
     /// Connection to the leader of the partition; nil if there is none now.
-    private func lane(for position: Int, _ now: Instant) -> ProducerLane? {
+    private func channel(for position: Int, _ now: Instant) -> ProducerChannel? {
         let partition = partitions[position]
         guard let node = cluster.metadata.leader(of: topics[partition.topic].name, partition.number) else {
-            lastTrouble = "no leader is known for \(topics[partition.topic].name)-\(partition.number)"
-            needsLeaders = true
+            lastError = "no leader is known for \(topics[partition.topic].name)-\(partition.number)"
+            needsMetadata = true
             return nil
         }
-        if let lane = lanes[node] { return lane }
-        guard lanes.mayTry(node, now) else { return nil }
-        do throws(ExchangeFailure) {
-            let lane = ProducerLane(node: node, connection: try cluster.connect(to: node))
-            lanes.add(lane)
-            return lane
+        if let channel = channels[node] { return channel }
+        guard channels.mayConnect(node, now) else { return nil }
+        do throws(RequestError) {
+            let channel = ProducerChannel(node: node, connection: try cluster.connect(to: node))
+            channels.add(channel)
+            return channel
         } catch {
-            let pause = cluster.backoff(after: lanes.failureCount(node))
-            lanes.noteFailure(node, retryAt: network.now + pause)
-            lastTrouble = error.reason
-            needsLeaders = true
+            let pause = cluster.backoff(after: channels.failureCount(node))
+            channels.recordFailure(node, retryAt: network.now + pause)
+            lastError = error.reason
+            needsMetadata = true
             return nil
         }
     }
 
-    /// Adds a batch to the output of the connection `lane`. Returns false if the batch or the connection fails.
-    private func transmit(_ batch: ProducerBatch, on lane: ProducerLane) -> Bool {
+    /// Adds a batch to the output of `channel`. Returns false if the batch or the connection fails.
+    private func transmit(_ batch: ProducerBatch, on channel: ProducerChannel) -> Bool {
         let position = batch.partition
         if let identity, batch.baseSequence == nil {
             let sequence = partitions[position].nextSequence
@@ -76,59 +76,59 @@ extension HoldfastProducer {
                 topic: topics[partitions[position].topic].nameBytes,
                 partitions: [.init(index: partitions[position].number, records: records)])
         } catch {
-            giveUp(batch, error)
+            fail(batch, error)
             return false
         }
-        do throws(ExchangeFailure) {
-            try lane.connection.enqueue(request, expectsAnswer: isConfirmed)
+        do throws(RequestError) {
+            try channel.connection.enqueue(request, expectsResponse: isConfirmed)
         } catch {
-            giveUp(batch, .unsupported(error.reason))
+            fail(batch, .unsupported(error.reason))
             return false
         }
         if isConfirmed {
-            lane.batches.append(batch)
+            channel.batches.append(batch)
             partitions[position].inFlight.append(batch)
         } else {
-            lane.unconfirmed.append(batch)
+            channel.unconfirmed.append(batch)
         }
-        if lane.connection.outputBytes >= Self.flushThreshold { return flush(lane) }
+        if channel.connection.outputBytes >= Self.flushThreshold { return flush(channel) }
         return true
     }
 
     private static let flushThreshold = 1 << 20
 
     @discardableResult
-    private func flush(_ lane: ProducerLane) -> Bool {
-        do throws(ExchangeFailure) {
-            try lane.connection.flush()
+    private func flush(_ channel: ProducerChannel) -> Bool {
+        do throws(RequestError) {
+            try channel.connection.flush()
         } catch {
-            lose(lane, error.reason)
+            disconnect(channel, error.reason)
             return false
         }
-        for batch in lane.unconfirmed { finish(batch) { _ in .unconfirmed } }
-        lane.unconfirmed = []
+        for batch in channel.unconfirmed { finish(batch) { _ in .unconfirmed } }
+        channel.unconfirmed = []
         return true
     }
 
-    /// Gives up a connection. Its unanswered batches are sent again; the broker recognises those that it has stored.
-    func lose(_ lane: ProducerLane, _ reason: String) {
-        lanes.remove(lane)
-        lastTrouble = reason
-        needsLeaders = true
-        let batches = Array(lane.batches) + lane.unconfirmed
+    /// Drops a connection. Its unanswered batches are sent again; the broker recognises those that it has stored.
+    func disconnect(_ channel: ProducerChannel, _ reason: String) {
+        channels.remove(channel)
+        lastError = reason
+        needsMetadata = true
+        let batches = Array(channel.batches) + channel.unconfirmed
         let retryAt = network.now + cluster.backoff(after: 0)
         for batch in batches {
             batch.mayBeStored = true
-            partitions[batch.partition].endFlight(of: batch)
-            partitions[batch.partition].putBack(batch)
+            partitions[batch.partition].removeInFlight(of: batch)
+            partitions[batch.partition].requeue(batch)
             partitions[batch.partition].failures = max(partitions[batch.partition].failures, 1)
             partitions[batch.partition].retryAt = retryAt
         }
     }
 
     /// Reports a batch as failed. Its sequence numbers may then be missing, so the producer needs a new id.
-    func giveUp(_ batch: ProducerBatch, _ error: HoldfastError) {
-        partitions[batch.partition].endFlight(of: batch)
+    func fail(_ batch: ProducerBatch, _ error: HoldfastError) {
+        partitions[batch.partition].removeInFlight(of: batch)
         if batch.baseSequence != nil {
             partitions[batch.partition].hasGap = true
             needsNewIdentity = true
@@ -138,58 +138,58 @@ extension HoldfastProducer {
 
     // MARK: Time
 
-    /// Gives up waiting batches that are older than the delivery timeout. Batches that were sent wait for their answer.
+    /// Fails waiting batches that are older than the delivery timeout. Batches that were sent wait for their answer.
     func expire(_ now: Instant) {
         let limit = Duration.milliseconds(max(settings.deliveryTimeoutMilliseconds, 0))
         for position in partitions.indices {
             if let open = partitions[position].open, now - open.createdAt > limit { close(position) }
             while let batch = partitions[position].waiting.first, now - batch.createdAt > limit {
                 _ = partitions[position].waiting.popFirst()
-                giveUp(batch, .timedOut(operation: "delivering a record", reason: lastTrouble))
+                fail(batch, .timedOut(operation: "delivering a record", reason: lastError))
             }
         }
     }
 
-    func dropSilentLanes(_ now: Instant) {
+    func dropTimedOutChannels(_ now: Instant) {
         let limit = Duration.milliseconds(max(settings.client.requestTimeoutMilliseconds, 1))
-        for lane in lanes.open {
-            guard let sentAt = lane.connection.oldestSentAt, now - min(sentAt, now) > limit else { continue }
-            lose(lane, "\(lane.connection.address) has not answered within \(limit.wholeMilliseconds) ms")
+        for channel in channels.open {
+            guard let sentAt = channel.connection.oldestSentAt, now - min(sentAt, now) > limit else { continue }
+            disconnect(channel, "\(channel.connection.address) has not answered within \(limit.wholeMilliseconds) ms")
         }
     }
 
     func refreshLeaders(_ now: Instant) {
-        guard needsLeaders, pendingRecords > 0, now >= leadersRetryAt else { return }
-        needsLeaders = false
-        do throws(ExchangeFailure) {
+        guard needsMetadata, pendingRecords > 0, now >= metadataRetryAt else { return }
+        needsMetadata = false
+        do throws(RequestError) {
             try cluster.refresh(topics: topics.map(\.name), rotating: true)
-            leaderFailures = 0
+            metadataFailures = 0
             for topic in topics.indices { addPartitions(to: topic) }
         } catch {
-            lastTrouble = error.reason
-            leaderFailures += 1
-            needsLeaders = true
+            lastError = error.reason
+            metadataFailures += 1
+            needsMetadata = true
         }
-        leadersRetryAt = network.now + cluster.backoff(after: leaderFailures)
+        metadataRetryAt = network.now + cluster.backoff(after: metadataFailures)
     }
 
     /// Waits for an answer for at most `wait`, and less if a batch can become ready earlier.
-    func waitForAnswer(_ wait: Duration) {
+    func waitForResponse(_ wait: Duration) {
         let isBlockedByTime = partitions.contains { partition in
             (partition.open != nil || !partition.waiting.isEmpty) && partition.inFlight.count < settings.inFlightLimit
         }
         let step = isBlockedByTime ? Int64(min(max(settings.lingerMilliseconds, 1), 5)) : 100
         let milliseconds = Int(min(max(wait.wholeMilliseconds, 1), step))
-        let busy = lanes.open.filter { $0.connection.inFlight > 0 }
+        let busy = channels.open.filter { $0.connection.inFlight > 0 }
         guard !busy.isEmpty else { return network.pause(for: .milliseconds(milliseconds)) }
         // A blocking read waits for one connection only. So if there are several, wait for each of them briefly.
-        for lane in busy {
-            takeAnswer(lane, timeoutMilliseconds: busy.count == 1 ? milliseconds : 1)
+        for channel in busy {
+            receiveResponse(channel, timeoutMilliseconds: busy.count == 1 ? milliseconds : 1)
         }
     }
 }
 
-extension ExchangeFailure {
+extension RequestError {
     var reason: String {
         switch self {
         case .unreachable(let reason): reason

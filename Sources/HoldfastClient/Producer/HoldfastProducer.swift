@@ -26,19 +26,19 @@ public final class HoldfastProducer {
     private var topicPositions: [String: Int] = [:]
     private var lastTopic = 0
     var partitions: [ProducerPartition] = []
-    var lanes = ProducerLanes()
+    var channels = ProducerChannels()
     var deliveries: [Delivery] = []
     /// Producer id and epoch. Nil until the first batch is sent, and always if `settings.keepsSequences` is false.
     var identity: ProducerIdentity?
     /// True if a sequence number is missing, so that the broker refuses all later ones. See `renewIdentity`.
     var needsNewIdentity = false
     var identityRetryAt = Instant.zero
-    var needsLeaders = false
-    var leadersRetryAt = Instant.zero
-    var leaderFailures = 0
+    var needsMetadata = false
+    var metadataRetryAt = Instant.zero
+    var metadataFailures = 0
     /// Reason of the last failed attempt. The error of a record that times out names it.
-    var lastTrouble = "no answer" {
-        didSet { settings.client.onRetry?(lastTrouble) }
+    var lastError = "no answer" {
+        didSet { settings.client.onRetry?(lastError) }
     }
     private var nextTicket: UInt64 = 0
     private var nextPumpAt = Instant.zero
@@ -47,7 +47,7 @@ public final class HoldfastProducer {
     /// Number of records that `send` has accepted and `onDelivery` has not yet reported.
     public private(set) var pendingRecords = 0
 
-    /// If this much time has passed since the last time, `send` also sends batches and handles answers.
+    /// Interval at which `send` also sends ready batches and handles responses.
     private static let pumpInterval = Duration.microseconds(500)
 
     /// Reads the files that `settings.client.tls` names, but does not connect yet.
@@ -74,8 +74,8 @@ public final class HoldfastProducer {
 
     /// Accepts a record for sending and returns its ticket, the number by which `onDelivery` reports it.
     ///
-    /// The call does not wait for the delivery, but can block to connect, to look up the topic or to wait for room in
-    /// the buffer. The lookup and the wait for room each throw after `ClientSettings.operationTimeoutMilliseconds`.
+    /// The call does not wait for the delivery, but can block to connect, to look up the topic or to wait for buffer
+    /// space. The lookup and the wait each throw after `ClientSettings.operationTimeoutMilliseconds`.
     /// - Parameters:
     ///   - partition: nil chooses by the hash of the key, like Kafka's Java client. Without a key, batches are spread
     ///     over all partitions.
@@ -102,7 +102,7 @@ public final class HoldfastProducer {
         let position = topics[topic].partitions[number]
         let size = Self.sizeBound(key, value, headers)
         guard size <= 1 << 30 else { throw .invalidArgument("a record of \(size) bytes is over the limit of 1 GiB") }
-        try waitForRoom(size)
+        try waitForBufferSpace(size)
         let ticket = nextTicket
         nextTicket += 1
         pendingRecords += 1
@@ -195,12 +195,12 @@ public final class HoldfastProducer {
         return size
     }
 
-    private func waitForRoom(_ size: Int) throws(HoldfastError) {
+    private func waitForBufferSpace(_ size: Int) throws(HoldfastError) {
         guard bufferedBytes + size > settings.bufferBytes, pendingRecords > 0 else { return }
         let deadline = cluster.operationDeadline
         while bufferedBytes + size > settings.bufferBytes && pendingRecords > 0 {
             guard network.now < deadline else {
-                throw .timedOut(operation: "waiting for room in the producer's buffer", reason: lastTrouble)
+                throw .timedOut(operation: "waiting for room in the producer's buffer", reason: lastError)
             }
             pump(wait: .milliseconds(50))
         }
@@ -237,20 +237,20 @@ public final class HoldfastProducer {
     /// Calls `flush`, then closes the connections on which records were sent.
     public func close() {
         flush()
-        lanes = ProducerLanes()
+        channels = ProducerChannels()
     }
 
     /// Handles answers, sends ready batches, and then waits for another answer for at most `wait`.
     private func pump(wait: Duration) {
-        takeAnswers()
+        receiveResponses()
         let now = network.now
-        dropSilentLanes(now)
+        dropTimedOutChannels(now)
         expire(now)
         renewIdentity(now)
         refreshLeaders(now)
         sendReady(now)
         nextPumpAt = now + Self.pumpInterval
-        if wait > .zero && pendingRecords > 0 && deliveries.isEmpty { waitForAnswer(wait) }
+        if wait > .zero && pendingRecords > 0 && deliveries.isEmpty { waitForResponse(wait) }
         deliver()
     }
 
@@ -263,7 +263,7 @@ public final class HoldfastProducer {
 
     func replace(_ batch: ProducerBatch, by parts: [ProducerBatch]) {
         for part in parts {
-            partitions[batch.partition].putBack(part)
+            partitions[batch.partition].requeue(part)
             bufferedBytes += part.bytes.count
         }
         bufferedBytes -= batch.bytes.count

@@ -41,7 +41,7 @@ struct ProducerPartition {
     }
 
     /// Removes a batch from `inFlight`, because it is answered or its connection has failed.
-    mutating func endFlight(of batch: ProducerBatch) {
+    mutating func removeInFlight(of batch: ProducerBatch) {
         if inFlight.first === batch {
             _ = inFlight.popFirst()
         } else {
@@ -50,10 +50,10 @@ struct ProducerPartition {
     }
 
     /// Puts a batch back into `waiting`, before the batches with later records.
-    mutating func putBack(_ batch: ProducerBatch) {
+    mutating func requeue(_ batch: ProducerBatch) {
         let all = Array(waiting)
-        let place = all.firstIndex { $0.tickets[0] > batch.tickets[0] } ?? all.count
-        waiting = Deque(all[..<place] + [batch] + all[place...])
+        let index = all.firstIndex { $0.tickets[0] > batch.tickets[0] } ?? all.count
+        waiting = Deque(all[..<index] + [batch] + all[index...])
     }
 
     func isFirst(_ batch: ProducerBatch) -> Bool {
@@ -62,11 +62,11 @@ struct ProducerPartition {
     }
 
     /// Removes and returns the first waiting batch that may be stored already.
-    mutating func takeUndecided() -> ProducerBatch? {
+    mutating func takeIndeterminate() -> ProducerBatch? {
         guard waiting.contains(where: \.mayBeStored) else { return nil }
         var all = Array(waiting)
-        guard let place = all.firstIndex(where: \.mayBeStored) else { return nil }
-        let taken = all.remove(at: place)
+        guard let index = all.firstIndex(where: \.mayBeStored) else { return nil }
+        let taken = all.remove(at: index)
         waiting = Deque(all)
         return taken
     }

@@ -4,7 +4,7 @@ import HoldfastKafkaWire
 
 extension BrokerConnection {
     /// Logs in by SASL (KIP-43, KIP-152). Call it only while no other request waits for an answer.
-    func logIn(_ login: LoginSettings, until deadline: Instant) throws(ExchangeFailure) {
+    func logIn(_ login: LoginSettings, until deadline: Instant) throws(RequestError) {
         let choice = try exchange(
             SaslHandshakeRequest(mechanism: login.mechanism.rawValue), SaslHandshakeResponse.self,
             timeoutMilliseconds: milliseconds(until: deadline))
@@ -19,24 +19,24 @@ extension BrokerConnection {
         }
         switch login.mechanism {
         case .plain:
-            _ = try prove(ByteSlice(utf8: "\0\(login.user)\0\(login.password)"), login, deadline)
+            _ = try authenticate(ByteSlice(utf8: "\0\(login.user)\0\(login.password)"), login, deadline)
         case .scramSHA256: try logIn(.sha256, login, deadline)
         case .scramSHA512: try logIn(.sha512, login, deadline)
         }
     }
 
-    private func logIn(_ digest: Digest, _ login: LoginSettings, _ deadline: Instant) throws(ExchangeFailure) {
-        var proof = ScramProof(digest, user: login.user, password: login.password, nonce: newNonce())
-        let challenge = try prove(proof.firstMessage, login, deadline)
-        let answer = try trusting { () throws(ScramProof.Problem) in try proof.finalMessage(for: challenge) }
-        let verdict = try prove(answer, login, deadline)
-        try trusting { () throws(ScramProof.Problem) in try proof.verify(verdict) }
+    private func logIn(_ digest: Digest, _ login: LoginSettings, _ deadline: Instant) throws(RequestError) {
+        var proof = ScramClient(digest, user: login.user, password: login.password, nonce: newNonce())
+        let challenge = try authenticate(proof.firstMessage, login, deadline)
+        let answer = try verifying { () throws(ScramClient.ScramError) in try proof.finalMessage(for: challenge) }
+        let serverFinal = try authenticate(answer, login, deadline)
+        try verifying { () throws(ScramClient.ScramError) in try proof.verify(serverFinal) }
     }
 
-    private func trusting<Result>(
-        _ body: () throws(ScramProof.Problem) -> Result
-    ) throws(ExchangeFailure) -> Result {
-        do throws(ScramProof.Problem) {
+    private func verifying<Result>(
+        _ body: () throws(ScramClient.ScramError) -> Result
+    ) throws(RequestError) -> Result {
+        do throws(ScramClient.ScramError) {
             return try body()
         } catch {
             throw .failed(.untrusted("\(address) cannot be trusted with a login: \(error.reason)"))
@@ -44,9 +44,9 @@ extension BrokerConnection {
     }
 
     /// Sends one message of the SASL mechanism and returns the broker's answer.
-    private func prove(
+    private func authenticate(
         _ message: ByteSlice, _ login: LoginSettings, _ deadline: Instant
-    ) throws(ExchangeFailure) -> ByteSlice {
+    ) throws(RequestError) -> ByteSlice {
         let answer = try exchange(
             SaslAuthenticateRequest(authBytes: message), SaslAuthenticateResponse.self,
             timeoutMilliseconds: milliseconds(until: deadline))
@@ -55,7 +55,7 @@ extension BrokerConnection {
         throw refusal(answer.errorCode, "\(address) does not let '\(login.user)' in\(reason)")
     }
 
-    private func refusal(_ code: KafkaErrorCode, _ detail: String) -> ExchangeFailure {
+    private func refusal(_ code: KafkaErrorCode, _ detail: String) -> RequestError {
         .failed(.refused(code: code.rawValue, name: code.name, detail: detail))
     }
 }

@@ -6,7 +6,7 @@ public struct TLSSettings: Hashable, Sendable {
     public var certificate: String?
     /// Path of a file with the private key of `certificate`. Nil if the key is in the same file.
     public var key: String?
-    /// True checks the brokers' certificates. Use false only in tests.
+    /// Whether the brokers' certificates are verified. Use false only in tests.
     public var verifiesBrokers = true
 
     public init() {}

@@ -363,11 +363,11 @@ extension Nemesis {
             cure(after: random.between(200_000...4_000_000), in: simulation) { machine.diskDelay = 0 }
         case .noSpace:
             machine.health.mayFail = true
-            let refused = disk.refusedForSpace
+            let refused = disk.noSpaceErrorCount
             disk.capacity = disk.usedBytes + random.between(0...65_536)
             simulation.note("nemesis", "no-space", "node \(machine.id)")
             cure(after: random.between(500_000...3_000_000), in: simulation) {
-                simulation.coverage[.noSpace] += disk.refusedForSpace - refused
+                simulation.coverage[.noSpace] += disk.noSpaceErrorCount - refused
                 disk.capacity = 1 << 40
             }
         default:

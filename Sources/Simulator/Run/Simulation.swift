@@ -204,7 +204,7 @@ package final class Simulation {
         machine.ticks = 0
         machine.isLeaving = false
         machine.isThreadBusy = Array(repeating: false, count: DiskThread.allCases.count)
-        machine.disk.hasRefusedPart = false
+        machine.disk.hasFailedPartialWrite = false
         trace.event(now, 2, machine.number, machine.incarnation)
         nemesis.starting(machine, in: self)
         do throws(NodeFault) {
@@ -308,7 +308,7 @@ package final class Simulation {
         }
         if fault.isCuredByStart { return schedule(.start(machine: machine.number), after: 1_000) }
         // A disk call may fail after an injected fault, or when it writes only a part of an unreadable block.
-        if health.mayFail || machine.disk.hasRefusedPart, fault.isDiskFailure(damaged: health.isDamaged) {
+        if health.mayFail || machine.disk.hasFailedPartialWrite, fault.isDiskFailure(damaged: health.isDamaged) {
             return schedule(.start(machine: machine.number), after: 300_000)
         }
         fail("node \(machine.id) stopped: \(fault)")

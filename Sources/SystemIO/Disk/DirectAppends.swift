@@ -9,7 +9,7 @@ import HoldfastPorts
 /// A direct write consists of whole pages. If the log ends inside a page, the next append writes that page again. So a
 /// copy of the last written page is kept in memory. For the log-writer thread only.
 final class DirectAppends {
-    /// Largest direct write, in bytes.
+    /// Maximum size of a direct write, in bytes.
     static let maximumBytes = 64 << 10
     private static let page = 4096
 
@@ -18,7 +18,7 @@ final class DirectAppends {
     private var file: DiskFile?
     private var descriptor: Descriptor = .notOpened
     /// Offset in `file` of the last written page, if `memory` holds a copy of that page; otherwise nil.
-    private var known: UInt64?
+    private var cachedPageOffset: UInt64?
 
     private enum Descriptor {
         case notOpened
@@ -37,31 +37,31 @@ final class DirectAppends {
     }
 
     /// Tries to write `pieces` directly. Returns false, with nothing written, if they are too large or a direct write
-    /// is impossible. The caller then writes them through the page cache and calls `noteCachedWrite`.
+    /// is impossible. The caller then writes them through the page cache and calls `recordCachedWrite`.
     func write(_ pieces: [ByteSlice], from offset: UInt64, to end: UInt64, of id: DiskFile, _ open: OpenFile)
         throws(DiskFailure) -> Bool
     {
         let head = Int(offset % UInt64(Self.page))
         let first = offset - UInt64(head)
         guard end % UInt64(Self.page) == 0, end - first <= UInt64(Self.maximumBytes), end > offset,
-            head == 0 || (file == id && known == first)
+            head == 0 || (file == id && cachedPageOffset == first)
         else { return false }
         select(id)
         guard let direct = direct(open) else { return false }
         copy(pieces, to: head)
-        known = nil
+        cachedPageOffset = nil
         guard try write(Int(end - first), at: first, direct, open) else { return false }
         keep(lastPageOf: Int(end - first), endingAt: end)
         return true
     }
 
     /// Records a write that went through the page cache, and keeps a copy of the last page if possible.
-    func noteCachedWrite(_ pieces: [ByteSlice], from offset: UInt64, to end: UInt64, of id: DiskFile) {
+    func recordCachedWrite(_ pieces: [ByteSlice], from offset: UInt64, to end: UInt64, of id: DiskFile) {
         let page = UInt64(Self.page)
         let last = end >= page ? end - page : 0
-        let isWhole = offset <= last || (file == id && known == last)
+        let isWhole = offset <= last || (file == id && cachedPageOffset == last)
         guard end % page == 0, end > offset, isWhole else {
-            if file == id { known = nil }
+            if file == id { cachedPageOffset = nil }
             return
         }
         select(id)
@@ -70,7 +70,7 @@ final class DirectAppends {
         } else {
             copyEnd(of: pieces)
         }
-        known = last
+        cachedPageOffset = last
     }
 
     func forget(_ id: DiskFile) {
@@ -81,7 +81,7 @@ final class DirectAppends {
         guard file != id else { return }
         closeDescriptor()
         file = id
-        known = nil
+        cachedPageOffset = nil
     }
 
     private func closeDescriptor() {
@@ -118,15 +118,15 @@ final class DirectAppends {
 
     private func keep(lastPageOf count: Int, endingAt end: UInt64) {
         if count > Self.page { memory.copyMemory(from: memory + (count - Self.page), byteCount: Self.page) }
-        known = end - UInt64(Self.page)
+        cachedPageOffset = end - UInt64(Self.page)
     }
 
     private func copy(_ pieces: [ByteSlice], to start: Int) {
-        var place = memory + start
+        var cursor = memory + start
         for piece in pieces {
             let bytes = piece.unsafeBytes
-            if let base = bytes.baseAddress { place.copyMemory(from: base, byteCount: bytes.count) }
-            place += bytes.count
+            if let base = bytes.baseAddress { cursor.copyMemory(from: base, byteCount: bytes.count) }
+            cursor += bytes.count
         }
     }
 

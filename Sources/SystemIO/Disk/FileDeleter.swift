@@ -17,7 +17,7 @@ final class FileDeleter: Sendable {
             try disk.rename(path, to: unique)
             paths.push(unique)
         } catch {
-            // A full disk may have no room for the new name, but it can still remove the file.
+            // A full disk may have no space for the new name, but it can still remove the file.
             if !error.isMissing { try disk.removeIfPresent(path) }
         }
     }

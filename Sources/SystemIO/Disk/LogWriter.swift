@@ -10,7 +10,7 @@ final class LogWriter {
     private let metrics: DiskMetrics
     private let deleter: FileDeleter
     private let direct = DirectAppends()
-    private var ahead = FillAhead()
+    private var zeroFiller = ZeroFiller()
     private var run: PendingWrite?
     private(set) var hasFailed = false
 
@@ -21,7 +21,7 @@ final class LogWriter {
         let offset: UInt64
         private(set) var end: UInt64
         private(set) var pieces: [ByteSlice]
-        /// Index of the first of these writes in `DiskBurst.steps`. If the writes fail, this step counts as failed.
+        /// Index of the first of these writes in `GroupCommit.steps`. If the writes fail, this step counts as failed.
         let firstStep: Int
 
         init(file: DiskFile, offset: UInt64, end: UInt64, pieces: [ByteSlice], firstStep: Int) {
@@ -32,7 +32,7 @@ final class LogWriter {
             self.firstStep = firstStep
         }
 
-        func takes(_ file: DiskFile, from start: UInt64, to end: UInt64) -> Bool {
+        func canMerge(_ file: DiskFile, from start: UInt64, to end: UInt64) -> Bool {
             file == self.file && offset <= start && start <= self.end && self.end <= end
         }
 
@@ -47,8 +47,8 @@ final class LogWriter {
         }
     }
 
-    /// Failed operation, with its position in the `DiskBurst`.
-    private struct StepFailure: Error {
+    /// Failed operation, with its position in the `GroupCommit`.
+    private struct StepError: Error {
         let step: Int
         let failure: DiskFailure
     }
@@ -63,23 +63,23 @@ final class LogWriter {
     /// complete batches, and then `.failed` for the next one.
     func execute(_ batches: [DiskBatch]) -> [DiskCompletion] {
         guard !hasFailed else { fatalError("LogWriter: work after a failure") }
-        let burst = DiskBurst(batches)
+        let group = GroupCommit(batches)
         metrics.batchesPerBurst.record(UInt64(batches.count))
-        do throws(StepFailure) {
-            for (position, step) in burst.steps.enumerated() {
+        do throws(StepError) {
+            for (position, step) in group.steps.enumerated() {
                 if let step { try perform(step, position) }
             }
             try finishWrite()
         } catch {
             hasFailed = true
-            let finished = burst.finished(before: error.step)
-            let failedToken = burst.batches[finished.count].token
+            let finished = group.finished(before: error.step)
+            let failedToken = group.batches[finished.count].token
             return finished.map { .finished(token: $0) } + [.failed(token: failedToken, error.failure)]
         }
-        return burst.batches.map { .finished(token: $0.token) }
+        return group.batches.map { .finished(token: $0.token) }
     }
 
-    private func perform(_ step: DiskOperation, _ position: Int) throws(StepFailure) {
+    private func perform(_ step: DiskOperation, _ position: Int) throws(StepError) {
         if case .write(let file, let offset, let pieces) = step {
             return try gather(file, offset, pieces, position)
         }
@@ -99,15 +99,15 @@ final class LogWriter {
                 disk.close(file)
             }
         } catch {
-            throw StepFailure(step: position, failure: error)
+            throw StepError(step: position, failure: error)
         }
     }
 
     private func gather(
         _ file: DiskFile, _ offset: UInt64, _ pieces: [ByteSlice], _ position: Int
-    ) throws(StepFailure) {
+    ) throws(StepError) {
         let end = offset &+ pieces.reduce(0) { $0 + UInt64($1.count) }
-        if run?.takes(file, from: offset, to: end) == true {
+        if run?.canMerge(file, from: offset, to: end) == true {
             run?.add(pieces, from: offset, to: end)
             return
         }
@@ -115,7 +115,7 @@ final class LogWriter {
         run = PendingWrite(file: file, offset: offset, end: end, pieces: pieces, firstStep: position)
     }
 
-    private func finishWrite() throws(StepFailure) {
+    private func finishWrite() throws(StepError) {
         guard let write = run else { return }
         run = nil
         do throws(DiskFailure) {
@@ -124,12 +124,12 @@ final class LogWriter {
                 metrics.directWrites.wrappingAdd(1, ordering: .relaxed)
             } else {
                 try file.write(offset: write.offset, write.pieces)
-                direct.noteCachedWrite(write.pieces, from: write.offset, to: write.end, of: write.file)
+                direct.recordCachedWrite(write.pieces, from: write.offset, to: write.end, of: write.file)
             }
             let now = SystemClock.now
-            try ahead.onWrite(from: write.offset, to: write.end, of: write.file, file, at: now)
+            try zeroFiller.onWrite(from: write.offset, to: write.end, of: write.file, file, at: now)
         } catch {
-            throw StepFailure(step: write.firstStep, failure: error)
+            throw StepError(step: write.firstStep, failure: error)
         }
         metrics.writeBytes.record(write.end &- write.offset)
     }

@@ -4,10 +4,10 @@ import HoldfastCSystem
 import HoldfastPorts
 
 extension OpenFile {
-    /// Largest number of buffers in one write call (UIO_MAXIOV).
-    private static let maximumPieces = 1024
+    /// Maximum number of buffers in one write call (UIO_MAXIOV).
+    private static let maximumBuffers = 1024
     /// Number of zeros to write between two flushes, in bytes. One long flush would delay the flushes of the log.
-    private static let zeroFlush: UInt64 = 8 << 20
+    private static let zeroFlushInterval: UInt64 = 8 << 20
     /// Alignment of writes that bypass the page cache (O_DIRECT), in bytes.
     private static let block: UInt64 = 4096
 
@@ -35,7 +35,7 @@ extension OpenFile {
         while done < total {
             let written = gather(pieces, from: first, skipping: skipped, at: offset + UInt64(done))
             if written < 0 { throw failure("write", written) }
-            // Do not try again if the kernel writes nothing and reports no error: this could go on for ever.
+            // Do not try again if the kernel writes nothing and reports no error: this could repeat forever.
             if written == 0 { throw failure("write", -Int(EIO)) }
             done += written
             skipped += written
@@ -47,10 +47,10 @@ extension OpenFile {
     }
 
     private func gather(_ pieces: [ByteSlice], from first: Int, skipping: Int, at position: UInt64) -> Int {
-        withUnsafeTemporaryAllocation(of: holdfast_piece.self, capacity: Self.maximumPieces) { vector in
+        withUnsafeTemporaryAllocation(of: holdfast_piece.self, capacity: Self.maximumBuffers) { vector in
             var used = 0
             var index = first
-            while index < pieces.count, used < Self.maximumPieces {
+            while index < pieces.count, used < Self.maximumBuffers {
                 let bytes = pieces[index].unsafeBytes
                 let skip = index == first ? skipping : 0
                 if bytes.count > skip {
@@ -90,7 +90,7 @@ extension OpenFile {
         while let hole = try nextUnwritten(from: position, below: size) {
             position = try writeZeros(hole)
             sinceFlush += position - hole.lowerBound
-            if sinceFlush >= Self.zeroFlush {
+            if sinceFlush >= Self.zeroFlushInterval {
                 try flush()
                 sinceFlush = 0
             }

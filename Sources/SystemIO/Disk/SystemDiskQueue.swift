@@ -47,11 +47,11 @@ package final class SystemDiskQueue: DiskQueue {
         self.disk = disk
         self.loop = loop
         // The handlers need `self`, which is not available yet. They get it later, through the relay.
-        let relay = Relay()
-        completions = loop.makeMailbox { relay.owner?.received($0) }
-        sendResults = loop.makeMailbox { relay.owner?.received($0) }
-        deletionFailures = loop.makeMailbox { for failure in $0 { relay.owner?.onDeletionFailed?(failure) } }
-        relay.owner = self
+        let reference = WeakOwner()
+        completions = loop.makeMailbox { reference.owner?.received($0) }
+        sendResults = loop.makeMailbox { reference.owner?.received($0) }
+        deletionFailures = loop.makeMailbox { for failure in $0 { reference.owner?.onDeletionFailed?(failure) } }
+        reference.owner = self
         do throws(SystemError) {
             try startThreads()
         } catch {
@@ -60,7 +60,7 @@ package final class SystemDiskQueue: DiskQueue {
         }
     }
 
-    private final class Relay {
+    private final class WeakOwner {
         weak var owner: SystemDiskQueue?
     }
 

@@ -13,7 +13,7 @@ package enum BlockingHTTP {
         timeoutMilliseconds: Int = 10_000, maximum: Int = 64 << 20
     ) throws(BlockingError) -> Response {
         let connection = try connect(host, port, connectMilliseconds, timeoutMilliseconds)
-        return try ask(connection, "GET", path, token, body: nil, maximum)
+        return try request(connection, "GET", path, token, body: nil, maximum)
     }
 
     package static func post(
@@ -21,7 +21,7 @@ package enum BlockingHTTP {
         connectMilliseconds: Int = 5_000, timeoutMilliseconds: Int = 10_000, maximum: Int = 1 << 20
     ) throws(BlockingError) -> Response {
         let connection = try connect(host, port, connectMilliseconds, timeoutMilliseconds)
-        return try ask(connection, "POST", path, token, body: ByteSlice(utf8: json), maximum)
+        return try request(connection, "POST", path, token, body: ByteSlice(utf8: json), maximum)
     }
 
     private static func connect(
@@ -33,7 +33,7 @@ package enum BlockingHTTP {
         return connection
     }
 
-    private static func ask(
+    private static func request(
         _ connection: BlockingConnection, _ method: String, _ path: String, _ token: AdminToken?, body: ByteSlice?,
         _ maximum: Int
     ) throws(BlockingError) -> Response {

@@ -14,7 +14,7 @@ package final class HTTPReply {
     deinit {
         guard !isUsed else { return }
         onEnd?()
-        session?.answer(.text("no answer\n", status: 500))
+        session?.respond(.text("no answer\n", status: 500))
     }
 
     package func send(_ response: HTTPResponse) {
@@ -23,6 +23,6 @@ package final class HTTPReply {
         }
         isUsed = true
         onEnd?()
-        session?.answer(response)
+        session?.respond(response)
     }
 }

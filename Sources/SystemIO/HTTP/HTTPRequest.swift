@@ -3,12 +3,12 @@ import HoldfastBytes
 /// Parsed HTTP/1.x request (RFC 9112). Only POST may have a body, whose length must be in the head.
 package struct HTTPRequest: Sendable {
     package let method: String
-    /// Percent-decoded, starts with "/".
+    /// Percent-decoded path; starts with "/".
     package let path: String
-    /// Percent-decoded, in order of appearance; a name without "=" has an empty value. Bytes that are not UTF-8
-    /// become `\xNN`.
+    /// Query parameters, percent-decoded, in order of appearance; a name without "=" has an empty value. Bytes that are
+    /// not UTF-8 become `\xNN`.
     package let query: [(name: String, value: String)]
-    /// Names in lower case.
+    /// Headers, with names in lower case.
     package let headers: [(name: String, value: String)]
     package internal(set) var body: ByteSlice
     /// Value of Content-Length, in bytes; 0 if there is none.
@@ -22,28 +22,30 @@ package struct HTTPRequest: Sendable {
 }
 
 /// Reason to answer with an error. The connection is closed after the answer.
-struct HTTPProblem: Error, Equatable {
+struct HTTPRequestError: Error, Equatable {
     let status: Int
     let reason: String
 }
 
 extension HTTPRequest {
     /// Parses a request head, without the empty line at its end.
-    init(head: ArraySlice<UInt8>) throws(HTTPProblem) {
+    init(head: ArraySlice<UInt8>) throws(HTTPRequestError) {
         let lines = Self.lines(head)
-        guard let first = lines.first else { throw HTTPProblem(status: 400, reason: "empty request") }
+        guard let first = lines.first else { throw HTTPRequestError(status: 400, reason: "empty request") }
         let parts = first.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false)
         guard parts.count == 3, !parts[0].isEmpty, parts[0].allSatisfy(Self.isToken) else {
-            throw HTTPProblem(status: 400, reason: "malformed request line")
+            throw HTTPRequestError(status: 400, reason: "malformed request line")
         }
         let isVersion11 = parts[2].elementsEqual("HTTP/1.1".utf8)
         guard isVersion11 || parts[2].elementsEqual("HTTP/1.0".utf8) else {
-            throw HTTPProblem(status: 505, reason: "HTTP version not supported")
+            throw HTTPRequestError(status: 505, reason: "HTTP version not supported")
         }
         method = String(decoding: parts[0], as: UTF8.self)
         let target = parts[1].split(
             separator: UInt8(ascii: "?"), maxSplits: 1, omittingEmptySubsequences: false)
-        guard target[0].first == UInt8(ascii: "/") else { throw HTTPProblem(status: 400, reason: "malformed target") }
+        guard target[0].first == UInt8(ascii: "/") else {
+            throw HTTPRequestError(status: 400, reason: "malformed target")
+        }
         path = try Self.decode(target[0], isQuery: false)
         query = target.count == 2 ? try Self.parameters(target[1]) : []
         headers = try Self.headers(lines.dropFirst())
@@ -51,23 +53,23 @@ extension HTTPRequest {
         let connection = headers.first { $0.name == "connection" }?.value.lowercased()
         keepsAlive = isVersion11 ? connection != "close" : connection == "keep-alive"
         guard ["GET", "HEAD", "POST"].contains(method) else {
-            throw HTTPProblem(status: 405, reason: "only GET and POST are served")
+            throw HTTPRequestError(status: 405, reason: "only GET and POST are served")
         }
         bodyLength = try Self.bodyLength(headers)
-        if bodyLength > 0, method != "POST" { throw HTTPProblem(status: 413, reason: "\(method) with a body") }
+        if bodyLength > 0, method != "POST" { throw HTTPRequestError(status: 413, reason: "\(method) with a body") }
     }
 
-    private static func bodyLength(_ headers: [(name: String, value: String)]) throws(HTTPProblem) -> Int {
+    private static func bodyLength(_ headers: [(name: String, value: String)]) throws(HTTPRequestError) -> Int {
         if headers.contains(where: { $0.name == "transfer-encoding" }) {
-            throw HTTPProblem(status: 413, reason: "a body of unknown length is not served")
+            throw HTTPRequestError(status: 413, reason: "a body of unknown length is not served")
         }
         let lengths = headers.filter { $0.name == "content-length" }
         guard let first = lengths.first else { return 0 }
         let isNumber = !first.value.isEmpty && first.value.utf8.allSatisfy { (0x30...0x39).contains($0) }
         guard lengths.count == 1, isNumber else {
-            throw HTTPProblem(status: 400, reason: "malformed Content-Length")
+            throw HTTPRequestError(status: 400, reason: "malformed Content-Length")
         }
-        guard let length = Int(first.value) else { throw HTTPProblem(status: 413, reason: "body too long") }
+        guard let length = Int(first.value) else { throw HTTPRequestError(status: 413, reason: "body too long") }
         return length
     }
 
@@ -82,22 +84,22 @@ extension HTTPRequest {
 
     private static func headers(
         _ lines: ArraySlice<ArraySlice<UInt8>>
-    ) throws(HTTPProblem) -> [(name: String, value: String)] {
+    ) throws(HTTPRequestError) -> [(name: String, value: String)] {
         var result: [(name: String, value: String)] = []
         for line in lines {
             guard let colon = line.firstIndex(of: UInt8(ascii: ":")) else {
-                throw HTTPProblem(status: 400, reason: "header without a colon")
+                throw HTTPRequestError(status: 400, reason: "header without a colon")
             }
             let name = line[..<colon]
             // Also rejects continuation lines and a space before the colon: a proxy may understand them differently.
             guard !name.isEmpty, name.allSatisfy(isToken) else {
-                throw HTTPProblem(status: 400, reason: "malformed header name")
+                throw HTTPRequestError(status: 400, reason: "malformed header name")
             }
             var value = line[(colon + 1)...]
             while let byte = value.first, byte == 0x20 || byte == 0x09 { value.removeFirst() }
             while let byte = value.last, byte == 0x20 || byte == 0x09 { value.removeLast() }
             guard value.allSatisfy({ $0 >= 0x20 && $0 != 0x7f || $0 == 0x09 }) else {
-                throw HTTPProblem(status: 400, reason: "control character in a header")
+                throw HTTPRequestError(status: 400, reason: "control character in a header")
             }
             result.append((String(decoding: name, as: UTF8.self).lowercased(), String(decoding: value, as: UTF8.self)))
         }
@@ -106,7 +108,7 @@ extension HTTPRequest {
 
     private static func parameters(
         _ text: ArraySlice<UInt8>
-    ) throws(HTTPProblem) -> [(name: String, value: String)] {
+    ) throws(HTTPRequestError) -> [(name: String, value: String)] {
         var result: [(name: String, value: String)] = []
         for pair in text.split(separator: UInt8(ascii: "&")) {
             let sides = pair.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
@@ -116,7 +118,7 @@ extension HTTPRequest {
         return result
     }
 
-    private static func decode(_ text: ArraySlice<UInt8>, isQuery: Bool) throws(HTTPProblem) -> String {
+    private static func decode(_ text: ArraySlice<UInt8>, isQuery: Bool) throws(HTTPRequestError) -> String {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(text.count)
         var position = text.startIndex
@@ -126,21 +128,21 @@ extension HTTPRequest {
             if isEncoded {
                 guard text.endIndex - position > 2, let high = hexDigit(text[position + 1]),
                     let low = hexDigit(text[position + 2])
-                else { throw HTTPProblem(status: 400, reason: "malformed percent-encoding") }
+                else { throw HTTPRequestError(status: 400, reason: "malformed percent-encoding") }
                 byte = high << 4 | low
                 position += 2
             } else if isQuery && byte == UInt8(ascii: "+") {
                 byte = 0x20
             }
             guard isEncoded && isQuery || byte >= 0x20 && byte != 0x7f else {
-                throw HTTPProblem(status: 400, reason: "control character")
+                throw HTTPRequestError(status: 400, reason: "control character")
             }
             bytes.append(byte)
             position += 1
         }
         if isQuery { return String(escapingInvalid: bytes) }
         guard let decoded = String(validating: bytes, as: UTF8.self) else {
-            throw HTTPProblem(status: 400, reason: "target is not UTF-8")
+            throw HTTPRequestError(status: 400, reason: "target is not UTF-8")
         }
         return decoded
     }

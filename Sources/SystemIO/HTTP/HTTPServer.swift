@@ -3,9 +3,9 @@ import HoldfastBytes
 package struct HTTPServerSettings: Sendable {
     package var host: String
     package var port: UInt16
-    /// Above this number, the host with the most connections loses the one whose last request is oldest.
+    /// Maximum number of connections. Above it, the host with the most connections loses its least recently used one.
     package var maximumConnections = 64
-    /// Largest request in bytes, head and body together.
+    /// Maximum size of a request in bytes, head and body together.
     package var requestLimit = 8 * 1024
     /// Higher limits for requests to some paths. The head alone still has at most `requestLimit` bytes.
     package var pathLimits: [String: Int] = [:]
@@ -13,7 +13,7 @@ package struct HTTPServerSettings: Sendable {
     package var requestTimeout = Duration.seconds(5)
     /// Time after which a connection that is kept open without a request is closed.
     package var idleTimeout = Duration.seconds(30)
-    /// Most bytes in answers that clients have not read completely, over all connections. One answer may be larger.
+    /// Maximum total size of the responses that clients have not read yet, in bytes. A single response may be larger.
     package var unreadLimit = 128 << 20
 
     package init(host: String, port: UInt16) {
@@ -22,49 +22,49 @@ package struct HTTPServerSettings: Sendable {
     }
 }
 
-/// Answers that wait in the buffers of all connections. If they are too large, the oldest lose their connections.
-final class UnreadAnswers {
+/// Responses that wait in the output buffers. If their total size exceeds the limit, the oldest connections are closed.
+final class UnreadResponses {
     private let limit: Int
-    /// Oldest first. An answer counts in full, because its memory is only freed when all of it is sent.
-    private var answers: [(connection: Connection, bytes: Int)] = []
+    /// Unread responses, oldest first. Each counts in full, because its memory is freed only when all of it is sent.
+    private var responses: [(connection: Connection, bytes: Int)] = []
 
     init(limit: Int) { self.limit = limit }
 
-    /// Makes room for an answer of `bytes`. Call this before the answer is given to `connection`.
+    /// Counts a response of `bytes`, and evicts older ones if necessary. Call this before sending it on `connection`.
     func add(bytes: Int, for connection: Connection) {
-        answers.removeAll { $0.connection.queuedBytes == 0 }
-        var total = answers.reduce(bytes) { $0 + $1.bytes }
-        while total > limit, !answers.isEmpty {
-            let oldest = answers.removeFirst()
+        responses.removeAll { $0.connection.queuedBytes == 0 }
+        var total = responses.reduce(bytes) { $0 + $1.bytes }
+        while total > limit, !responses.isEmpty {
+            let oldest = responses.removeFirst()
             total -= oldest.bytes
             oldest.connection.close(.closedLocally("too many answers are unread"))
         }
-        answers.append((connection, bytes))
+        responses.append((connection, bytes))
     }
 }
 
 /// Open connections of an `HTTPServer`, in the order of their last requests.
 final class HTTPConnections {
     private var shares: HostShares<Connection>
-    private var places: [UInt64: UInt64] = [:]
-    private var lastPlace: UInt64 = 0
-    /// Number of connections that were closed to make room.
-    private(set) var displaced: UInt64 = 0
+    private var activities: [UInt64: UInt64] = [:]
+    private var lastActivity: UInt64 = 0
+    /// Number of connections that were closed because of the connection limit.
+    private(set) var evicted: UInt64 = 0
 
     init(limit: Int) { shares = HostShares(limit: limit) }
 
     /// Called when a connection is new, and for each of its requests.
-    func noteActivity(of connection: Connection) {
+    func recordActivity(of connection: Connection) {
         remove(connection)
-        lastPlace += 1
-        places[connection.id] = lastPlace
-        guard let loser = shares.add(connection, id: lastPlace, host: withoutPort(connection.peer)) else { return }
-        displaced += 1
-        loser.close(.closedLocally("too many connections"))
+        lastActivity += 1
+        activities[connection.id] = lastActivity
+        guard let victim = shares.add(connection, id: lastActivity, host: withoutPort(connection.peer)) else { return }
+        evicted += 1
+        victim.close(.closedLocally("too many connections"))
     }
 
     func remove(_ connection: Connection) {
-        if let place = places.removeValue(forKey: connection.id) { shares.remove(place) }
+        if let activity = activities.removeValue(forKey: connection.id) { shares.remove(activity) }
     }
 }
 
@@ -84,7 +84,7 @@ package final class HTTPServer {
             host: settings.host, port: settings.port, maximumConnections: .max, connection: connection)
         let connections = HTTPConnections(limit: settings.maximumConnections)
         self.connections = connections
-        let unread = UnreadAnswers(limit: settings.unreadLimit)
+        let unread = UnreadResponses(limit: settings.unreadLimit)
         listener = try Listener(loop: loop, settings: listenerSettings) { connection in
             HTTPSession(connection, loop, settings, connections, unread, route)
         }
@@ -99,8 +99,8 @@ package final class HTTPServer {
 
     package var port: UInt16 { listener.port }
     package var connectionCount: Int { listener.connectionCount }
-    /// Number of connections that were closed to make room for others.
-    package var displacedConnections: UInt64 { connections.displaced }
+    /// Number of connections that were closed because of the connection limit.
+    package var displacedConnections: UInt64 { connections.evicted }
 
     /// Stops accepting and ends every connection.
     package func close() {

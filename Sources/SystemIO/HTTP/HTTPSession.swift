@@ -6,7 +6,7 @@ final class HTTPSession: ConnectionHandler {
     private let settings: HTTPServerSettings
     private let loop: EventLoop
     private let connections: HTTPConnections
-    private let unread: UnreadAnswers
+    private let unread: UnreadResponses
     private let route: (HTTPRequest, HTTPReply) -> Void
     /// Received bytes that are not parsed yet.
     private var buffer: [UInt8] = []
@@ -15,7 +15,7 @@ final class HTTPSession: ConnectionHandler {
 
     init(
         _ connection: Connection, _ loop: EventLoop, _ settings: HTTPServerSettings, _ connections: HTTPConnections,
-        _ unread: UnreadAnswers, _ route: @escaping (HTTPRequest, HTTPReply) -> Void
+        _ unread: UnreadResponses, _ route: @escaping (HTTPRequest, HTTPReply) -> Void
     ) {
         self.connection = connection
         self.loop = loop
@@ -23,7 +23,7 @@ final class HTTPSession: ConnectionHandler {
         self.connections = connections
         self.unread = unread
         self.route = route
-        connections.noteActivity(of: connection)
+        connections.recordActivity(of: connection)
         awaitRequest(within: settings.requestTimeout)
     }
 
@@ -64,16 +64,16 @@ final class HTTPSession: ConnectionHandler {
 
     private func serveNext() {
         guard isIdle else { return }
-        do throws(HTTPProblem) {
+        do throws(HTTPRequestError) {
             guard let end = headEnd() else {
                 if buffer.count <= settings.requestLimit { return }
-                throw HTTPProblem(status: 431, reason: "request longer than \(settings.requestLimit) bytes")
+                throw HTTPRequestError(status: 431, reason: "request longer than \(settings.requestLimit) bytes")
             }
             var parsed = try HTTPRequest(head: buffer[..<end])
             let bodyStart = end + 4
             let limit = settings.pathLimits[parsed.path] ?? settings.requestLimit
             guard parsed.bodyLength <= limit - bodyStart else {
-                throw HTTPProblem(status: 413, reason: "request longer than \(limit) bytes")
+                throw HTTPRequestError(status: 413, reason: "request longer than \(limit) bytes")
             }
             let next = bodyStart + parsed.bodyLength
             if buffer.count < next { return }
@@ -81,7 +81,7 @@ final class HTTPSession: ConnectionHandler {
             buffer.removeFirst(next)
             cancelDeadline()
             request = parsed
-            connections.noteActivity(of: connection)
+            connections.recordActivity(of: connection)
             connection.pauseReading()
             route(parsed, HTTPReply(self))
         } catch {
@@ -99,7 +99,7 @@ final class HTTPSession: ConnectionHandler {
         return nil
     }
 
-    func answer(_ response: HTTPResponse) {
+    func respond(_ response: HTTPResponse) {
         guard let answered = request, connection.isOpen else { return }
         request = nil
         unread.add(bytes: response.body.count, for: connection)
@@ -111,7 +111,7 @@ final class HTTPSession: ConnectionHandler {
         awaitRequest(within: settings.idleTimeout)
     }
 
-    private func refuse(_ problem: HTTPProblem) {
+    private func refuse(_ problem: HTTPRequestError) {
         cancelDeadline()
         let response = HTTPResponse.text(problem.reason + "\n", status: problem.status)
         connection.send(response.head(keepsAlive: false))

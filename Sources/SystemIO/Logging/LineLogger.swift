@@ -8,26 +8,26 @@ import Synchronization
 /// network can neither forge a line nor control a terminal. If the process that reads the log stops reading, lines are
 /// dropped and counted, so that the node does not stall.
 ///
-/// `LogBudget` limits the lines of each event. So an event must be a fixed text, and its first field should name the
-/// client or the queue that it concerns.
+/// `LogRateLimiter` limits the lines of each event. So an event must be a fixed text, and its first field should name
+/// the client or the queue that it concerns.
 package final class LineLogger: Sendable {
     package let level: LogLevel
     private let descriptor: Int32
     private let prefix: String
-    private let budget = Mutex(LogBudget())
+    private let budget = Mutex(LogRateLimiter())
     private let lost = Atomic<UInt64>(0)
-    /// Whether the last line was dropped, for lack of room in the pipe. Threads lock this while they write a line.
+    /// Whether the last line was dropped because the pipe was full. Threads hold this lock while they write a line.
     private let isStalled = Mutex(false)
 
-    /// Longest wait for a full pipe to take a line. If it stays full, the next lines are dropped without a wait.
-    private static let patienceMilliseconds: Int32 = 100
-    /// Largest line in bytes. If `poll` reports a pipe as writable, it takes this much without blocking (PIPE_BUF).
+    /// Maximum wait for a full pipe to accept a line. If it stays full, the next lines are dropped without a wait.
+    private static let writeTimeoutMilliseconds: Int32 = 100
+    /// Maximum size of a line, in bytes. A writable pipe accepts this much without blocking (PIPE_BUF).
     private static let maximumLine = 4096
 
-    /// Largest value in bytes; longer ones are cut.
+    /// Maximum size of a value, in bytes; longer ones are truncated.
     static let maximumValue = 1024
 
-    /// `node` appears in every line. The default descriptor is standard error.
+    /// Creates a logger that adds `node` to every line. The default descriptor is standard error.
     package init(node: UInt32? = nil, level: LogLevel = .info, descriptor: Int32 = 2) {
         self.level = level
         self.descriptor = descriptor
@@ -35,7 +35,7 @@ package final class LineLogger: Sendable {
     }
 
     package var lostLines: UInt64 { lost.load(ordering: .relaxed) }
-    package var leftOutLines: UInt64 { budget.withLock { $0.leftOut } }
+    package var leftOutLines: UInt64 { budget.withLock { $0.suppressed } }
 
     package func log(_ level: LogLevel, _ event: String, _ fields: @autoclosure () -> LogFields = [:]) {
         guard level >= self.level else { return }
@@ -48,24 +48,24 @@ package final class LineLogger: Sendable {
         write(level, event, fields)
     }
 
-    /// Logs a request of an administrator, at the level `info`. Such a line is never left out.
+    /// Logs a request of an administrator, at the level `info`. Such a line is never suppressed.
     package func audit(_ event: String, _ fields: LogFields) { if level <= .info { write(.info, event, fields) } }
 
-    /// Logs how many lines were left out, if their period is over at `now`. Call it regularly.
+    /// Logs how many lines were suppressed, if their period is over at `now`. Call it regularly.
     package func reportLeftOut(now: Instant = SystemClock.now) {
         for (event, count) in budget.withLock({ $0.advance(to: now) }) {
             write(max(level, .warning), "lines were left out", ["of": event, "count": count])
         }
     }
 
-    /// Logs how many lines were left out so far. Call it before the process ends.
-    package func finish() { reportLeftOut(now: SystemClock.now + LogBudget.period) }
+    /// Logs how many lines were suppressed so far. Call it before the process ends.
+    package func finish() { reportLeftOut(now: SystemClock.now + LogRateLimiter.period) }
 
     private func write(_ level: LogLevel, _ event: String, _ fields: LogFields) {
         var line = [UInt8]()
         line.reserveCapacity(256)
         line.append(contentsOf: Self.timestamp(holdfast_wall_milliseconds()).utf8)
-        line.append(contentsOf: " \(level.word) \(prefix)event=".utf8)
+        line.append(contentsOf: " \(level.label) \(prefix)event=".utf8)
         Self.append(event, to: &line)
         for (key, value) in fields {
             line.append(UInt8(ascii: " "))
@@ -80,8 +80,8 @@ package final class LineLogger: Sendable {
 
     private func write(_ line: [UInt8]) -> Bool {
         isStalled.withLock { isStalled in
-            let patience = isStalled ? 0 : Self.patienceMilliseconds
-            isStalled = holdfast_poll_one(descriptor, UInt32(HOLDFAST_WRITABLE), patience) <= 0
+            let timeout = isStalled ? 0 : Self.writeTimeoutMilliseconds
+            isStalled = holdfast_poll_one(descriptor, UInt32(HOLDFAST_WRITABLE), timeout) <= 0
             return !isStalled && holdfast_write_all(descriptor, line, line.count) == 0
         }
     }

@@ -4,7 +4,7 @@ package enum LogLevel: Int, Sendable, Comparable, CaseIterable {
 
     package static func < (left: LogLevel, right: LogLevel) -> Bool { left.rawValue < right.rawValue }
 
-    var word: String {
+    var label: String {
         switch self {
         case .debug: "DEBUG"
         case .info: "INFO"
@@ -16,7 +16,7 @@ package enum LogLevel: Int, Sendable, Comparable, CaseIterable {
     /// Finds a level by its name in a configuration, for example "warning" or "WARN".
     package init?(named name: String) {
         let wanted = name.uppercased()
-        guard let found = Self.allCases.first(where: { $0.word == wanted || "\($0)".uppercased() == wanted }) else {
+        guard let found = Self.allCases.first(where: { $0.label == wanted || "\($0)".uppercased() == wanted }) else {
             return nil
         }
         self = found

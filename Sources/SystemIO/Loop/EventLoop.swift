@@ -18,29 +18,29 @@ package final class EventLoop: Clock {
 
     let waker: Waker
     private let epoll: Int32
-    private var slots: [Slot] = []
+    private var registrations: [Registration] = []
     private var timers = TimerHeap()
     private var mailboxes: [() -> Void] = []
-    private var soonWork: [() -> Void] = []
+    private var deferredWork: [() -> Void] = []
     private var turnEndHooks: [() -> Void] = []
     private var flushables: [any TurnFlushable] = []
     /// Connections whose input waits because a turn had no time left, in the order in which they are served.
     private var postponed = Deque<Connection>()
     private var stopRequested = false
-    private var connectionsMade: UInt64 = 0
+    private var lastConnectionID: UInt64 = 0
     private let readyEvents: UnsafeMutablePointer<holdfast_ready>
     /// Buffer for the list of byte ranges that one system call sends. All connections of the loop share it.
     let pieces: UnsafeMutablePointer<holdfast_piece>
 
-    /// Time after which a turn takes no more requests of clients.
+    /// Time after which a turn handles no more requests of clients.
     private static let dispatchLimit = Duration.milliseconds(10)
     private static let readyCapacity = 256
-    static let pieceCapacity = 256
+    static let vectorCapacity = 256
     private static let wakerTag = UInt64.max
 
     /// Registered descriptor. The number of a closed descriptor can be used again. `generation` then shows whether an
     /// event is meant for the old or the new one.
-    private struct Slot {
+    private struct Registration {
         var handler: (any EventHandler)?
         var generation: UInt32 = 0
     }
@@ -49,7 +49,7 @@ package final class EventLoop: Clock {
         waker = try Waker()
         epoll = holdfast_epoll_create()
         readyEvents = .allocate(capacity: Self.readyCapacity)
-        pieces = .allocate(capacity: Self.pieceCapacity)
+        pieces = .allocate(capacity: Self.vectorCapacity)
         now = SystemClock.now
         wallMilliseconds = holdfast_wall_milliseconds()
         if epoll < 0 { throw SystemError("creating an epoll descriptor", errno: -epoll) }
@@ -87,7 +87,7 @@ extension EventLoop {
             for drain in mailboxes { drain() }
         }
         fireTimers()
-        runSoonWork()
+        runDeferredWork()
         for hook in turnEndHooks { hook() }
         flushConnections()
         turnTimes.record(SystemClock.now - now)
@@ -100,7 +100,7 @@ extension EventLoop {
             let untilTimer = max(deadline - SystemClock.now, .zero).wholeNanoseconds
             limit = limit < 0 ? untilTimer : min(limit, untilTimer)
         }
-        if !soonWork.isEmpty || !flushables.isEmpty || !postponed.isEmpty || stopRequested { limit = 0 }
+        if !deferredWork.isEmpty || !flushables.isEmpty || !postponed.isEmpty || stopRequested { limit = 0 }
         if limit != 0 && !waker.prepareToSleep() { limit = 0 }
         let count = holdfast_epoll_wait(epoll, readyEvents, Int32(Self.readyCapacity), limit)
         guard count >= 0 else { fatalError("epoll_wait: errno \(-count)") }
@@ -113,8 +113,8 @@ extension EventLoop {
         if event.tag == Self.wakerTag { return }
         let descriptor = Int(truncatingIfNeeded: event.tag & 0xffff_ffff)
         let generation = UInt32(truncatingIfNeeded: event.tag >> 32)
-        guard descriptor < slots.count, slots[descriptor].generation == generation else { return }
-        slots[descriptor].handler?.ready(Readiness(rawValue: event.events))
+        guard descriptor < registrations.count, registrations[descriptor].generation == generation else { return }
+        registrations[descriptor].handler?.ready(Readiness(rawValue: event.events))
     }
 
     private func fireTimers() {
@@ -123,10 +123,10 @@ extension EventLoop {
         }
     }
 
-    private func runSoonWork() {
-        guard !soonWork.isEmpty else { return }
-        let work = soonWork
-        soonWork = []
+    private func runDeferredWork() {
+        guard !deferredWork.isEmpty else { return }
+        let work = deferredWork
+        deferredWork = []
         for item in work { item() }
     }
 
@@ -146,15 +146,15 @@ extension EventLoop {
 extension EventLoop {
     /// Whether this turn has used up its time for clients. The check follows every request, so it reads the kernel's
     /// cheapest clock, which is a few milliseconds behind.
-    var isTurnSpent: Bool {
+    var isTurnOverBudget: Bool {
         var time = timespec()
         clock_gettime(CLOCK_MONOTONIC_COARSE, &time)
         let coarse = Instant(sinceStart: .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec))
         return coarse > now + Self.dispatchLimit
     }
 
-    /// Whether a client with new input must queue behind others, or wait for the next turn.
-    var isBusy: Bool { !postponed.isEmpty || isTurnSpent }
+    /// Whether a client with new input must wait: other clients are queued, or this turn has no time left.
+    var isBusy: Bool { !postponed.isEmpty || isTurnOverBudget }
 
     func postpone(_ connection: Connection) { postponed.append(connection) }
 
@@ -162,7 +162,7 @@ extension EventLoop {
     private func servePostponed() {
         while let connection = postponed.popFirst() {
             connection.takeTurn()
-            if isTurnSpent { return }
+            if isTurnOverBudget { return }
         }
     }
 }
@@ -182,7 +182,7 @@ extension EventLoop {
     package var pendingTimers: Int { timers.count }
 
     /// Runs `work` soon, but not inside this call.
-    package func soon(_ work: @escaping () -> Void) { soonWork.append(work) }
+    package func soon(_ work: @escaping () -> Void) { deferredWork.append(work) }
 
     /// Calls `hook` in every iteration of the loop, after all events are handled and before queued output is written.
     package func onTurnEnd(_ hook: @escaping () -> Void) { turnEndHooks.append(hook) }
@@ -200,8 +200,8 @@ extension EventLoop {
     }
 
     func newConnectionID() -> UInt64 {
-        connectionsMade += 1
-        return connectionsMade
+        lastConnectionID += 1
+        return lastConnectionID
     }
 
     func flushAtTurnEnd(_ flushable: any TurnFlushable) { flushables.append(flushable) }
@@ -215,16 +215,16 @@ extension EventLoop {
         _ descriptor: Int32, _ interest: Readiness, _ handler: any EventHandler
     ) throws(SystemError) {
         guard descriptor >= 0 else { fatalError("register: descriptor \(descriptor)") }
-        while slots.count <= Int(descriptor) { slots.append(Slot()) }
-        guard slots[Int(descriptor)].handler == nil else {
+        while registrations.count <= Int(descriptor) { registrations.append(Registration()) }
+        guard registrations[Int(descriptor)].handler == nil else {
             fatalError("register: descriptor \(descriptor) is watched already")
         }
-        slots[Int(descriptor)].generation &+= 1
+        registrations[Int(descriptor)].generation &+= 1
         // Skip the highest generation. It is reserved for `wakerTag`, the tag of wake-ups by other threads.
-        if slots[Int(descriptor)].generation == .max { slots[Int(descriptor)].generation = 1 }
+        if registrations[Int(descriptor)].generation == .max { registrations[Int(descriptor)].generation = 1 }
         let result = holdfast_epoll_add(epoll, descriptor, interest.rawValue, tag(descriptor))
         if result < 0 { throw SystemError("watching descriptor \(descriptor)", errno: -result) }
-        slots[Int(descriptor)].handler = handler
+        registrations[Int(descriptor)].handler = handler
     }
 
     package func setInterest(_ descriptor: Int32, _ interest: Readiness) {
@@ -233,13 +233,13 @@ extension EventLoop {
     }
 
     package func unregister(_ descriptor: Int32) {
-        slots[Int(descriptor)].handler = nil
-        slots[Int(descriptor)].generation &+= 1
+        registrations[Int(descriptor)].handler = nil
+        registrations[Int(descriptor)].generation &+= 1
         let result = holdfast_epoll_remove(epoll, descriptor)
         guard result == 0 else { fatalError("unregister of descriptor \(descriptor): errno \(-result)") }
     }
 
     private func tag(_ descriptor: Int32) -> UInt64 {
-        UInt64(slots[Int(descriptor)].generation) << 32 | UInt64(UInt32(bitPattern: descriptor))
+        UInt64(registrations[Int(descriptor)].generation) << 32 | UInt64(UInt32(bitPattern: descriptor))
     }
 }

@@ -1,8 +1,8 @@
 import HoldfastCSystem
 
-/// Lets one thread wait until another one opens the gate (a futex). Opening is cheap if no thread is waiting.
+/// Binary semaphore (a futex): one thread waits until another one signals. Signalling is cheap if no thread waits.
 package final class Gate: @unchecked Sendable {
-    // Unchecked: the pointer never changes, and its target is accessed by atomic operations only.
+    // The futex. The pointer never changes and its target is accessed only atomically, so the class is `Sendable`.
     private let raw: OpaquePointer
 
     package init() {
@@ -13,6 +13,6 @@ package final class Gate: @unchecked Sendable {
     deinit { holdfast_gate_destroy(raw) }
 
     package func open() { holdfast_gate_open(raw) }
-    /// Waits until the gate is open, then closes it again. For one thread at a time.
+    /// Waits for a signal and consumes it. For one thread at a time.
     package func pass() { holdfast_gate_pass(raw) }
 }

@@ -20,7 +20,7 @@ enum PeerHandshake: Equatable {
         let receiver: NodeID
     }
 
-    enum Problem: Error, Equatable, CustomStringConvertible {
+    enum HandshakeError: Error, Equatable, CustomStringConvertible {
         /// The sender is not a Holdfast node, so it gets no answer.
         case notOurProtocol
         case version(UInt16)
@@ -41,7 +41,7 @@ enum PeerHandshake: Equatable {
     static let clusterIDSize = 16
     static let nonceSize = 32
     private static let proofSize = 32
-    /// Largest handshake frame, in bytes.
+    /// Maximum size of a handshake frame, in bytes.
     static let maximumFrame = 1024
     private static let maximumText = 512
 
@@ -80,7 +80,7 @@ enum PeerHandshake: Equatable {
         }
     }
 
-    static func decode(_ frame: ByteSlice) throws(Problem) -> PeerHandshake {
+    static func decode(_ frame: ByteSlice) throws(HandshakeError) -> PeerHandshake {
         var reader = ByteReader(frame)
         let header: Header
         do throws(DecodeError) {

@@ -3,7 +3,7 @@ import HoldfastPorts
 /// Connection to one other node, or the attempts to open one. For the event-loop thread only.
 final class PeerLink {
     let id: NodeID
-    /// Address of the other node; nil for an outsider: a node that was removed from the cluster, or is no member yet.
+    /// Address of the other node; nil for a non-member: a node that was removed from the cluster, or is no member yet.
     var address: PeerAddress?
     /// Session of the established link; nil if the link is down.
     var session: PeerSession?

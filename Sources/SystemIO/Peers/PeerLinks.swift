@@ -8,7 +8,7 @@ import HoldfastPorts
 /// time without a link. A new link replaces an older one, which may be dead after a crash. A connection becomes a
 /// link only after both sides have proved the cluster key. Until then it delivers nothing and replaces nothing.
 ///
-/// A node that was removed from the cluster, or is not a member yet, is an outsider. It may connect to this node, and
+/// A node that was removed from the cluster, or is not a member yet, is a non-member. It may connect to this node, and
 /// then learns that it is no member. This node never connects to it.
 package final class PeerLinks: Transport {
     package var deliver: ((TransportEvent) -> Void)?
@@ -23,7 +23,7 @@ package final class PeerLinks: Transport {
     private let tls: PeerTLS?
     private let acceptor: Acceptor
     /// Closures that close the accepted connections whose other side has not proved the cluster key yet.
-    private var unproven: HostShares<(_ reason: String) -> Void>
+    private var unauthenticated: HostShares<(_ reason: String) -> Void>
     private var links: [NodeID: PeerLink] = [:]
     private var refusals = RefusalFilter()
     private var isShutDown = false
@@ -41,7 +41,7 @@ package final class PeerLinks: Transport {
         self.logger = logger
         resolver = NameResolver(loop: loop)
         self.tls = tls
-        unproven = HostShares(limit: settings.maximumUnproven)
+        unauthenticated = HostShares(limit: settings.maximumUnauthenticated)
         acceptor = try Acceptor(loop: loop, host: settings.listenHost, port: settings.listenPort)
         acceptor.onAccept = { [weak self] descriptor, address in
             guard let self else { return _ = holdfast_close(descriptor) }
@@ -79,7 +79,7 @@ package final class PeerLinks: Transport {
         isShutDown = true
         for link in links.values { drop(link) }
         acceptor.close()
-        for close in unproven.items() { close("shutting down") }
+        for close in unauthenticated.items() { close("shutting down") }
     }
 
     // MARK: Transport
@@ -126,20 +126,20 @@ extension PeerLinks {
 
     private func accept(_ descriptor: Int32, from address: String) {
         let id = loop.newConnectionID()
-        if let tls { addUnproven(id, from: address) { tls.cancel(id, $0) } }
+        if let tls { addUnauthenticated(id, from: address) { tls.cancel(id, $0) } }
         openSession(id, descriptor, address, to: nil) { [self] result in
-            unproven.remove(id)
+            unauthenticated.remove(id)
             switch result {
-            case .failure(let reason): tellIncoming(address, "\(reason)")
+            case .failure(let reason): reportIncoming(address, "\(reason)")
             case .success(let session):
-                addUnproven(id, from: address) { session.connection.close(.closedLocally($0)) }
+                addUnauthenticated(id, from: address) { session.connection.close(.closedLocally($0)) }
             }
         }
     }
 
-    private func addUnproven(_ id: UInt64, from address: String, close: @escaping (_ reason: String) -> Void) {
-        let closeLoser = unproven.add(close, id: id, host: withoutPort(address))
-        closeLoser?("more than \(settings.maximumUnproven) connections have not completed the handshake")
+    private func addUnauthenticated(_ id: UInt64, from address: String, close: @escaping (_ reason: String) -> Void) {
+        let closeEvicted = unauthenticated.add(close, id: id, host: withoutPort(address))
+        closeEvicted?("more than \(settings.maximumUnauthenticated) connections have not completed the handshake")
     }
 
     /// Takes over a connected socket and calls `done` once: immediately, or after the TLS handshake.
@@ -156,7 +156,7 @@ extension PeerLinks {
                 done(.failure(.failed(error)))
             }
         }
-        watchForDeath(descriptor)
+        enableDeadPeerDetection(descriptor)
         guard let tls else { return open(descriptor, certifiedName: nil) }
         let deadline = loop.schedule(after: settings.handshakeTimeout) {
             tls.cancel(id, "no handshake in time")
@@ -201,14 +201,14 @@ extension PeerLinks {
             }
             link.dialer = nil
             do throws(SystemError) {
-                greet(link, try result.get(), address)
+                startHandshake(link, try result.get(), address)
             } catch {
                 dialFailed(link, error.description)
             }
         }
     }
 
-    private func greet(_ link: PeerLink, _ descriptor: Int32, _ address: SocketAddress) {
+    private func startHandshake(_ link: PeerLink, _ descriptor: Int32, _ address: SocketAddress) {
         let attempt = link.attempt
         openSession(loop.newConnectionID(), descriptor, address.description, to: link.id) { [self] result in
             switch result {
@@ -222,7 +222,7 @@ extension PeerLinks {
     }
 
     /// Makes the kernel notice soon that a peer has vanished. By default this takes a quarter of an hour.
-    private func watchForDeath(_ descriptor: Int32) {
+    private func enableDeadPeerDetection(_ descriptor: Int32) {
         let result = holdfast_set_dead_peer_detection(
             descriptor, settings.keepaliveSeconds, settings.unacknowledgedMilliseconds)
         if result < 0 {
@@ -231,7 +231,7 @@ extension PeerLinks {
     }
 
     private func dialFailed(_ link: PeerLink, _ reason: String) {
-        tell(.dialFailed(link.id, reason: reason), about: link)
+        reportOnce(.dialFailed(link.id, reason: reason), about: link)
         link.failures += 1
         retryLater(link)
     }
@@ -281,11 +281,11 @@ extension PeerLinks {
 // MARK: - Sessions
 
 extension PeerLinks {
-    /// Reason to refuse a node that has called and proved the key; nil if it may connect.
+    /// Reason to refuse a node that has connected and proved the key; nil if it may connect.
     func reasonToRefuse(_ peer: NodeID) -> String? {
         guard let link = links[peer], link.address != nil else {
-            let outsiders = links.values.count { $0.address == nil }
-            return outsiders < settings.maximumOutsiders ? nil : "too many nodes that are not peers of this one"
+            let nonMembers = links.values.count { $0.address == nil }
+            return nonMembers < settings.maximumNonMembers ? nil : "too many nodes that are not peers of this one"
         }
         // Accept a peer that this node cannot reach: the peer may have a new address, and announce it over this link.
         guard dials(link), link.failures == 0 else { return nil }
@@ -296,7 +296,7 @@ extension PeerLinks {
 
     func sessionUp(_ session: PeerSession, _ peer: NodeID) {
         guard !isShutDown else { return session.connection.close(.closedLocally("shutting down")) }
-        unproven.remove(session.connection.id)
+        unauthenticated.remove(session.connection.id)
         let link = links[peer] ?? PeerLink(peer, nil)
         links[peer] = link
         let replaced = link.session
@@ -314,25 +314,26 @@ extension PeerLinks {
     }
 
     func sessionClosed(_ session: PeerSession, _ reason: CloseReason) {
-        unproven.remove(session.connection.id)
+        unauthenticated.remove(session.connection.id)
         switch session.phase {
         case .over: break
         case .accepted:
-            // Leave out the other side's port, which the error names: it would make each refusal a new one.
-            if case .failed(let error) = reason { return tellIncoming(session.connection.peer, error.reason) }
-            let stranger = reason.foreignProtocol.map { "\($0.name(of: "client")) connected to the peer port" }
-            tellIncoming(session.connection.peer, stranger ?? "\(reason)")
+            // Omit the other side's port, which the error contains. Otherwise each refusal would look new and be
+            // logged.
+            if case .failed(let error) = reason { return reportIncoming(session.connection.peer, error.reason) }
+            let mismatch = reason.foreignProtocol.map { "\($0.name(of: "client")) connected to the peer port" }
+            reportIncoming(session.connection.peer, mismatch ?? "\(reason)")
         case .dialled(let peer):
             if let link = links[peer], link.handshake === session {
                 link.handshake = nil
-                let stranger = reason.foreignProtocol.map { "\($0.name(of: "server")) answers at the peer address" }
-                dialFailed(link, stranger ?? "\(reason)")
+                let mismatch = reason.foreignProtocol.map { "\($0.name(of: "server")) answers at the peer address" }
+                dialFailed(link, mismatch ?? "\(reason)")
             }
         case .up(let peer):
             guard let link = links[peer], link.session === session else { return }
             link.session = nil
             if link.address == nil { links[peer] = nil }
-            if link.address != nil { tell(.linkLost(peer, reason: "\(reason)"), about: link) }
+            if link.address != nil { reportOnce(.linkLost(peer, reason: "\(reason)"), about: link) }
             deliver?(.disconnected(peer))
             retryLater(link)
         }
@@ -342,7 +343,7 @@ extension PeerLinks {
     func handshakeFailed(_ session: PeerSession, _ reason: String) {
         switch session.phase {
         case .up, .over: break
-        case .accepted: tellIncoming(session.connection.peer, reason)
+        case .accepted: reportIncoming(session.connection.peer, reason)
         case .dialled(let peer):
             guard let link = links[peer], link.handshake === session else { return }
             link.handshake = nil
@@ -358,26 +359,26 @@ extension PeerLinks {
         link.failures = 32
         link.refusals += 1
         if reason != PeerHandshake.duplicate(openedBy: peer) {
-            tell(.refused(by: peer, reason: reason), about: link)
+            reportOnce(.refused(by: peer, reason: reason), about: link)
         } else if link.refusals <= Self.expectedDuplicates {
             logger?.debug(reason, ["peer": peer])
         } else {
             let cause = "another process may be running with the id of this node"
-            tell(.refused(by: peer, reason: "\(reason); \(cause)"), about: link)
+            reportOnce(.refused(by: peer, reason: "\(reason); \(cause)"), about: link)
         }
         retryLater(link)
     }
 
     // MARK: Reports
 
-    private func tell(_ report: PeerReport, about link: PeerLink) {
+    private func reportOnce(_ report: PeerReport, about link: PeerLink) {
         guard link.lastReport != report else { return }
         link.lastReport = report
         publish(report)
     }
 
     /// Reports a refused connection. The same host and reason are reported only once: a node retries often.
-    private func tellIncoming(_ address: String, _ reason: String) {
+    private func reportIncoming(_ address: String, _ reason: String) {
         if reason == PeerHandshake.duplicate(openedBy: settings.localID) {
             logger?.debug(reason, ["address": address])
             return

@@ -22,9 +22,9 @@ package struct PeerLinksSettings: Sendable {
     package let key: ClusterKey?
     package let listenHost: String
     package let listenPort: UInt16
-    /// Largest frame after the handshake, in bytes.
+    /// Maximum size of a frame after the handshake, in bytes.
     package var maximumFrame = 64 << 20
-    /// Largest number of bytes queued for one peer. If a frame would exceed it, the link is closed.
+    /// Maximum number of bytes queued for one peer. If a frame would exceed it, the link is closed.
     package var queueLimit = 128 << 20
     package var handshakeTimeout = Duration.seconds(2)
     package var minimumBackoff = Duration.milliseconds(50)
@@ -32,14 +32,14 @@ package struct PeerLinksSettings: Sendable {
     /// Time without a link after which the node with the higher id connects, too. Normally the one with the lower id
     /// connects. If that node has removed the other from its peers, the other can learn this only by connecting itself.
     package var reverseDialDelay = Duration.seconds(5)
-    /// Largest number of links to outsiders: nodes that were removed from the cluster or are not members yet.
-    package var maximumOutsiders = 32
+    /// Maximum number of links to non-members: nodes that were removed from the cluster or have not joined it yet.
+    package var maximumNonMembers = 32
     /// If sent data is not acknowledged for this time, the link is closed (TCP_USER_TIMEOUT).
     package var unacknowledgedMilliseconds: Int32 = 5_000
     /// Idle time before the kernel probes the other side of a link. After three lost probes, the link is closed.
     package var keepaliveSeconds: Int32 = 2
-    /// Largest number of accepted connections that have not proved the key yet.
-    package var maximumUnproven = 128
+    /// Maximum number of accepted connections that have not proved the key yet.
+    package var maximumUnauthenticated = 128
 
     package init(localID: NodeID, clusterID: ByteSlice, key: ClusterKey?, listenHost: String, listenPort: UInt16) {
         guard clusterID.count == PeerHandshake.clusterIDSize else {

@@ -98,11 +98,11 @@ final class PeerSession: ConnectionHandler {
                 if let reason = links?.reasonToRefuse(peer) { return refuse(reason) }
                 sendFrame(welcome.encode())
             }
-            comeUp(peer)
+            establish(peer)
         }
     }
 
-    private func comeUp(_ peer: NodeID) {
+    private func establish(_ peer: NodeID) {
         guard let links else { return }
         cancelDeadline()
         phase = .up(peer)

@@ -27,7 +27,7 @@ package final class BlockingConnection {
         if result < 0 { throw .system(SystemError("connecting", target, errno: -result)) }
         guard let context else { return }
         let session = TLSSession(context, descriptor: descriptor, connectingTo: host)
-        try shakeHands(session, until: limit)
+        try handshake(session, until: limit)
         tls = session
     }
 
@@ -35,7 +35,7 @@ package final class BlockingConnection {
         let target = hostAndPort(host, port)
         let found: SocketAddress?
         do throws(SystemError) {
-            found = try NameQuestion.ask(host: host, port: port, milliseconds: milliseconds)
+            found = try BlockingResolver.resolve(host: host, port: port, milliseconds: milliseconds)
         } catch {
             throw .system(error)
         }
@@ -51,16 +51,18 @@ package final class BlockingConnection {
         if descriptor >= 0 { holdfast_close(descriptor) }
     }
 
-    private func shakeHands(_ session: TLSSession, until limit: Instant) throws(BlockingError) {
+    private func handshake(_ session: TLSSession, until limit: Instant) throws(BlockingError) {
         while true {
-            switch session.shakeHands() {
+            switch session.handshake() {
             case .done: return
             case .needsReadable: try wait(HOLDFAST_READABLE, "shaking hands", until: limit)
             case .needsWritable: try wait(HOLDFAST_WRITABLE, "shaking hands", until: limit)
             case .ended: throw .closedInHandshake(target: target)
             case .failed(let reason):
                 if session.isCutOff { throw .closedInHandshake(target: target) }
-                if let distrust = session.distrust { throw .untrusted(target: target, reason: distrust) }
+                if let verificationError = session.verificationError {
+                    throw .untrusted(target: target, reason: verificationError)
+                }
                 throw .notTLS(target: target, reason: reason)
             }
         }
@@ -74,7 +76,7 @@ package final class BlockingConnection {
         }
     }
 
-    /// Sends some of `bytes` and returns their number. If the socket is full, waits for room and returns 0.
+    /// Sends some of `bytes` and returns their number. If the socket is full, waits until it is writable and returns 0.
     private func sendSome(_ bytes: ByteSlice, until limit: Instant) throws(BlockingError) -> Int {
         if let tls {
             let progress = bytes.withUnsafeBytes { tls.write($0) }
@@ -82,7 +84,7 @@ package final class BlockingConnection {
             if case .failed = progress, tls.isCutOff, let reason = tls.readAlert() {
                 throw .brokenTLS(target: target, reason: reason)
             }
-            return try moved(tls, progress, "sending", until: limit)
+            return try transferredBytes(tls, progress, "sending", until: limit)
         }
         let sent = bytes.withUnsafeBytes { bytes in
             var vector = holdfast_piece(base: bytes.baseAddress, length: bytes.count)
@@ -119,19 +121,19 @@ package final class BlockingConnection {
         return ByteSlice(storage: storage, lower: 0, count: received)
     }
 
-    /// Reads bytes into `room` and returns their number; 0 if the server has closed the connection.
+    /// Reads bytes into `buffer` and returns their number; 0 if the server has closed the connection.
     private func receive(
-        into room: UnsafeMutableRawBufferPointer, until limit: Instant
+        into buffer: UnsafeMutableRawBufferPointer, until limit: Instant
     ) throws(BlockingError) -> Int {
         while true {
             if let tls {
-                let progress = tls.read(into: room)
+                let progress = tls.read(into: buffer)
                 if case .ended = progress { return 0 }
-                let count = try moved(tls, progress, "receiving", until: limit)
+                let count = try transferredBytes(tls, progress, "receiving", until: limit)
                 if count > 0 { return count }
                 continue
             }
-            let count = holdfast_receive(descriptor, room.baseAddress, room.count)
+            let count = holdfast_receive(descriptor, buffer.baseAddress, buffer.count)
             if count >= 0 { return count }
             guard count == -Int(EAGAIN) else { throw failure("receiving", Int32(-count)) }
             try wait(HOLDFAST_READABLE, "receiving", until: limit)
@@ -139,7 +141,7 @@ package final class BlockingConnection {
     }
 
     /// Returns the number of bytes that TLS has transferred. If TLS must wait for the socket, waits and returns 0.
-    private func moved(
+    private func transferredBytes(
         _ tls: TLSSession, _ progress: TLSSession.Progress, _ operation: String, until limit: Instant
     ) throws(BlockingError) -> Int {
         switch progress {

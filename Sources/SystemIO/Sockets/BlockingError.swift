@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Reason why a command-line tool could not exchange data with a server, in words for the tool's user.
+/// Reason why a command-line tool could not exchange data with a server. The description is meant for its user.
 package enum BlockingError: Error, Equatable, Sendable, CustomStringConvertible {
     case system(SystemError)
     case timedOut(operation: String, target: String, milliseconds: Int)
@@ -29,7 +29,7 @@ package enum BlockingError: Error, Equatable, Sendable, CustomStringConvertible 
     }
 
     /// Names the operation with its target, for example "connecting to 127.0.0.1:9092".
-    private static func words(_ operation: String, _ target: String) -> String {
+    private static func describe(_ operation: String, _ target: String) -> String {
         switch operation {
         case "connecting", "sending": "\(operation) to \(target)"
         case "shaking hands": "\(operation) with \(target)"
@@ -40,9 +40,9 @@ package enum BlockingError: Error, Equatable, Sendable, CustomStringConvertible 
 
     package var description: String {
         switch self {
-        case .system(let error): "\(Self.words(error.operation, error.target)) failed: \(error.reason)"
+        case .system(let error): "\(Self.describe(error.operation, error.target)) failed: \(error.reason)"
         case .timedOut(let operation, let target, let milliseconds):
-            "\(Self.words(operation, target)) took longer than \(milliseconds) ms"
+            "\(Self.describe(operation, target)) took longer than \(milliseconds) ms"
         case .closedByPeer(let target): "\(target) closed the connection"
         case .closedInHandshake(let target): "\(target) closed the connection in the TLS handshake; it may have no TLS"
         case .untrusted(let target, let reason): "the certificate of \(target) is not trusted: \(reason)"

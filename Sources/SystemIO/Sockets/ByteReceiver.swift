@@ -11,7 +11,7 @@ struct ByteReceiver {
         storage = ByteStorage(capacity: bufferSize)
     }
 
-    mutating func room() -> UnsafeMutableRawBufferPointer {
+    mutating func writableBytes() -> UnsafeMutableRawBufferPointer {
         if storage.capacity - tail < min(4096, bufferSize / 4) {
             storage = ByteStorage(capacity: bufferSize)
             tail = 0

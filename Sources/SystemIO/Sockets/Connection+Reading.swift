@@ -17,33 +17,33 @@ extension Connection {
         guard state == .open, !isReadingPaused, !isPostponed else { return }
         var budget = settings.readBudget
         while budget > 0, mayReceiveFrame() {
-            let room = assembler.room()
-            let count = receive(into: room)
+            let buffer = assembler.room()
+            let count = receive(into: buffer)
             guard count > 0 else { return }
             assembler.filled(count)
             deliverFrames()
             budget -= count
             // A short read has emptied the socket, so another call is unnecessary.
-            if state != .open || isReadingPaused || isPostponed || count < room.count { return }
+            if state != .open || isReadingPaused || isPostponed || count < buffer.count { return }
         }
     }
 
     private func readRaw() {
         var budget = settings.readBudget
         while budget > 0 {
-            let room = receiver.room()
-            let count = receive(into: room)
+            let buffer = receiver.writableBytes()
+            let count = receive(into: buffer)
             guard count > 0 else { return }
             handler?.connection(self, received: receiver.filled(count))
             budget -= count
-            if state != .open || isReadingPaused || count < room.count { return }
-            if settings.takesTurns, loop.isTurnSpent { return postpone() }
+            if state != .open || isReadingPaused || count < buffer.count { return }
+            if settings.takesTurns, loop.isTurnOverBudget { return postpone() }
         }
     }
 
-    /// Reads into `room` and returns the number of bytes; 0 if there are none, or if the connection has ended.
-    private func receive(into room: UnsafeMutableRawBufferPointer) -> Int {
-        let count = holdfast_receive(descriptor, room.baseAddress, room.count)
+    /// Reads into `buffer` and returns the number of bytes; 0 if there are none, or if the connection has ended.
+    private func receive(into buffer: UnsafeMutableRawBufferPointer) -> Int {
+        let count = holdfast_receive(descriptor, buffer.baseAddress, buffer.count)
         if count > 0 {
             countReceived(count)
             return count
@@ -65,14 +65,14 @@ extension Connection {
             while state == .open, !isReadingPaused, let frame = try assembler.next() {
                 handler?.connection(self, received: frame)
                 if largeFrame != .none { endLargeFrame() }
-                if settings.takesTurns, loop.isTurnSpent { return postpone() }
+                if settings.takesTurns, loop.isTurnOverBudget { return postpone() }
             }
         } catch {
             close(.badFrame(error))
         }
     }
 
-    // MARK: Taking turns
+    // MARK: Fair scheduling
 
     /// Whether input may be handled now. If not, the loop calls `takeTurn` later.
     func claimTurn() -> Bool {
@@ -88,7 +88,7 @@ extension Connection {
 
     func takeTurn() {
         isPostponed = false
-        if state == .open, !isUnread { readSocket() }
+        if state == .open, !isInputBlocked { readSocket() }
         updateInterest()
     }
 
@@ -112,6 +112,6 @@ extension Connection {
     func endLargeFrame() {
         guard largeFrame != .none else { return }
         largeFrame = .none
-        receiveMemory?.giveBack(self)
+        receiveMemory?.release(self)
     }
 }

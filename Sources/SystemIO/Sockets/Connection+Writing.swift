@@ -43,7 +43,7 @@ extension Connection: TurnFlushable {
         var budget = settings.writeBudget
         while !output.isEmpty {
             let files = output.headFiles()
-            if !files.isEmpty { return handOver(files) }
+            if !files.isEmpty { return startFileSend(files) }
             // Let other connections write, too. The event loop sends the rest in its next iteration, without a wait.
             if budget <= 0 { return queueFlush() }
             let sent = writeGathered()
@@ -63,7 +63,7 @@ extension Connection: TurnFlushable {
 
     /// Sends queued bytes with one system call. Returns their number; 0 if the socket is full or the connection ended.
     private func writeGathered() -> Int {
-        let (used, bytes, fileFollows) = output.gather(loop.pieces, capacity: EventLoop.pieceCapacity)
+        let (used, bytes, fileFollows) = output.gather(loop.pieces, capacity: EventLoop.vectorCapacity)
         let sent = holdfast_send(descriptor, loop.pieces, Int32(used), fileFollows ? 1 : 0)
         if sent == -Int(EAGAIN) {
             block()
@@ -89,13 +89,13 @@ extension Connection: TurnFlushable {
 
     // MARK: File chunks
 
-    private func handOver(_ chunks: [FileChunk]) {
+    private func startFileSend(_ chunks: [FileChunk]) {
         guard let files else { fatalError("connection \(id) has a file chunk and no disk queue") }
         readerOwnsSocket = true
-        files.send(chunks, skipping: output.headWritten, to: descriptor) { self.takeBack($0) }
+        files.send(chunks, skipping: output.headWritten, to: descriptor) { self.finishFileSend($0) }
     }
 
-    private func takeBack(_ result: FileSend.Result) {
+    private func finishFileSend(_ result: FileSend.Result) {
         readerOwnsSocket = false
         guard state != .closed else {
             holdfast_close(descriptor)

@@ -95,7 +95,7 @@ package final class Connection {
     /// Number of queued bytes that the operating system has not taken yet, including file ranges.
     package var queuedBytes: Int { output.count }
 
-    /// Largest permitted frame, in bytes. A new value applies from the next frame on.
+    /// Maximum size of a frame, in bytes. A new value applies from the next frame on.
     package var maximumFrame: Int {
         get { assembler.maximumFrame }
         set { assembler.maximumFrame = newValue }
@@ -105,7 +105,7 @@ package final class Connection {
     func countSent(_ count: Int) { bytesSent += UInt64(count) }
 }
 
-// MARK: - Flow control and the end
+// MARK: - Flow control and closing
 
 extension Connection {
     /// Stops reading and delivering frames. A paused connection does not notice that the other side has closed.
@@ -133,7 +133,7 @@ extension Connection {
         loop.unregister(descriptor)
         if readerOwnsSocket {
             // `shutdown` ends a running sendfile. Do not close the descriptor yet: a new connection could get the same
-            // number while the disk thread still writes. `takeBack` closes it.
+            // number while the disk thread still writes. `finishFileSend` closes it.
             holdfast_shutdown(descriptor)
         } else {
             holdfast_close(descriptor)
@@ -185,12 +185,12 @@ extension Connection {
         }
     }
 
-    var isUnread: Bool { isReadingPaused || largeFrame == .waiting }
+    var isInputBlocked: Bool { isReadingPaused || largeFrame == .waiting }
 
     func updateInterest() {
         guard state != .closed else { return }
         var wanted: Readiness = []
-        if state == .lingering || (state == .open && !isUnread && !isPostponed) { wanted.insert(.readable) }
+        if state == .lingering || (state == .open && !isInputBlocked && !isPostponed) { wanted.insert(.readable) }
         if isBlocked { wanted.insert(.writable) }
         guard wanted != interest else { return }
         interest = wanted
@@ -203,9 +203,11 @@ extension Connection {
 extension Connection: EventHandler {
     package func ready(_ events: Readiness) {
         if state == .lingering { return drainLingering() }
-        if state == .open && !isUnread && !events.isDisjoint(with: [.readable, .broken]) && claimTurn() { readSocket() }
+        if state == .open && !isInputBlocked && !events.isDisjoint(with: [.readable, .broken]) && claimTurn() {
+            readSocket()
+        }
         guard state == .open || state == .flushing else { return }
-        if events.contains(.broken) && (isUnread || state == .flushing) {
+        if events.contains(.broken) && (isInputBlocked || state == .flushing) {
             let error = holdfast_socket_error(descriptor)
             return close(error == 0 ? .closedByPeer : .failed(SystemError("connection", peer, errno: -error)))
         }

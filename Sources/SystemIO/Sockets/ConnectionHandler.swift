@@ -38,7 +38,7 @@ extension CloseReason: CustomStringConvertible {
 
 /// Form in which a connection delivers its input.
 package enum ReceiveMode: Sendable, Equatable {
-    /// Frames with a four-byte big-endian length in front. `maximum` is the largest permitted length.
+    /// Frames with a four-byte big-endian length in front. `maximum` is the maximum length.
     case frames(maximum: Int)
     /// Bytes as they arrive.
     case raw
@@ -48,7 +48,7 @@ package struct ConnectionSettings: Sendable {
     package var receive: ReceiveMode
     /// Size of the receive buffer for small frames, in bytes. Every connection has one, even while it is idle.
     package var receiveBuffer = 64 * 1024
-    /// Largest numbers of bytes to read and to write at once, before other connections are served.
+    /// Maximum number of bytes to read and to write at once, before other connections are served.
     package var readBudget = 1 << 20
     package var writeBudget = 4 << 20
     /// SO_SNDBUF and SO_RCVBUF, in bytes; 0 leaves them to the operating system.

@@ -25,7 +25,7 @@ struct FileSend: Sendable {
     /// Number of bytes of the first chunk that were sent before.
     let skipped: Int
 
-    /// Largest number of bytes per job, so that one fast receiver does not keep the thread from other work.
+    /// Maximum number of bytes per job, so that one fast receiver does not keep the thread from other work.
     static let limit = 4 << 20
 
     enum Outcome: Sendable {

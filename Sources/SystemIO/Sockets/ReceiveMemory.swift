@@ -4,12 +4,12 @@ import HoldfastPorts
 /// Memory limit for arriving frames that are larger than a connection's receive buffer. Many connections share it. A
 /// connection that must wait for memory is not read. For the event-loop thread only.
 package final class ReceiveMemory {
-    /// True while the node is overloaded: large frames then wait even if there is memory. Call `proceed` afterwards.
+    /// Whether the node is overloaded: large frames then wait even if there is memory. Call `proceed` when it ends.
     package var isHeldBack: () -> Bool = { false }
 
     private let loop: EventLoop
     private let limit: Int
-    private let patience: Duration
+    private let frameTimeout: Duration
     /// Total size of the frames that are arriving, in bytes.
     package private(set) var usedBytes = 0
     private var arriving: [UInt64: Claim] = [:]
@@ -25,18 +25,18 @@ package final class ReceiveMemory {
     }
 
     /// `limit` is in bytes; a larger frame is received only if no other one is arriving. While connections wait for
-    /// memory, each frame must arrive within `patience` (default: Kafka's `request.timeout.ms`).
-    package init(loop: EventLoop, limit: Int, patience: Duration = .seconds(30)) {
+    /// memory, each frame must arrive within `frameTimeout` (default: Kafka's `request.timeout.ms`).
+    package init(loop: EventLoop, limit: Int, frameTimeout: Duration = .seconds(30)) {
         self.loop = loop
         self.limit = limit
-        self.patience = patience
+        self.frameTimeout = frameTimeout
     }
 
     package var waitingCount: Int { waiting.count }
 
     /// Continues with the waiting frames, as long as there is memory for them.
     package func proceed() {
-        while let next = waiting.first, hasRoom(next.bytes) {
+        while let next = waiting.first, hasCapacity(next.bytes) {
             waiting.removeFirst()
             grant(next)
             next.connection.memoryArrived()
@@ -46,17 +46,17 @@ package final class ReceiveMemory {
     /// Claims memory for a frame. If it returns false, the connection must wait for `memoryArrived`.
     func claim(_ bytes: Int, for connection: Connection) -> Bool {
         let claim = Claim(connection: connection, bytes: bytes)
-        if waiting.isEmpty, hasRoom(bytes) {
+        if waiting.isEmpty, hasCapacity(bytes) {
             grant(claim)
             return true
         }
         waiting.append(claim)
-        watch()
+        scheduleTimeoutCheck()
         return false
     }
 
     /// Releases the memory of a frame that has arrived or will never arrive, or stops waiting for memory.
-    func giveBack(_ connection: Connection) {
+    func release(_ connection: Connection) {
         if let claim = arriving.removeValue(forKey: connection.id) {
             usedBytes -= claim.bytes
         } else {
@@ -65,7 +65,7 @@ package final class ReceiveMemory {
         proceed()
     }
 
-    private func hasRoom(_ bytes: Int) -> Bool {
+    private func hasCapacity(_ bytes: Int) -> Bool {
         !isHeldBack() && (arriving.isEmpty || usedBytes + bytes <= limit)
     }
 
@@ -76,23 +76,23 @@ package final class ReceiveMemory {
     }
 
     /// Schedules a check for frames that take too long, while other connections wait.
-    private func watch() {
+    private func scheduleTimeoutCheck() {
         guard timer == nil, !waiting.isEmpty else { return }
         let oldest = arriving.values.map(\.since).min() ?? loop.now
-        let end = max(oldest + patience, loop.now + patience / 10)
+        let end = max(oldest + frameTimeout, loop.now + frameTimeout / 10)
         timer = loop.schedule(after: end - loop.now) { [weak self] in
             self?.timer = nil
-            self?.endOverdue()
-            self?.watch()
+            self?.closeOverdue()
+            self?.scheduleTimeoutCheck()
         }
     }
 
     /// Closes connections whose frames take too long, oldest first, as long as others wait.
-    private func endOverdue() {
+    private func closeOverdue() {
         let now = loop.now
-        // While `isHeldBack` is true, closing a connection helps nobody: waiting frames would not get its memory.
+        // Closing a connection does not help while the node is overloaded: waiting frames would not get its memory.
         while !waiting.isEmpty, !isHeldBack(), let oldest = arriving.values.min(by: { $0.since < $1.since }),
-            oldest.since + patience <= now
+            oldest.since + frameTimeout <= now
         {
             let seconds = (now - oldest.since).wholeSeconds
             oldest.connection.close(.closedLocally(

@@ -10,15 +10,15 @@ package final class PeerTLS {
         case failed(String)
     }
 
-    fileprivate enum Order: Sendable {
+    fileprivate enum Command: Sendable {
         case begin(id: UInt64, descriptor: Int32, isDialled: Bool)
         case cancel(id: UInt64, reason: String)
     }
 
-    /// Largest number of accepted sockets that wait for the TLS thread. The node accepts faster than that thread works.
+    /// Maximum number of accepted sockets that wait for the TLS thread. The node accepts faster than that thread works.
     private static let backlog = 512
 
-    private var orders: Mailbox<Order>?
+    private var commands: Mailbox<Command>?
     private var waiting: [UInt64: (Outcome) -> Void] = [:]
 
     /// Common name that the certificate of `node` must have.
@@ -34,7 +34,7 @@ package final class PeerTLS {
             // After its start, only the new thread uses this loop.
             nonisolated(unsafe) let thread = try EventLoop()
             let pipes = PeerPipes(loop: thread, context: context, outcomes: outcomes)
-            orders = thread.makeMailbox { (orders: [Order]) in orders.forEach(pipes.execute) }
+            commands = thread.makeMailbox { (commands: [Command]) in commands.forEach(pipes.execute) }
             _ = try WorkerThread("peer-tls") { thread.run() }
         } catch {
             throw TLSFault(error)
@@ -48,11 +48,11 @@ package final class PeerTLS {
             return done(.failed("\(Self.backlog) TLS handshakes are waiting"))
         }
         waiting[id] = done
-        orders?.post(.begin(id: id, descriptor: descriptor, isDialled: isDialled))
+        commands?.post(.begin(id: id, descriptor: descriptor, isDialled: isDialled))
     }
 
     /// Makes a handshake fail, unless it is complete.
-    func cancel(_ id: UInt64, _ reason: String) { orders?.post(.cancel(id: id, reason: reason)) }
+    func cancel(_ id: UInt64, _ reason: String) { commands?.post(.cancel(id: id, reason: reason)) }
 }
 
 /// Connections of a `PeerTLS`. For the TLS thread only.
@@ -69,8 +69,8 @@ private final class PeerPipes {
         self.outcomes = outcomes
     }
 
-    func execute(_ order: PeerTLS.Order) {
-        switch order {
+    func execute(_ command: PeerTLS.Command) {
+        switch command {
         case .cancel(let id, let reason): handshakes[id]?.close(reason)
         case .begin(let id, let descriptor, let isDialled):
             do throws(SystemError) {
@@ -92,10 +92,13 @@ private final class PeerPipes {
 
     private func closed(_ id: UInt64, _ reason: String?) {
         guard let pipe = handshakes.removeValue(forKey: id) else { return }
-        let distrust = pipe.session.distrust.map { "the certificate is not trusted (\($0)); check peer-tls-ca" }
-        let words = pipe.session.isWithoutTLS
+        let verificationError = pipe.session.verificationError.map {
+            "the certificate is not trusted (\($0)); check peer-tls-ca"
+        }
+        let text =
+            pipe.session.isWithoutTLS
             ? "the other side does not use it; set peer-tls-certificate on all nodes or on none"
-            : distrust ?? reason ?? "closed during the handshake"
-        outcomes.post((id, .failed("TLS: " + words)))
+            : verificationError ?? reason ?? "closed during the handshake"
+        outcomes.post((id, .failed("TLS: " + text)))
     }
 }

@@ -21,16 +21,16 @@ package struct TLSFiles: Hashable, Sendable {
 package struct TLSFault: Error, CustomStringConvertible {
     package let description: String
 
-    /// Fault of a file without usable `content`, such as a certificate. `setting` is the setting that names the file.
+    /// Error for a file without usable `content`, such as a certificate. `setting` is the setting that names the file.
     init(_ setting: String, _ file: String, without content: String) {
         // The first reason in OpenSSL's error queue is the cause of the others.
         var reason: String?
         var code = ERR_get_error()
         while code != 0 {
-            if let words = ERR_reason_error_string(code), reason == nil { reason = String(cString: words) }
+            if let text = ERR_reason_error_string(code), reason == nil { reason = String(cString: text) }
             code = ERR_get_error()
         }
-        let problem = Self.obstacle(to: file)
+        let problem = Self.accessError(to: file)
             ?? "holds no usable \(content) in PEM format (OpenSSL: \(reason ?? "unknown reason"))"
         description = "\(setting): \(file) \(problem)"
     }
@@ -46,7 +46,7 @@ package struct TLSFault: Error, CustomStringConvertible {
 
     init(_ error: SystemError) { description = error.description }
 
-    private static func obstacle(to file: String) -> String? {
+    private static func accessError(to file: String) -> String? {
         var status = holdfast_file_status()
         let result = holdfast_status_at(file, &status)
         if result == -ENOENT { return "does not exist" }
@@ -79,7 +79,7 @@ package final class TLSContext {
         self.init(TLS_client_method())
         if let certificate {
             let owner = key == nil ? "client certificate" : "client key"
-            try show(certificate, key: key ?? certificate, settings: ("client certificate", owner))
+            try loadCertificate(certificate, key: key ?? certificate, settings: ("client certificate", owner))
         }
         SSL_CTX_set_verify(context, verifiesServer ? SSL_VERIFY_PEER : SSL_VERIFY_NONE, nil)
         guard let authorities else {
@@ -93,7 +93,7 @@ package final class TLSContext {
 
     /// Loads a certificate and its key. Errors mention the names in `settings`. The key is loaded first: otherwise
     /// OpenSSL would report a key that does not fit the certificate as unreadable.
-    private func show(
+    private func loadCertificate(
         _ certificate: String, key: String, settings: (certificate: String, key: String)
     ) throws(TLSFault) {
         guard SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) == 1 else {
@@ -109,7 +109,7 @@ package final class TLSContext {
 
     convenience init(_ files: TLSFiles) throws(TLSFault) {
         self.init(TLS_server_method())
-        try show(files.certificate, key: files.key, settings: ("tls-certificate", "tls-key"))
+        try loadCertificate(files.certificate, key: files.key, settings: ("tls-certificate", "tls-key"))
         guard let authorities = files.clientAuthorities else { return }
         guard SSL_CTX_load_verify_locations(context, authorities, nil) == 1,
             let names = SSL_load_client_CA_file(authorities)
@@ -124,7 +124,7 @@ package final class TLSContext {
     /// Creates the settings for both ends of links between nodes. The certificate must have the common name `name`.
     convenience init(peer files: TLSFiles, name: String) throws(TLSFault) {
         self.init(TLS_method())
-        try show(files.certificate, key: files.key, settings: ("peer-tls-certificate", "peer-tls-key"))
+        try loadCertificate(files.certificate, key: files.key, settings: ("peer-tls-certificate", "peer-tls-key"))
         let found = Self.commonName(of: SSL_CTX_get0_certificate(context))
         if found != name { throw TLSFault("peer-tls-certificate", files.certificate, name: found, insteadOf: name) }
         let authorities = files.clientAuthorities ?? ""

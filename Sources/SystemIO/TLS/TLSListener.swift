@@ -27,11 +27,11 @@ package final class TLSListener {
         let context = try TLSContext(files)
         do throws(SystemError) {
             let loop = try EventLoop()
-            let door = TLSDoor(
+            let clients = TLSClients(
                 loop: loop, context: context, maximumConnections: maximumConnections, hosts: hosts, logger: logger,
                 onArrival: onArrival)
             let acceptor = try Acceptor(loop: loop, host: host, port: port)
-            acceptor.onAccept = door.accept
+            acceptor.onAccept = clients.accept
             commands = loop.makeMailbox { _ in acceptor.close() }
             // From here on, only the new thread uses the loop.
             nonisolated(unsafe) let thread = loop
@@ -46,7 +46,7 @@ package final class TLSListener {
 }
 
 /// Clients of one `TLSListener`. For the TLS thread only.
-private final class TLSDoor {
+private final class TLSClients {
     private let loop: EventLoop
     private let context: TLSContext
     private let maximumConnections: Int
@@ -54,7 +54,8 @@ private final class TLSDoor {
     private let logger: LineLogger
     private let onArrival: @Sendable (TLSListener.Arrival) -> Void
     private var connectionCount = 0
-    /// Clients whose handshake is not complete. They get half of the places, so that strangers cannot fill the port.
+    /// Clients whose handshake is not complete. They may use half of the connection limit, so they cannot fill the
+    /// port.
     private var handshakes: HostShares<TLSPipe>
 
     init(
@@ -86,10 +87,10 @@ private final class TLSDoor {
                     handshakes.remove(id)
                     onArrival(.init(descriptor: $0, peer: peer, subject: $1))
                 },
-                // After the port is closed, only these closures keep the `TLSDoor` alive.
+                // After the port is closed, only these closures keep the `TLSClients` alive.
                 onClose: { [self] in closed(id, peer, $0) })
-            let loser = handshakes.add(pipe, id: id, host: withoutPort(peer))
-            loser?.close("more than \(handshakes.limit) handshakes are not complete")
+            let evicted = handshakes.add(pipe, id: id, host: withoutPort(peer))
+            evicted?.close("more than \(handshakes.limit) handshakes are not complete")
         } catch {
             closed(id, peer, "\(error)")
         }

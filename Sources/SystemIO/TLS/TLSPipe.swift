@@ -9,15 +9,15 @@ final class TLSPipe {
     private enum Phase {
         case handshake, open
         /// The node has closed the connection; the client can still read the last bytes.
-        case farewell
+        case lingering
         case closed
     }
 
     /// Size of each buffer in bytes: the largest TLS record.
     private static let bufferSize = 16 * 1024
-    private static let roundsPerTurn = 64
+    private static let transfersPerTurn = 64
     private static let handshakeTimeout = Duration.seconds(10)
-    private static let farewellTime = Duration.seconds(1)
+    private static let lingerTime = Duration.seconds(1)
 
     private let loop: EventLoop
     private let client: Int32
@@ -25,8 +25,8 @@ final class TLSPipe {
     /// The TLS thread's end of the local socket to the node; -1 until the handshake is complete.
     private var node: Int32 = -1
     private var phase = Phase.handshake
-    private var toNode = ByteRoom(capacity: 0)
-    private var toClient = ByteRoom(capacity: 0)
+    private var toNode = TransferBuffer(capacity: 0)
+    private var toClient = TransferBuffer(capacity: 0)
     private var clientHasEnded = false
     private var nodeHasEnded = false
     /// Whether the event loop will call `work` again without an event.
@@ -60,8 +60,8 @@ final class TLSPipe {
         }
     }
 
-    private func shakeHands() {
-        switch session.shakeHands() {
+    private func handshake() {
+        switch session.handshake() {
         case .needsReadable, .needsWritable: return
         case .done: break
         case .ended: return close("closed during the handshake")
@@ -80,16 +80,16 @@ final class TLSPipe {
             return close("\(error)")
         }
         node = ends.0
-        toNode = ByteRoom(capacity: Self.bufferSize)
-        toClient = ByteRoom(capacity: Self.bufferSize)
+        toNode = TransferBuffer(capacity: Self.bufferSize)
+        toClient = TransferBuffer(capacity: Self.bufferSize)
         phase = .open
         onOpen(ends.1, session.peerSubject)
     }
 
     private func work() {
-        if phase == .handshake { shakeHands() }
-        for _ in 0..<Self.roundsPerTurn {
-            guard phase == .open || phase == .farewell else { return }
+        if phase == .handshake { handshake() }
+        for _ in 0..<Self.transfersPerTurn {
+            guard phase == .open || phase == .lingering else { return }
             let hasReceived = receive()
             let hasSent = phase == .open && send()
             if !hasReceived && !hasSent { return }
@@ -114,7 +114,7 @@ final class TLSPipe {
             case .needsReadable, .needsWritable: break
             case .ended:
                 clientHasEnded = true
-                if phase == .farewell { close(nil) }
+                if phase == .lingering { close(nil) }
             // Not reported as an error: many clients close their socket without ending TLS first.
             case .failed: close(nil)
             }
@@ -141,8 +141,8 @@ final class TLSPipe {
     private func send() -> Bool {
         var hasMoved = false
         if toClient.isEmpty, !nodeHasEnded {
-            let room = toClient.free
-            let count = holdfast_receive(node, room.baseAddress, room.count)
+            let buffer = toClient.free
+            let count = holdfast_receive(node, buffer.baseAddress, buffer.count)
             if count > 0 {
                 toClient.filled(Int(count))
                 hasMoved = true
@@ -159,17 +159,17 @@ final class TLSPipe {
             case .ended, .failed: close(nil)
             }
         }
-        if nodeHasEnded, toClient.isEmpty, phase == .open { beginFarewell() }
+        if nodeHasEnded, toClient.isEmpty, phase == .open { beginLinger() }
         return hasMoved
     }
 
-    private func beginFarewell() {
-        phase = .farewell
-        session.sayGoodbye()
+    private func beginLinger() {
+        phase = .lingering
+        session.sendCloseNotify()
         if clientHasEnded { return close(nil) }
         _ = holdfast_shutdown_writing(client)
         toNode.removeAll()
-        timer = loop.schedule(after: Self.farewellTime) { [weak self] in self?.close(nil) }
+        timer = loop.schedule(after: Self.lingerTime) { [weak self] in self?.close(nil) }
     }
 
     func close(_ reason: String?) {
@@ -189,7 +189,7 @@ extension TLSPipe: EventHandler {
 }
 
 /// Buffer that is refilled only when it is empty. Bytes are taken from its front.
-private struct ByteRoom {
+private struct TransferBuffer {
     private let storage: ByteStorage
     private var range = 0..<0
 

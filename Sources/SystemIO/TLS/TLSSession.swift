@@ -37,7 +37,7 @@ final class TLSSession {
     /// Makes a new session begin the handshake. Its owner must check the name in the other side's certificate.
     func becomeClient() { SSL_set_connect_state(session) }
 
-    func shakeHands() -> Progress {
+    func handshake() -> Progress {
         ERR_clear_error()
         return progress(SSL_do_handshake(session))
     }
@@ -52,15 +52,16 @@ final class TLSSession {
         return progress(SSL_write(session, bytes.baseAddress, Int32(clamping: bytes.count)))
     }
 
-    /// Reason in the alert that ended the connection; nil if none waits. Call this only after a write was cut off.
+    /// Reason in the TLS alert that ended the connection; nil if there is none. Call this only after a write was cut
+    /// off.
     func readAlert() -> String? {
         let progress = withUnsafeTemporaryAllocation(byteCount: 1, alignment: 1) { read(into: $0) }
         guard case .failed(let reason) = progress, !isCutOff else { return nil }
         return reason
     }
 
-    /// Announces the end of the output, if the socket has room for it.
-    func sayGoodbye() {
+    /// Sends TLS's close_notify alert, unless the socket is full.
+    func sendCloseNotify() {
         ERR_clear_error()
         _ = SSL_shutdown(session)
     }
@@ -77,7 +78,7 @@ final class TLSSession {
     var peerCommonName: String { TLSContext.commonName(of: SSL_get0_peer_certificate(session)) }
 
     /// Reason why the other side's certificate is not trusted; nil if it is trusted or was not checked.
-    var distrust: String? {
+    var verificationError: String? {
         let code = SSL_get_verify_result(session)
         guard code != Int(X509_V_OK), SSL_get_verify_mode(session) != SSL_VERIFY_NONE else { return nil }
         return String(cString: X509_verify_cert_error_string(code))
@@ -95,8 +96,8 @@ final class TLSSession {
             isCutOff = code == 0 || reason == SSL_R_UNEXPECTED_EOF_WHILE_READING
             isWithoutTLS = ERR_GET_LIB(code) == ERR_LIB_SSL
                 && [SSL_R_HTTP_REQUEST, SSL_R_HTTPS_PROXY_REQUEST, SSL_R_WRONG_VERSION_NUMBER].contains(reason)
-            guard code != 0, let words = ERR_reason_error_string(code) else { return .failed("connection lost") }
-            return .failed(String(cString: words))
+            guard code != 0, let text = ERR_reason_error_string(code) else { return .failed("connection lost") }
+            return .failed(String(cString: text))
         }
     }
 }

@@ -5,11 +5,11 @@ import HoldfastDigests
 /// node. Format: the scope, a hyphen and 64 hexadecimal digits.
 package struct AdminToken: Sendable, Equatable {
     package enum Scope: String, CaseIterable, Sendable {
-        /// Every request.
+        /// Allows every request.
         case admin
-        /// GET and HEAD requests, also those for the content of messages.
+        /// Allows GET and HEAD requests, including those for the content of messages.
         case messages
-        /// GET and HEAD requests for names and figures.
+        /// Allows GET and HEAD requests for names and metrics.
         case read
     }
 

@@ -10,19 +10,19 @@ package struct ClusterKey: Sendable {
 
     package static func random() -> ClusterKey { ClusterKey(bytes: SystemEntropy().bytes(size)) }
 
-    /// Uses of the key. Each HMAC covers its use, so that it is worthless for any other.
-    enum Use: String {
+    /// Purposes of the key. Each HMAC covers its purpose, so that it cannot be used for another one.
+    enum Purpose: String {
         case dialler = "holdfast peer that connects"
         case listener = "holdfast peer that accepts"
         case token = "holdfast admin token"
-        case decoys = "holdfast salts of unknown users"
+        case mockSalts = "holdfast salts of unknown users"
     }
 
     /// Secret from which all nodes make the same SCRAM salts for users who do not exist.
-    package var decoySecret: ByteSlice { sign(.empty, as: .decoys) }
+    package var decoySecret: ByteSlice { sign(.empty, as: .mockSalts) }
 
-    /// HMAC-SHA-256 of the use, a zero byte and `message`.
-    func sign(_ message: ByteSlice, as use: Use) -> ByteSlice {
-        Digest.sha256.authenticate(ByteSlice(Array(use.rawValue.utf8) + [0] + message.array), key: bytes)
+    /// HMAC-SHA-256 of the purpose, a zero byte and `message`.
+    func sign(_ message: ByteSlice, as purpose: Purpose) -> ByteSlice {
+        Digest.sha256.authenticate(ByteSlice(Array(purpose.rawValue.utf8) + [0] + message.array), key: bytes)
     }
 }

@@ -9,8 +9,8 @@ import HoldfastPorts
 /// 3. Node 1 sends `proof`: an HMAC of these two frames.
 /// 4. Node 2 checks it and sends `welcome`: an HMAC of the same frames, for the other direction.
 ///
-/// The nonces make a recorded proof worthless, and the direction a reflected one. The caller proves the key first, so a
-/// stranger who calls gets nothing that was made with the key.
+/// The nonces prevent replay attacks, and the direction prevents reflection attacks. The node that connects proves the
+/// key first, so an unknown peer never receives an HMAC.
 struct PeerAuthentication {
     private enum Phase {
         case awaitingHello
@@ -53,7 +53,7 @@ struct PeerAuthentication {
     mutating func receive(_ frame: ByteSlice) -> Step {
         let before = phase
         phase = .over
-        do throws(PeerHandshake.Problem) {
+        do throws(PeerHandshake.HandshakeError) {
             return step(try PeerHandshake.decode(frame), in: before)
         } catch {
             guard case .awaitingHello = before, error != .notOurProtocol else { return .fail(error.description) }
@@ -63,7 +63,7 @@ struct PeerAuthentication {
 
     enum Step: Equatable {
         case send(PeerHandshake)
-        /// The other node has proved the key. If it has called, `welcome` is the answer that accepts it.
+        /// The other node has proved the key. If it has opened the connection, `welcome` is the answer that accepts it.
         case proven(NodeID, welcome: PeerHandshake?)
         /// This node sends the reason, and then closes the connection.
         case refuse(String)

@@ -53,7 +53,7 @@ final class GroupClient {
     }
 
     /// Joins as the only member and assigns "everything" to itself.
-    func comeUp() throws {
+    func establish() throws {
         _ = try join()
         _ = try sync([id: "everything"])
     }

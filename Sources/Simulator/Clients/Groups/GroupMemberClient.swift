@@ -71,11 +71,11 @@ class GroupMemberClient: KafkaClient {
     /// Leaves the group, and ends. From now on, a refusal does not make the member join again.
     final func leave() {
         isLeaving = true
-        sayGoodbye()
+        sendCloseNotify()
     }
 
     /// Sends the request to leave, if the coordinator expects one, and ends.
-    func sayGoodbye() { fatalError("\(self) does not override sayGoodbye()") }
+    func sendCloseNotify() { fatalError("\(self) does not override sayGoodbye()") }
 
     private func hears(_ code: KafkaErrorCode) { if !isLeaving { isOut(code) } }
 

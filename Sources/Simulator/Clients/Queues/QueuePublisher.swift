@@ -41,10 +41,10 @@ final class QueuePublisher: AMQPClient {
 
     private func step() {
         switch style {
-        case .confirming: for _ in 0...random.skewed(below: 8) { awaitAnswer(to: publishSomewhere(in: nil)) }
+        case .confirming: for _ in 0...random.skewed(below: 8) { awaitResponse(to: publishSomewhere(in: nil)) }
         case .binding: bindAndPublish()
         case .filling:
-            for _ in 0..<8 { awaitAnswer(to: publish(key: ByteString(queues.plan[.work].name), to: [.work])) }
+            for _ in 0..<8 { awaitResponse(to: publish(key: ByteString(queues.plan[.work].name), to: [.work])) }
         case .transactional:
             let transaction = history.begin()
             for _ in 0...random.below(4) { _ = publishSomewhere(in: transaction) }
@@ -80,16 +80,16 @@ final class QueuePublisher: AMQPClient {
         let exchange: ByteString = random.pick(["amq.direct", "amq.topic"])
         let pattern = exchange == "amq.direct" ? key : ByteString("*.\(keys).#")
         // The topic exchange remembers its result for this key, and must forget it when a binding changes.
-        if random.chance(perMille: 300) { awaitAnswer(to: publish(exchange: exchange, key: key, to: [])) }
+        if random.chance(perMille: 300) { awaitResponse(to: publish(exchange: exchange, key: key, to: [])) }
         send(.queueBind(queue: queue, exchange: exchange, key: pattern, noWait: true))
-        awaitAnswer(to: publish(exchange: exchange, key: key, to: [.work]))
+        awaitResponse(to: publish(exchange: exchange, key: key, to: [.work]))
         call(.queueUnbind(queue: queue, exchange: exchange, key: pattern))
-        awaitAnswer(to: publish(exchange: exchange, key: key, to: []))
+        awaitResponse(to: publish(exchange: exchange, key: key, to: []))
     }
 
     // MARK: Answers
 
-    private func awaitAnswer(to message: Int) {
+    private func awaitResponse(to message: Int) {
         lastTag += 1
         pending.append((lastTag, message, false))
     }

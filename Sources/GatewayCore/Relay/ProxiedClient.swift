@@ -2,31 +2,31 @@ import HoldfastBytes
 import HoldfastNode
 
 /// Client of this node whose session runs on the leader: on this node, or behind a `RelayStream`.
-final class LeaderClient: ClientInput, RelayEnd {
+final class ProxiedClient: ClientInput, RelayEndpoint {
     private enum State {
         case waiting
-        /// The leader is asked. No bytes are sent yet, so another leader can still serve the client.
-        case asking(RelayStream)
+        /// A stream to the leader is being opened. No bytes are sent yet, so another leader can still serve the client.
+        case opening(RelayStream)
         case relayed(RelayStream)
         case local(ClientLink)
         case ended
     }
 
-    /// Longest wait for a leader.
-    private static let patience = Duration.seconds(5)
-    /// Time that a replaced leader has to close the stream itself, with a last word in the client's protocol.
-    private static let farewellTime = Duration.milliseconds(200)
+    /// Maximum wait for a leader.
+    private static let leaderTimeout = Duration.seconds(5)
+    /// Time that a deposed leader has to close the stream itself, with an error message in the client's protocol.
+    private static let gracePeriod = Duration.milliseconds(200)
 
     private unowned let relay: Relay
     private unowned let gateway: any Gateway
     private let listener: ClientListener
     private let user: String?
     private let host: String
-    /// Nil when the client is gone, or when a link on this node has taken the connection over.
+    /// Client's connection; nil when the client is gone, or when a local session has taken it over.
     private var connection: (any ClientConnection)?
     private var state = State.waiting
     /// Bytes that the client has sent before a leader served it.
-    private var early: [ByteSlice] = []
+    private var pendingInput: [ByteSlice] = []
     private var isReading = true
     /// Time when the wait for a leader ends.
     let deadline: Instant
@@ -43,24 +43,24 @@ final class LeaderClient: ClientInput, RelayEnd {
         self.user = user
         self.relay = relay
         host = connection.clientHost
-        deadline = relay.hub.now + Self.patience
+        deadline = relay.hub.now + Self.leaderTimeout
     }
 
     var isWaiting: Bool { if case .waiting = state { true } else { false } }
 
     // MARK: Finding the leader
 
-    func openHere() {
+    func openLocally() {
         guard let connection else { return end() }
         setReading(true)
         let link = relay.hub.open(connection, by: listener, of: gateway, user: user)
         (state, self.connection) = (.local(link), nil)
-        for bytes in takeEarly() { link.receive(bytes) }
+        for bytes in takePendingInput() { link.receive(bytes) }
     }
 
-    func ask(over link: RelayLink, number: UInt64) {
+    func openStream(over link: RelayLink, number: UInt64) {
         let term = relay.hub.replica.term
-        state = .asking(RelayStream(number: number, term: term, credit: 0, on: link, end: self))
+        state = .opening(RelayStream(number: number, term: term, credit: 0, on: link, end: self))
         replacedSince = nil
         let identity = RelayedIdentity(
             channel: gateway.channel, host: host, listener: listener.name, usesTLS: listener.usesTLS,
@@ -68,14 +68,14 @@ final class LeaderClient: ClientInput, RelayEnd {
         link.send(.open(stream: number, term: term, identity))
     }
 
-    func giveUp() {
-        connection?.close(reason: "no leader for \(Self.patience.wholeSeconds) s")
+    func timeOut() {
+        connection?.close(reason: "no leader for \(Self.leaderTimeout.wholeSeconds) s")
         end()
     }
 
-    private func takeEarly() -> [ByteSlice] {
-        defer { early = [] }
-        return early
+    private func takePendingInput() -> [ByteSlice] {
+        defer { pendingInput = [] }
+        return pendingInput
     }
 
     private func setReading(_ enabled: Bool) {
@@ -84,14 +84,14 @@ final class LeaderClient: ClientInput, RelayEnd {
         connection?.setReading(enabled)
     }
 
-    private func end() { (state, connection, early) = (.ended, nil, []) }
+    private func end() { (state, connection, pendingInput) = (.ended, nil, []) }
 
     // MARK: ClientInput
 
     func receive(_ bytes: ByteSlice) {
         switch state {
-        case .waiting, .asking:
-            early.append(bytes)
+        case .waiting, .opening:
+            pendingInput.append(bytes)
             setReading(false)
         case .relayed(let stream): send([bytes], over: stream)
         case .local(let link): link.receive(bytes)
@@ -108,7 +108,7 @@ final class LeaderClient: ClientInput, RelayEnd {
         switch state {
         case .relayed(let stream): stream.release(keeping: connection?.queuedBytes ?? 0)
         case .local(let link): link.drained()
-        case .waiting, .asking, .ended: break
+        case .waiting, .opening, .ended: break
         }
     }
 
@@ -117,17 +117,18 @@ final class LeaderClient: ClientInput, RelayEnd {
         let reason = "the client has closed"
         switch state {
         case .relayed(let stream):
-            // The leader may read on only after it has sent more, so its bytes are dropped from now on.
+            // Drop the leader's bytes from now on, and give it credit: it may have to finish sending before it reads
+            // again.
             stream.release(keeping: 0)
             return stream.close(reason: reason, deadline: relay.hub.now + Relay.lingerTime)
-        case .asking(let stream): stream.abort(reason: reason)
+        case .opening(let stream): stream.abort(reason: reason)
         case .local(let link): link.connectionEnded()
         case .waiting, .ended: break
         }
         end()
     }
 
-    // MARK: RelayEnd
+    // MARK: RelayEndpoint
 
     func onBytes(_ bytes: ByteSlice) {
         // A slice would keep the link's whole receive buffer in memory while the client does not read.
@@ -136,15 +137,15 @@ final class LeaderClient: ClientInput, RelayEnd {
     }
 
     func onCredit() {
-        guard case .asking(let stream) = state else { return }
+        guard case .opening(let stream) = state else { return }
         state = .relayed(stream)
-        send(takeEarly(), over: stream)
+        send(takePendingInput(), over: stream)
     }
 
     func onSent() { setReading(true) }
 
     func onClosed(isAbort: Bool, reason: String) {
-        if case .asking = state {
+        if case .opening = state {
             state = .waiting
             return relay.keepWaiting(self)
         }
@@ -156,16 +157,16 @@ final class LeaderClient: ClientInput, RelayEnd {
 
     var needsTick: Bool {
         guard case .relayed(let stream) = state else { return true }
-        return replacedSince != nil || !relay.leadsToLeader(stream)
+        return replacedSince != nil || !relay.isConnectedToLeader(stream)
     }
 
     func tick(now: Instant) {
         switch state {
-        case .asking(let stream):
-            if deadline <= now || !relay.leadsToLeader(stream) { stream.fail("the leader has not answered") }
+        case .opening(let stream):
+            if deadline <= now || !relay.isConnectedToLeader(stream) { stream.fail("the leader has not answered") }
         case .relayed(let stream):
-            replacedSince = relay.leadsToLeader(stream) ? nil : replacedSince ?? now
-            if let replacedSince, now - replacedSince >= Self.farewellTime { stream.fail(Relay.leaderChanged) }
+            replacedSince = relay.isConnectedToLeader(stream) ? nil : replacedSince ?? now
+            if let replacedSince, now - replacedSince >= Self.gracePeriod { stream.fail(Relay.leaderChanged) }
         case .waiting, .local, .ended: break
         }
     }

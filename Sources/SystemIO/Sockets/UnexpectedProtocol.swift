@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// Protocol that the other side uses by mistake, on a connection for frames that begin with a four-byte length. Its
 /// first bytes, such as "GET ", are then read as a length, usually one that is not permitted.
-package enum ForeignProtocol: Sendable {
+package enum UnexpectedProtocol: Sendable {
     case http
     case tls
 
@@ -34,8 +34,8 @@ package enum ForeignProtocol: Sendable {
 
 extension CloseReason {
     /// Wrong protocol that ended the connection; nil if there was another reason. Valid only if no frame had arrived.
-    package var foreignProtocol: ForeignProtocol? {
+    package var foreignProtocol: UnexpectedProtocol? {
         guard case .badFrame(.badLength(let length, _)) = self else { return nil }
-        return ForeignProtocol(firstLength: length)
+        return UnexpectedProtocol(firstLength: length)
     }
 }

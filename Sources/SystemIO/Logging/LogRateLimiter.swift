@@ -1,35 +1,35 @@
 import HoldfastBytes
 
-/// Limits the lines of the log, so that no client can fill a disk, or hide other events behind its own.
+/// Rate limit for log lines, so that no client can fill a disk or hide other events with its own.
 ///
 /// Each event has a budget for a period. Lines about one subject, such as a host or a queue, get only a share of it.
-struct LogBudget {
+struct LogRateLimiter {
     static let period = Duration.seconds(10)
     static let linesPerEvent = 60
     static let linesPerSubject = 20
-    /// Most events with a budget of their own in one period. Further ones share one.
+    /// Maximum number of events with their own budget in one period. All further events share one budget.
     private static let maximumEvents = 256
 
     private struct Usage {
         var lines = 0
         var linesBySubject: [String: Int] = [:]
-        var leftOut = 0
+        var suppressed = 0
     }
 
-    /// Number of lines that were left out since the start.
-    private(set) var leftOut: UInt64 = 0
+    /// Number of lines that were suppressed since the start.
+    private(set) var suppressed: UInt64 = 0
     private var usages: [String: Usage] = [:]
     /// End of the period.
     private var periodEnd = Instant.zero
 
-    /// Counts a line. Returns false if it must be left out.
+    /// Counts a line. Returns false if it must be suppressed.
     mutating func admit(_ event: String, about subject: String) -> Bool {
         let name = usages.count < Self.maximumEvents || usages[event] != nil ? event : "other events"
         var usage = usages.removeValue(forKey: name) ?? Usage()
         defer { usages[name] = usage }
         guard usage.lines < Self.linesPerEvent, usage.linesBySubject[subject, default: 0] < Self.linesPerSubject else {
-            usage.leftOut += 1
-            leftOut += 1
+            usage.suppressed += 1
+            suppressed += 1
             return false
         }
         usage.lines += 1
@@ -37,11 +37,11 @@ struct LogBudget {
         return true
     }
 
-    /// Begins a new period if the last one is over at `now`. Returns the events that have lost lines in it, by name.
-    mutating func advance(to now: Instant) -> [(event: String, leftOut: Int)] {
+    /// Begins a new period if the last one is over at `now`. Returns the events with suppressed lines, sorted by name.
+    mutating func advance(to now: Instant) -> [(event: String, suppressed: Int)] {
         guard now >= periodEnd else { return [] }
         periodEnd = now + Self.period
         defer { usages = [:] }
-        return usages.filter { $0.value.leftOut > 0 }.map { ($0.key, $0.value.leftOut) }.sorted { $0.0 < $1.0 }
+        return usages.filter { $0.value.suppressed > 0 }.map { ($0.key, $0.value.suppressed) }.sorted { $0.0 < $1.0 }
     }
 }

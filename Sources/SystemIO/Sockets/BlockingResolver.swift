@@ -2,14 +2,14 @@ import HoldfastCSystem
 import Synchronization
 
 /// Name resolution with a time limit, on its own thread: a resolver can take many seconds and cannot be interrupted.
-final class NameQuestion: Sendable {
-    private let answer = Mutex<Result<SocketAddress, SystemError>?>(nil)
-    /// Eventfd that becomes readable when the answer has arrived.
-    private let bell: Int32
+final class BlockingResolver: Sendable {
+    private let outcome = Mutex<Result<SocketAddress, SystemError>?>(nil)
+    /// Eventfd that becomes readable when the result has arrived.
+    private let eventDescriptor: Int32
 
     private init(host: String, port: UInt16) throws(SystemError) {
-        bell = holdfast_eventfd()
-        if bell < 0 { throw SystemError("creating an eventfd", errno: -bell) }
+        eventDescriptor = holdfast_eventfd()
+        if eventDescriptor < 0 { throw SystemError("creating an eventfd", errno: -eventDescriptor) }
         // The thread keeps this object alive until it ends, even if the caller has stopped waiting.
         _ = try WorkerThread("resolver") { [self] in
             let found: Result<SocketAddress, SystemError>
@@ -18,21 +18,22 @@ final class NameQuestion: Sendable {
             } catch {
                 found = .failure(error)
             }
-            answer.withLock { $0 = found }
-            _ = holdfast_eventfd_add(bell)
+            outcome.withLock { $0 = found }
+            _ = holdfast_eventfd_add(eventDescriptor)
         }
     }
 
     deinit {
-        if bell >= 0 { holdfast_close(bell) }
+        if eventDescriptor >= 0 { holdfast_close(eventDescriptor) }
     }
 
     /// Resolves `host`. Returns nil if there is no answer within the given number of milliseconds.
-    static func ask(host: String, port: UInt16, milliseconds: Int) throws(SystemError) -> SocketAddress? {
+    static func resolve(host: String, port: UInt16, milliseconds: Int) throws(SystemError) -> SocketAddress? {
         if let literal = SocketAddress.literal(host, port) { return literal }
-        let question = try NameQuestion(host: host, port: port)
-        let result = holdfast_poll_one(question.bell, HOLDFAST_READABLE, Int32(clamping: max(milliseconds, 1)))
+        let resolver = try BlockingResolver(host: host, port: port)
+        let result = holdfast_poll_one(
+            resolver.eventDescriptor, HOLDFAST_READABLE, Int32(clamping: max(milliseconds, 1)))
         if result < 0 { throw SystemError("resolving", hostAndPort(host, port), errno: -result) }
-        return try question.answer.withLock { $0 }?.get()
+        return try resolver.outcome.withLock { $0 }?.get()
     }
 }

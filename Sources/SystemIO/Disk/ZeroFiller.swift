@@ -6,38 +6,38 @@ import HoldfastPorts
 ///
 /// The first write to a reserved block also changes metadata, so syncing the page takes 1.5 times as long (ext4). If
 /// the log grows fast, no zeros are written: they would double the amount of data.
-struct FillAhead {
-    /// Largest number of zeros written at a time, in bytes. If none are written because the log grows fast, the next
-    /// check comes only after the log has grown by this amount.
-    static let stretch: UInt64 = 1 << 20
+struct ZeroFiller {
+    /// Maximum number of zeros to write at a time, in bytes. If the log grows too fast for zeros, the next check comes
+    /// after it has grown by this amount.
+    static let chunkSize: UInt64 = 1 << 20
     /// Zeros are written ahead only after an append of at most this many bytes.
-    static let smallAppend: UInt64 = 16 << 10
+    static let maximumAppendSize: UInt64 = 16 << 10
     /// If the log grows by at least this number of bytes per millisecond, no zeros are written.
-    static let fastGrowth: UInt64 = 16 << 10
+    static let maximumGrowthRate: UInt64 = 16 << 10
 
     private var file: DiskFile?
     /// End of the last append to `file`.
     private var end: UInt64 = 0
     /// Offset in `file`. When the log reaches it, `onWrite` decides again whether to write zeros.
-    private var decidedTo: UInt64 = 0
+    private var nextCheckOffset: UInt64 = 0
     /// Number of bytes by which the log has grown since `onWrite` last decided whether to write zeros.
     private var growth: UInt64 = 0
-    private var decidedAt = Instant.zero
+    private var lastCheckTime = Instant.zero
 
     /// Writes zeros after `newEnd`, the end of the last append, if that is useful now. Call this after each append and
     /// before the file's sync, which then includes the zeros.
     mutating func onWrite(
         from offset: UInt64, to newEnd: UInt64, of id: DiskFile, _ open: OpenFile, at now: Instant
     ) throws(DiskFailure) {
-        if file != id { (file, end, decidedTo) = (id, offset, 0) }
+        if file != id { (file, end, nextCheckOffset) = (id, offset, 0) }
         if newEnd > end {
             growth += newEnd - end
             end = newEnd
         }
-        guard newEnd >= decidedTo, newEnd - offset <= Self.smallAppend else { return }
-        let milliseconds = UInt64(max((now - decidedAt).wholeMilliseconds, 1))
-        let isSlow = growth / milliseconds < Self.fastGrowth
-        (growth, decidedAt) = (0, now)
-        decidedTo = isSlow ? try open.fill(from: newEnd, count: Self.stretch) : newEnd + Self.stretch
+        guard newEnd >= nextCheckOffset, newEnd - offset <= Self.maximumAppendSize else { return }
+        let milliseconds = UInt64(max((now - lastCheckTime).wholeMilliseconds, 1))
+        let isSlow = growth / milliseconds < Self.maximumGrowthRate
+        (growth, lastCheckTime) = (0, now)
+        nextCheckOffset = isSlow ? try open.fill(from: newEnd, count: Self.chunkSize) : newEnd + Self.chunkSize
     }
 }

@@ -1,7 +1,7 @@
 import HoldfastBytes
 
 /// A connection to a leader, with the batches that were sent on it and are not yet answered.
-final class ProducerLane {
+final class ProducerChannel {
     let node: Int32
     let connection: BrokerConnection
     var batches = Deque<ProducerBatch>()
@@ -15,22 +15,22 @@ final class ProducerLane {
 }
 
 /// Open connections to leaders, oldest first, and the failed attempts to reach other leaders.
-struct ProducerLanes {
-    private(set) var open: [ProducerLane] = []
+struct ProducerChannels {
+    private(set) var open: [ProducerChannel] = []
     private var failures: [Int32: (count: Int, retryAt: Instant)] = [:]
 
-    subscript(node: Int32) -> ProducerLane? { open.first { $0.node == node } }
+    subscript(node: Int32) -> ProducerChannel? { open.first { $0.node == node } }
 
-    mutating func add(_ lane: ProducerLane) {
-        open.append(lane)
-        failures[lane.node] = nil
+    mutating func add(_ channel: ProducerChannel) {
+        open.append(channel)
+        failures[channel.node] = nil
     }
 
-    mutating func remove(_ lane: ProducerLane) { open.removeAll { $0 === lane } }
+    mutating func remove(_ channel: ProducerChannel) { open.removeAll { $0 === channel } }
 
-    func mayTry(_ node: Int32, _ now: Instant) -> Bool { now >= failures[node]?.retryAt ?? .zero }
+    func mayConnect(_ node: Int32, _ now: Instant) -> Bool { now >= failures[node]?.retryAt ?? .zero }
 
-    mutating func noteFailure(_ node: Int32, retryAt: Instant) { failures[node] = (failureCount(node) + 1, retryAt) }
+    mutating func recordFailure(_ node: Int32, retryAt: Instant) { failures[node] = (failureCount(node) + 1, retryAt) }
 
     func failureCount(_ node: Int32) -> Int { failures[node]?.count ?? 0 }
 }

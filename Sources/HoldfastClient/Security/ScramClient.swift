@@ -2,9 +2,9 @@ import HoldfastBytes
 import HoldfastDigests
 
 /// The client's side of one login by SCRAM (RFC 5802), without channel binding.
-struct ScramProof {
+struct ScramClient {
     /// Reason to end the login: the broker refuses it, or sends a message that is malformed or unacceptable.
-    struct Problem: Error, Equatable {
+    struct ScramError: Error, Equatable {
         let reason: String
     }
 
@@ -34,14 +34,14 @@ struct ScramProof {
     var firstMessage: ByteSlice { ByteSlice(utf8: "n,," + opening) }
 
     /// Answers the broker's challenge, which has the broker's nonce, the user's salt and the number of iterations.
-    mutating func finalMessage(for challenge: ByteSlice) throws(Problem) -> ByteSlice {
+    mutating func finalMessage(for challenge: ByteSlice) throws(ScramError) -> ByteSlice {
         let text = challenge.text
         let fields = ScramMessage.attributes(text)
         guard let joined = fields["r"], joined.hasPrefix(nonce), joined.count > nonce.count,
             let salt = fields["s"].flatMap(Base64.decode), let iterations = fields["i"].flatMap(UInt32.init)
-        else { throw Problem(reason: "its challenge is not a SCRAM message") }
+        else { throw ScramError(reason: "its challenge is not a SCRAM message") }
         guard Self.iterations.contains(iterations) else {
-            throw Problem(reason: "it asks for \(iterations) iterations, not \(Self.iterations)")
+            throw ScramError(reason: "it asks for \(iterations) iterations, not \(Self.iterations)")
         }
         let salted = digest.pbkdf2(ByteSlice(utf8: password), salt: salt, iterations: iterations)
         let clientKey = digest.authenticate(ByteSlice(utf8: "Client Key"), key: salted)
@@ -56,13 +56,13 @@ struct ScramProof {
     }
 
     /// Checks the signature in the broker's last message.
-    func verify(_ message: ByteSlice) throws(Problem) {
+    func verify(_ message: ByteSlice) throws(ScramError) {
         let fields = ScramMessage.attributes(message.text)
-        if let refusal = fields["e"] { throw Problem(reason: refusal) }
+        if let refusal = fields["e"] { throw ScramError(reason: refusal) }
         guard let signature, let shown = fields["v"].flatMap(Base64.decode),
             shown.isEqualInConstantTime(to: signature)
         else {
-            throw Problem(reason: "it does not know the user's password itself")
+            throw ScramError(reason: "it does not know the user's password itself")
         }
     }
 }

@@ -3,30 +3,30 @@ import HoldfastKafkaWire
 import HoldfastRecords
 
 extension HoldfastProducer {
-    func takeAnswers() {
-        for lane in lanes.open {
-            while lane.connection.inFlight > 0, takeAnswer(lane, timeoutMilliseconds: 0) {}
+    func receiveResponses() {
+        for channel in channels.open {
+            while channel.connection.inFlight > 0, receiveResponse(channel, timeoutMilliseconds: 0) {}
         }
     }
 
     /// Handles the next answer. Returns false if none arrives in time or the connection fails.
     @discardableResult
-    func takeAnswer(_ lane: ProducerLane, timeoutMilliseconds: Int) -> Bool {
-        do throws(ExchangeFailure) {
+    func receiveResponse(_ channel: ProducerChannel, timeoutMilliseconds: Int) -> Bool {
+        do throws(RequestError) {
             guard
-                let answer = try lane.connection.receive(
+                let answer = try channel.connection.receive(
                     ProduceResponse.self, timeoutMilliseconds: timeoutMilliseconds)
             else { return false }
-            guard let batch = lane.batches.first, let result = answer.partitions.first,
+            guard let batch = channel.batches.first, let result = answer.partitions.first,
                 result.index == partitions[batch.partition].number
-            else { throw .lost(ConnectionLost("\(lane.connection.address) answered for another partition")) }
-            _ = lane.batches.popFirst()
-            partitions[batch.partition].endFlight(of: batch)
+            else { throw .lost(ConnectionError("\(channel.connection.address) answered for another partition")) }
+            _ = channel.batches.popFirst()
+            partitions[batch.partition].removeInFlight(of: batch)
             for node in answer.nodeEndpoints { cluster.metadata.add(node.nodeId, node.host, node.port) }
             handle(result, batch)
             return true
         } catch {
-            lose(lane, error.reason)
+            disconnect(channel, error.reason)
             return false
         }
     }
@@ -38,13 +38,13 @@ extension HoldfastProducer {
             succeed(batch) { .stored(offset: result.baseOffset &+ Int64($0)) }
         case .duplicateSequenceNumber:
             succeed(batch) { _ in .storedEarlier }
-        case .outOfOrderSequenceNumber where isConsequence(batch):
-            sendAgain(batch, mayBeStored: false, code)
+        case .outOfOrderSequenceNumber where followsMissingBatch(batch):
+            retry(batch, mayBeStored: false, code)
         case .unknownProducerId where batch.attempts == 1:
             // The broker has forgotten this producer id and did not store the batch. Send the batch under a new id.
             partitions[batch.partition].hasGap = true
             needsNewIdentity = true
-            sendAgain(batch, mayBeStored: false, code)
+            retry(batch, mayBeStored: false, code)
         case .messageTooLarge where batch.tickets.count > 1 && !batch.mayBeStored:
             split(batch)
         case _ where code.isRetriable:
@@ -52,12 +52,12 @@ extension HoldfastProducer {
             let isRedirected = result.currentLeader.map {
                 cluster.metadata.learn(leader: $0, of: topic, result.index)
             }
-            if isRedirected != true { needsLeaders = true }
-            sendAgain(batch, mayBeStored: true, code, atOnce: isRedirected == true)
+            if isRedirected != true { needsMetadata = true }
+            retry(batch, mayBeStored: true, code, atOnce: isRedirected == true)
         default:
             let error = HoldfastError.refused(
                 code: code.rawValue, name: code.name, detail: result.errorMessage ?? "")
-            giveUp(batch, error)
+            fail(batch, error)
         }
     }
 
@@ -67,16 +67,16 @@ extension HoldfastProducer {
         topics[topic].batchBytes = min(topics[topic].batchBytes, batch.bytes.count / 2)
         do throws(RecordError) {
             replace(batch, by: try batch.halves(identity))
-            // Count the division as a failure, so that the partition sends one batch at a time until one is stored. The
+            // Count the split as a failure, so that the partition sends one batch at a time until one is stored. The
             // broker refuses later batches until it has stored both halves.
             partitions[batch.partition].failures = max(partitions[batch.partition].failures, 1)
         } catch {
-            giveUp(batch, .malformed("a batch of this producer's own: \(error)"))
+            fail(batch, .malformed("a batch of this producer's own: \(error)"))
         }
     }
 
     /// True if the broker refused `batch` only because an earlier one is missing, and so has not stored it.
-    private func isConsequence(_ batch: ProducerBatch) -> Bool {
+    private func followsMissingBatch(_ batch: ProducerBatch) -> Bool {
         let partition = partitions[batch.partition]
         return partition.hasGap || !partition.isFirst(batch)
     }
@@ -86,13 +86,13 @@ extension HoldfastProducer {
         finish(batch, outcome)
     }
 
-    private func sendAgain(
+    private func retry(
         _ batch: ProducerBatch, mayBeStored: Bool, _ code: KafkaErrorCode, atOnce: Bool = false
     ) {
         let position = batch.partition
-        lastTrouble = "\(topics[partitions[position].topic].name)-\(partitions[position].number): \(code)"
+        lastError = "\(topics[partitions[position].topic].name)-\(partitions[position].number): \(code)"
         batch.mayBeStored = mayBeStored
-        partitions[position].putBack(batch)
+        partitions[position].requeue(batch)
         let pause = atOnce ? .zero : cluster.backoff(after: partitions[position].failures)
         partitions[position].failures += 1
         partitions[position].retryAt = network.now + pause
@@ -104,22 +104,22 @@ extension HoldfastProducer {
     /// batch is known: under a new id, the broker would store a batch a second time.
     func renewIdentity(_ now: Instant) {
         guard settings.keepsSequences, pendingRecords > 0, identity == nil || needsNewIdentity,
-            now >= identityRetryAt, !isUndecided
+            now >= identityRetryAt, !hasIndeterminateBatch
         else { return }
-        do throws(ExchangeFailure) {
+        do throws(RequestError) {
             let request = InitProducerIdRequest(transactionalId: nil, transactionTimeoutMs: Int32.max)
             let answer = try cluster.ask(request, InitProducerIdResponse.self, .any)
             if answer.errorCode.isError { throw ClusterClient.failure(answer.errorCode, "asking for a producer id") }
             begin(ProducerIdentity(id: answer.producerId, epoch: answer.producerEpoch))
         } catch {
-            lastTrouble = error.reason
-            needsLeaders = true
+            lastError = error.reason
+            needsMetadata = true
             identityRetryAt = network.now + cluster.backoff(after: 2)
             if case .failed(let reason) = error { failAll(reason) }
         }
     }
 
-    private var isUndecided: Bool {
+    private var hasIndeterminateBatch: Bool {
         partitions.contains { !$0.inFlight.isEmpty || $0.waiting.contains(where: \.mayBeStored) }
     }
 
@@ -136,7 +136,7 @@ extension HoldfastProducer {
     private func failAll(_ error: HoldfastError) {
         for position in partitions.indices {
             close(position)
-            while let batch = partitions[position].waiting.popFirst() { giveUp(batch, error) }
+            while let batch = partitions[position].waiting.popFirst() { fail(batch, error) }
         }
     }
 }

@@ -13,7 +13,7 @@ import Testing
 
     /// Steps of the burst, for example "w1 - w2 s2" (write, sync); "-" is a sync that was merged into a later one.
     private func plan(_ batches: [[DiskOperation]]) -> (steps: String, completeAfter: [Int]) {
-        let burst = DiskBurst(batches.enumerated().map { DiskBatch(token: UInt64($0), operations: $1) })
+        let burst = GroupCommit(batches.enumerated().map { DiskBatch(token: UInt64($0), operations: $1) })
         let steps = burst.steps.map { step in
             switch step {
             case .write(let file, _, _): "w\(file.id)"
@@ -86,7 +86,7 @@ import Testing
     }
 
     @Test func onlyWhatIsCompleteBeforeAFailureIsFinished() {
-        let burst = DiskBurst([
+        let burst = GroupCommit([
             DiskBatch(token: 10, operations: [write(a), .sync(a)]),
             DiskBatch(token: 11, operations: [write(b), .sync(b)]),
             DiskBatch(token: 12, operations: [write(b), .sync(b)]),
@@ -123,7 +123,7 @@ import Testing
     }
 
     private func check(_ batches: [DiskBatch]) {
-        let burst = DiskBurst(batches)
+        let burst = GroupCommit(batches)
         let flat = batches.flatMap(\.operations)
         #expect(burst.steps.count == flat.count)
         var start = 0

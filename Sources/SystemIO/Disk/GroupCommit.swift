@@ -10,7 +10,7 @@ struct DiskBatch: Sendable {
 /// A sync is left out if a later sync of the same file can replace it. This has two conditions:
 /// - Only syncs follow in the batch of the earlier sync. If a batch syncs A and then writes B, A must be durable first.
 /// - Only writes and syncs are between the two syncs. A rename must not become durable before data written earlier.
-struct DiskBurst {
+struct GroupCommit {
     /// Operations in order; nil for a sync that a later one replaces.
     private(set) var steps: [DiskOperation?] = []
     /// A batch is complete after step `completeAfter`: its last operation, or a later sync that replaces its last sync.
@@ -39,7 +39,7 @@ struct DiskBurst {
                         steps[position] = nil
                         batches[index].completeAfter = max(batches[index].completeAfter, later)
                     } else {
-                        // If the batch goes on to write, this sync replaces no earlier one. `term-and-vote` has two
+                        // If a write follows in the batch, this sync replaces no earlier one. `term-and-vote` has two
                         // copies of its data: one must be durable before a later batch overwrites the other.
                         laterSync[file] = onlySyncsFollow ? position : nil
                     }
