@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 
 /// Computes a new assignment from the current one. Moves a partition only to a member that has fewer partitions.
 struct UniformLoad {
@@ -81,41 +82,21 @@ struct UniformLoad {
 
 /// Heap of members with the lowest key first. The key is the load, or the negative load to find the busiest member.
 private struct LoadHeap {
-    struct Item {
+    struct Item: Comparable {
         let member: Int
         let key: Int
 
-        func comesBefore(_ other: Item) -> Bool { (key, member) < (other.key, other.member) }
+        static func < (left: Item, right: Item) -> Bool { (left.key, left.member) < (right.key, right.member) }
     }
 
-    private var items: [Item] = []
+    private var items = Heap<Item>()
 
     init(_ members: [(Int, Int)]) {
         for (member, key) in members { push(member, key) }
     }
 
-    mutating func push(_ member: Int, _ key: Int) {
-        items.append(Item(member: member, key: key))
-        var child = items.count - 1
-        while child > 0, items[child].comesBefore(items[(child - 1) / 2]) {
-            items.swapAt(child, (child - 1) / 2)
-            child = (child - 1) / 2
-        }
-    }
-
-    mutating func pop() -> Item? {
-        guard let first = items.first, let last = items.popLast() else { return nil }
-        guard !items.isEmpty else { return first }
-        items[0] = last
-        var parent = 0
-        while true {
-            var child = 2 * parent + 1
-            if child + 1 < items.count, items[child + 1].comesBefore(items[child]) { child += 1 }
-            guard child < items.count, items[child].comesBefore(items[parent]) else { return first }
-            items.swapAt(child, parent)
-            parent = child
-        }
-    }
+    mutating func push(_ member: Int, _ key: Int) { items.insert(Item(member: member, key: key)) }
+    mutating func pop() -> Item? { items.popMin() }
 
     /// Removes the first item whose key is still up to date, and the outdated ones before it. Returns its member.
     mutating func pop(whereFresh key: (Int) -> Int) -> Int? {
