@@ -276,7 +276,7 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
             // After a power failure during the sync, the writes are still un-synced.
             if try beginChange("sync", path) { throw failure("sync", path, 5, "no power") }
         } catch {
-            if callsUntilPowerLoss == nil { found.forget() }
+            if callsUntilPowerLoss == nil { found.clearPending() }
             throw error
         }
         found.sync()

@@ -52,22 +52,22 @@ struct FillAheadTests {
 
     @Test mutating func slowAppendsFindWrittenBlocks() throws {
         let end = try append(1, pages: 1, at: 0, every: 1000)
-        #expect(firstUnwritten(from: 0) == end + ZeroFiller.stretch)
+        #expect(firstUnwritten(from: 0) == end + ZeroFiller.chunkSize)
         // The next zeros are written only when these are used up.
-        let last = try append(Int(ZeroFiller.stretch / Self.page) - 1, pages: 1, at: end, every: 1000)
-        #expect(firstUnwritten(from: 0) == end + ZeroFiller.stretch)
+        let last = try append(Int(ZeroFiller.chunkSize / Self.page) - 1, pages: 1, at: end, every: 1000)
+        #expect(firstUnwritten(from: 0) == end + ZeroFiller.chunkSize)
         let behind = try append(1, pages: 1, at: last, every: 1000)
-        #expect(firstUnwritten(from: 0) == behind + ZeroFiller.stretch)
+        #expect(firstUnwritten(from: 0) == behind + ZeroFiller.chunkSize)
     }
 
     @Test mutating func aLogThatGrowsFastIsWrittenOnce() throws {
-        let first = try append(1, pages: 1, at: 0, every: 1000) + ZeroFiller.stretch
+        let first = try append(1, pages: 1, at: 0, every: 1000) + ZeroFiller.chunkSize
         let end = try append(300, pages: 2, at: Self.page, every: 100)
         #expect(end > first && firstUnwritten(from: 0) == end)
     }
 
     @Test mutating func largeAppendsAreWrittenOnce() throws {
-        let end = try append(40, pages: Int(ZeroFiller.smallAppend / Self.page) + 1, at: 0, every: 1_000_000)
+        let end = try append(40, pages: Int(ZeroFiller.maximumAppendSize / Self.page) + 1, at: 0, every: 1_000_000)
         #expect(firstUnwritten(from: 0) == end)
     }
 
@@ -75,7 +75,7 @@ struct FillAheadTests {
     @Test mutating func blocksThatWereOnlyReadAreFilled() throws {
         _ = try disk.read(file, offset: 0, count: Int(Self.size))
         let end = try append(1, pages: 1, at: 0, every: 1000)
-        #expect(firstUnwritten(from: 0) == end + ZeroFiller.stretch)
+        #expect(firstUnwritten(from: 0) == end + ZeroFiller.chunkSize)
     }
 
     @Test(arguments: [false, true]) mutating func writtenBlocksAreNotFilled(isSynced: Bool) throws {

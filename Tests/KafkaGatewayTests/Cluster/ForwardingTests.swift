@@ -47,7 +47,7 @@ struct ForwardingTests {
         let (cluster, _, follower, client) = try begin { $0.groups.initialRebalanceDelayMilliseconds = 0 }
         try client.create("t")
         let member = try GroupClient(cluster)
-        try member.establish()
+        try member.comeUp()
         let described: DescribeGroupsResponse = try client.call(DescribeGroupsRequest(groups: ["g", "h"]))
         #expect(described.groups.map(\.errorCode) == [.none, .groupIdNotFound])
         #expect(described.groups.map(\.groupState) == ["Stable", "Dead"])

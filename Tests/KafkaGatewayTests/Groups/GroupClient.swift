@@ -53,7 +53,7 @@ final class GroupClient {
     }
 
     /// Joins as the only member and assigns "everything" to itself.
-    func establish() throws {
+    func comeUp() throws {
         _ = try join()
         _ = try sync([id: "everything"])
     }

@@ -38,7 +38,7 @@ struct GroupMembershipTests {
 
     @Test func aSecondMemberStartsARebalance() throws {
         let first = try GroupClient(try cluster())
-        try first.establish()
+        try first.comeUp()
         let second = try GroupClient(first.cluster)
         try second.takeID()
         try second.send()
@@ -107,7 +107,7 @@ struct GroupMembershipTests {
 
     @Test func anEmptyGroupContinuesItsGenerations() throws {
         let member = try GroupClient(try cluster())
-        try member.establish()
+        try member.comeUp()
         #expect(try member.leave() == .none)
         member.cluster.settle()
         let stored = member.cluster.gateways[0].node.replica.broker.group(named: "g")
@@ -158,7 +158,7 @@ struct GroupMembershipTests {
     @Test func unknownMembersAndOldGenerationsAreRefused() throws {
         let cluster = try cluster()
         let member = try GroupClient(cluster)
-        try member.establish()
+        try member.comeUp()
         let stranger = try GroupClient(cluster)
         stranger.id = "nobody"
         stranger.generation = 1
@@ -174,7 +174,7 @@ struct GroupMembershipTests {
     @Test func invalidJoinRequestsAreRefused() throws {
         let cluster = try cluster()
         let member = try GroupClient(cluster)
-        try member.establish()
+        try member.comeUp()
         func refusal(_ change: (inout JoinGroupRequest) -> Void) throws -> KafkaErrorCode {
             let other = try GroupClient(cluster)
             var request = other.request
@@ -191,7 +191,7 @@ struct GroupMembershipTests {
     /// The last member has left, but the log still has it until the change is committed.
     @Test func aMemberThatHasLeftDoesNotComeBack() throws {
         let member = try GroupClient(try cluster())
-        try member.establish()
+        try member.comeUp()
         try member.client.send(LeaveGroupRequest(groupId: "g", members: [.init(memberId: member.id)]))
         member.cluster.stall(milliseconds: 300)
         let next = try GroupClient(member.cluster)
@@ -232,7 +232,7 @@ struct GroupMembershipTests {
     @Test func aGroupSurvivesAChangeOfCoordinator() throws {
         let cluster = try cluster(nodes: 3)
         let member = try GroupClient(cluster)
-        try member.establish()
+        try member.comeUp()
         let old = try cluster.elect()
         cluster.isolate(old)
         #expect(try member.heartbeat() == .none, "the old leader does not know yet that it is deposed")
@@ -248,7 +248,7 @@ struct GroupMembershipTests {
     @Test func waitingMembersAreSentToTheNewCoordinator() throws {
         let cluster = try cluster(nodes: 3)
         let first = try GroupClient(cluster)
-        try first.establish()
+        try first.comeUp()
         let second = try GroupClient(cluster)
         try second.takeID()
         try second.send()
@@ -262,7 +262,7 @@ struct GroupMembershipTests {
     @Test func leaveGroupIsForwardedToTheNewCoordinator() throws {
         let cluster = try cluster(nodes: 3)
         let member = try GroupClient(cluster)
-        try member.establish()
+        try member.comeUp()
         try cluster.handOver()
         #expect(try member.heartbeat() == .notCoordinator)
         #expect(try member.leave() == .none)
@@ -287,7 +287,7 @@ struct GroupMembershipTests {
 
     private func pair() throws -> (GroupClient, GroupClient) {
         let first = try GroupClient(try cluster())
-        try first.establish()
+        try first.comeUp()
         let second = try GroupClient(first.cluster)
         try second.takeID()
         try second.send()

@@ -21,7 +21,7 @@ struct GroupOffsetTests {
 
     @Test func committedOffsetsAreFetched() throws {
         let member = try member()
-        try member.establish()
+        try member.comeUp()
         #expect(try member.commit([0: 5, 2: 7], metadata: "note") == [.none, .none])
         let fetched = try member.committed(topic: "t", partitions: [0, 1, 2])
         #expect(fetched.errorCode == .none && offsets(fetched) == ["t": [5, -1, 7]])
@@ -39,7 +39,7 @@ struct GroupOffsetTests {
         #expect(try member.commit([1: 4]) == [.none])
         #expect(offsets(try member.committed()) == ["t": [4]])
         let other = try GroupClient(member.cluster)
-        try other.establish()
+        try other.comeUp()
         #expect(try member.commit([1: 5]) == [.unknownMemberId], "the group has members")
     }
 
@@ -50,7 +50,7 @@ struct GroupOffsetTests {
         #expect(try member.commit([0: 1]) == [.illegalGeneration], "the group does not exist")
         member.id = ""
         member.generation = -1
-        try member.establish()
+        try member.comeUp()
         member.generation += 1
         #expect(try member.commit([0: 1]) == [.illegalGeneration])
         member.generation -= 1
@@ -92,7 +92,7 @@ struct GroupOffsetTests {
 
     @Test func offsetsSurviveAChangeOfLeader() throws {
         let member = try member(nodes: 3)
-        try member.establish()
+        try member.comeUp()
         #expect(try member.commit([0: 9]) == [.none])
         member.cluster.isolate(try member.cluster.elect())
         try member.client.send(OffsetFetchRequest(groups: [.init(groupId: "g", topics: nil)]))
@@ -104,7 +104,7 @@ struct GroupOffsetTests {
 
     @Test func groupsAreListedAndDescribed() throws {
         let member = try member()
-        try member.establish()
+        try member.comeUp()
         let simple = try GroupClient(member.cluster, group: "simple")
         _ = try simple.commit([0: 1])
         let client = member.client
@@ -127,7 +127,7 @@ struct GroupOffsetTests {
 
     @Test func onlyEmptyGroupsAreDeleted() throws {
         let member = try member()
-        try member.establish()
+        try member.comeUp()
         _ = try member.commit([0: 1])
         func delete(_ names: [String]) throws -> [KafkaErrorCode] {
             try member.client.call(DeleteGroupsRequest(groupsNames: names), as: DeleteGroupsResponse.self)
@@ -143,7 +143,7 @@ struct GroupOffsetTests {
 
     @Test func offsetsOfSubscribedTopicsCannotBeDeleted() throws {
         let member = try member()
-        try member.establish()
+        try member.comeUp()
         _ = try member.commit([0: 1])
         _ = try member.commit([0: 2], topic: "u")
         let request = OffsetDeleteRequest(

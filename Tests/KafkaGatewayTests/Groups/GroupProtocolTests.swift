@@ -15,7 +15,7 @@ struct GroupProtocolTests {
     @Test func anEmptyGroupChangesItsProtocol() throws {
         let cluster = try cluster()
         let (old, new) = (try GroupClient(cluster), try ConsumerClient(cluster, "a"))
-        try old.establish()
+        try old.comeUp()
         _ = try old.commit([0: 7])
         let refused = try new.call(new.full)
         #expect(refused.errorCode == .groupIdNotFound, "its assignment is not in Kafka's format for consumers")
@@ -39,7 +39,7 @@ struct GroupProtocolTests {
     @Test func administratorsSeeGroupsOfBothProtocols() throws {
         let cluster = try cluster()
         let (classic, consumer) = (try GroupClient(cluster, group: "c"), try ConsumerClient(cluster, "a"))
-        try classic.establish()
+        try classic.comeUp()
         try consumer.beat()
         let admin = try cluster.connect()
         for (types, names) in [([], ["c", "g"]), (["Classic"], ["c"]), (["consumer"], ["g"])] {

@@ -147,7 +147,7 @@ final class ClassicMemberClient: GroupMemberClient {
     }
 
     /// Leaves the group. A static member sends no request for this, because the group expects its process to return.
-    override func sendCloseNotify() {
+    override func sendLeave() {
         isSynced = false
         guard instance == nil, !memberId.isEmpty else { return end() }
         let request = LeaveGroupRequest(groupId: group.name, members: [.init(memberId: memberId)])

@@ -142,7 +142,7 @@ final class ConsumerMemberClient: GroupMemberClient {
     }
 
     /// Sends the request to leave. With it, a static member announces that it will return (epoch -2).
-    override func sendCloseNotify() {
+    override func sendLeave() {
         isJoined = false
         let request = ConsumerGroupHeartbeatRequest(
             groupId: group.name, memberId: memberId, memberEpoch: instance == nil ? -1 : -2, instanceId: instance)

@@ -71,11 +71,11 @@ class GroupMemberClient: KafkaClient {
     /// Leaves the group, and ends. From now on, a refusal does not make the member join again.
     final func leave() {
         isLeaving = true
-        sendCloseNotify()
+        sendLeave()
     }
 
     /// Sends the request to leave, if the coordinator expects one, and ends.
-    func sendCloseNotify() { fatalError("\(self) does not override sayGoodbye()") }
+    func sendLeave() { fatalError("\(self) does not override sendLeave()") }
 
     private func hears(_ code: KafkaErrorCode) { if !isLeaving { isOut(code) } }
 
