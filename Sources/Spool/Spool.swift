@@ -6,7 +6,7 @@ import Synchronization
 
 /// Running spool: a node without peers, and a forwarder thread for each route to the cluster.
 package final class Spool {
-    /// Longest time that a stopping spool waits for the end of its open transactions.
+    /// Maximum time that a stopping spool waits for the end of its open transactions.
     private static let stopTimeout = Duration.seconds(3)
 
     private let server: HoldfastServer
@@ -47,8 +47,8 @@ package final class Spool {
     }
 }
 
-/// Counts the forwarders' open transactions in the cluster. One that is left open holds up consumers until it times
-/// out, so a spool that is stopped finishes them first.
+/// Counts the forwarders' open transactions in the cluster. One that is left open blocks consumers until it times out,
+/// so a spool that is stopped finishes them first.
 package final class OpenTransactions: Sendable {
     private let state = Mutex((count: 0, isStopping: false))
 
@@ -56,7 +56,7 @@ package final class OpenTransactions: Sendable {
 
     func during<Result>(_ body: () throws -> Result) throws -> Result {
         try state.withLock { state in
-            if state.isStopping { throw SpoolProblem("the spool stops") }
+            if state.isStopping { throw SpoolError("the spool stops") }
             state.count += 1
         }
         defer { state.withLock { $0.count -= 1 } }

@@ -2,8 +2,8 @@ import HoldfastBytes
 import HoldfastClient
 import HoldfastSystemIO
 
-/// Clock, connections and event loop, as one forwarder reaches them. `SystemHost` has the real ones, and the simulator
-/// has its own. Calls block.
+/// Clock, connections and event loop of one forwarder. `SystemHost` has the real ones, and the simulator has its own.
+/// Calls block.
 package protocol ForwarderHost: AnyObject {
     var now: Instant { get }
     func random() -> UInt64
@@ -34,7 +34,7 @@ package protocol SpoolLoop: AnyObject {
     func onTurnEnd(_ hook: @escaping () -> Void)
 }
 
-/// Takes the log lines of a spool.
+/// Receives the log lines of a spool.
 package protocol SpoolLog {
     func log(_ level: LogLevel, _ event: String, _ fields: @autoclosure () -> LogFields)
 }

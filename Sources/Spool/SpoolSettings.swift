@@ -5,7 +5,8 @@ import HoldfastServer
 
 /// Settings of `holdfast spool`, besides those of its node.
 package struct SpoolSettings: Sendable {
-    /// Rack in the metadata of a spool, and in the fetches of its forwarders. It tells them from nodes and consumers.
+    /// Rack in the metadata of a spool, and in the fetches of its forwarders. It distinguishes them from nodes and
+    /// consumers.
     static let rack = "holdfast-spool"
 
     /// Kafka addresses of some nodes of the cluster.
@@ -16,13 +17,13 @@ package struct SpoolSettings: Sendable {
     package var virtualHosts: [ByteString] = []
     /// TLS and login towards the cluster, for both protocols.
     package var client = ClientSettings()
-    /// Bound for the size of the log, in bytes.
+    /// Maximum size of the log, in bytes.
     package var maximumBytes = 0
-    /// Whether acknowledgements wait until the cluster has the records, unless it is away.
+    /// Whether acknowledgements wait until the cluster has the records, unless it is unavailable.
     package var isThrough = false
-    /// Time without progress after which the cluster counts as away.
+    /// Time without progress after which the cluster counts as unavailable.
     package var awayMilliseconds = 0
-    /// Id of a cluster that may take the place of the one that the spool has delivered to.
+    /// Id of a cluster that may replace the one that the spool has delivered to.
     package var acceptedCluster: ClusterID?
 
     package init() {}
@@ -33,7 +34,7 @@ package struct SpoolSettings: Sendable {
 }
 
 /// Reason why a spool cannot start, or cannot deliver now. The text is for the operator.
-package struct SpoolProblem: Error, CustomStringConvertible {
+package struct SpoolError: Error, CustomStringConvertible {
     package let description: String
     /// False if the cluster answers, but somebody must act before it takes records.
     let isOutage: Bool
@@ -43,10 +44,10 @@ package struct SpoolProblem: Error, CustomStringConvertible {
         self.isOutage = isOutage
     }
 
-    init(_ error: any Error) { self = error as? SpoolProblem ?? SpoolProblem("\(error)") }
+    init(_ error: any Error) { self = error as? SpoolError ?? SpoolError("\(error)") }
 }
 
-/// Way from the spool to the cluster. Each has its own forwarder, so that a problem of one does not stop the others.
+/// Route from the spool to the cluster. Each has its own forwarder, so that a problem of one does not stop the others.
 package enum Route: Hashable, Sendable, CustomStringConvertible {
     /// All Kafka topics.
     case topics

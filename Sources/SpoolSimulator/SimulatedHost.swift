@@ -7,16 +7,16 @@ import HoldfastPorts
 import HoldfastSimulator
 import HoldfastSpool
 
-/// A program's end of a simulated connection.
+/// A client's end of a simulated connection.
 protocol Socket: AnyObject {
     var received: [ByteSlice] { get set }
     var isClosed: Bool { get }
-    /// A Kafka port takes one request at a time, without its length.
+    /// Sends bytes. A Kafka port expects one request at a time, without its length prefix.
     func send(_ bytes: ByteSlice)
     func close(isSilent: Bool)
 }
 
-extension GuestSocket: Socket {}
+extension BlockingClientSocket: Socket {}
 
 /// Gives a forwarder simulated time and connections. Each wait runs the simulation, and may end with a fault.
 final class SimulatedHost: ForwarderHost, ClientNetwork {
@@ -37,11 +37,12 @@ final class SimulatedHost: ForwarderHost, ClientNetwork {
         _ = run.simulation.wait(microseconds: UInt64(duration.wholeMicroseconds)) { !process.isRunning }
     }
 
-    /// Returns false if the time is over first. Throws if the spool has crashed, or after a violation.
+    /// Runs until `isDone` is true. Returns false after a timeout. Throws if the spool has crashed, or after a
+    /// violation.
     fileprivate func wait(milliseconds: Int, until isDone: () -> Bool) throws(ConnectionError) -> Bool {
         let limit = UInt64(milliseconds).converted(from: .milliseconds, to: .microseconds)
         let isInTime = run.simulation.wait(microseconds: limit) { isDone() || !process.isRunning }
-        if process.isRunning { run.perhapsCrash() }
+        if process.isRunning { run.maybeCrash() }
         guard process.isRunning, run.simulation.violation == nil else { throw ConnectionError("the spool has ended") }
         return isInTime
     }
@@ -61,7 +62,7 @@ final class SimulatedHost: ForwarderHost, ClientNetwork {
         try stream(to: address, isAMQP: false)
     }
 
-    /// The port of a simulated node ends with its id.
+    /// Opens a stream. The last two digits of the port are the id of the simulated node.
     private func stream(to address: BrokerAddress, isAMQP: Bool) throws(ConnectionError) -> SimulatedStream {
         guard process.isRunning else { throw ConnectionError("the spool has ended") }
         if isLocal { return SimulatedStream(LocalSocket(to: process, isAMQP: false), self) }
@@ -104,19 +105,19 @@ private final class SimulatedStream: ClientStream, ByteStream {
         for piece in pieces { socket.send(piece.detached()) }
     }
 
-    /// Nil if nothing arrives in time. The connection may break before the answer is sent, or just when it arrives.
+    /// Next bytes; nil after a timeout. The connection may break before the response is sent, or just when it arrives.
     private func chunk(milliseconds: Int) throws(ConnectionError) -> ByteSlice? {
-        try perhapsBreak()
+        try maybeBreak()
         guard try host.wait(milliseconds: milliseconds, until: { !socket.received.isEmpty || socket.isClosed }) else {
             return nil
         }
-        try perhapsBreak()
+        try maybeBreak()
         guard !socket.received.isEmpty else { throw ConnectionError("the node has closed the connection", .closed) }
         return socket.received.removeFirst()
     }
 
-    private func perhapsBreak() throws(ConnectionError) {
-        guard socket is GuestSocket, host.run.shouldBreakLink() else { return }
+    private func maybeBreak() throws(ConnectionError) {
+        guard socket is BlockingClientSocket, host.run.shouldBreakLink() else { return }
         socket.close(isSilent: false)
         throw ConnectionError("the connection has broken")
     }

@@ -1,34 +1,34 @@
 /// Messages that producers have given to a spool, and the check of where they are in the end.
 struct SpoolHistory {
     /// A partition or a queue of the cluster.
-    struct Place: Hashable {
+    struct Destination: Hashable {
         let topic: String
         var partition: Int32 = 0
     }
 
     /// Destination of each message, by its number; nil if the cluster will refuse it, or route it to no queue.
-    private var places: [Place?] = []
+    private var destinations: [Destination?] = []
     private(set) var confirmed: [Int] = []
 
     /// Returns the number of the new message.
-    mutating func add(for place: Place?) -> Int {
-        places.append(place)
-        return places.count - 1
+    mutating func add(for destination: Destination?) -> Int {
+        destinations.append(destination)
+        return destinations.count - 1
     }
 
     mutating func confirm(_ number: Int) { confirmed.append(number) }
 
-    /// Returns the first violation; nil if there is none. `stored` has the numbers in each place, in their order.
-    func violation(stored: [(place: Place, numbers: [Int])], deadLetters: [Int]) -> String? {
-        for (place, numbers) in stored {
-            if let number = numbers.first(where: { places[$0] != place }) {
-                return "spool: message \(number) does not belong into \(place.topic)"
+    /// Returns the first violation; nil if there is none. `stored` has the numbers at each destination, in their order.
+    func violation(stored: [(destination: Destination, numbers: [Int])], deadLetters: [Int]) -> String? {
+        for (destination, numbers) in stored {
+            if let number = numbers.first(where: { destinations[$0] != destination }) {
+                return "spool: message \(number) does not belong into \(destination.topic)"
             }
             if let (first, second) = zip(numbers, numbers.dropFirst()).first(where: { $0 >= $1 }) {
-                return "spool: message \(second) follows message \(first) in \(place.topic)"
+                return "spool: message \(second) follows message \(first) in \(destination.topic)"
             }
         }
-        if let number = deadLetters.first(where: { places[$0] != nil }) {
+        if let number = deadLetters.first(where: { destinations[$0] != nil }) {
             return "spool: message \(number) is a dead letter, although the cluster takes it"
         }
         let found = Set(stored.flatMap(\.numbers) + deadLetters)

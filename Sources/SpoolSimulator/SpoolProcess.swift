@@ -8,17 +8,17 @@ import HoldfastSimulator
 import HoldfastSpool
 import HoldfastSystemIO
 
-/// One life of a simulated spool: the event loop around its node, from a start until a crash.
+/// One process of a simulated spool: the event loop around its node, from a start until a crash.
 final class SpoolProcess: SpoolLoop {
     private struct Log: SpoolLog {
         unowned let simulation: Simulation
 
         func log(_ level: LogLevel, _ event: String, _ fields: @autoclosure () -> LogFields) {
-            simulation.note("spool", event, fields().map { "\($0.key)=\($0.value)" }.joined(separator: " "))
+            simulation.logEvent("spool", event, fields().map { "\($0.key)=\($0.value)" }.joined(separator: " "))
         }
     }
 
-    /// Time that a piece of disk work takes, in microseconds.
+    /// Time that a disk operation takes, in microseconds.
     private static let diskMicroseconds: UInt64 = 300
 
     unowned let simulation: Simulation
@@ -26,7 +26,7 @@ final class SpoolProcess: SpoolLoop {
     let amqp: AMQPGateway
     private let machine: SimulatedCluster
     private(set) var backlog: Backlog?
-    /// Empty until the node leads.
+    /// Forwarders of the routes; empty until the node leads.
     private(set) var forwarders: [Forwarder] = []
     private var hooks: [() -> Void] = []
     private var isTurnDue = false
@@ -34,7 +34,7 @@ final class SpoolProcess: SpoolLoop {
     /// Whether the cluster does not learn that the connections have ended, as after a loss of power.
     private(set) var hasVanished = false
 
-    /// The node of `machine` has just started.
+    /// Creates the process around the node of `machine`, which has just started.
     init(on machine: SimulatedCluster, in run: SpoolRun) throws {
         (self.machine, simulation) = (machine, run.simulation)
         kafka = machine.member(1).serve().kafka
@@ -49,7 +49,7 @@ final class SpoolProcess: SpoolLoop {
         }
     }
 
-    /// A forwarder may be waiting. All its calls fail from now on.
+    /// Ends the process. A forwarder may be waiting; all its calls fail from now on.
     func crash(losesPower: Bool, vanishes: Bool) {
         (isRunning, hasVanished) = (false, vanishes)
         machine.crash(machine.member(1), losesPower: losesPower)
@@ -67,7 +67,7 @@ final class SpoolProcess: SpoolLoop {
     func soon(_ work: @escaping () -> Void) { after(.zero, work) }
     func onTurnEnd(_ hook: @escaping () -> Void) { hooks.append(hook) }
 
-    /// Ends a turn of the event loop. Disk work follows later, piece by piece, so that a crash can come in between.
+    /// Ends a turn of the event loop. Disk operations follow later, one by one, so that a crash can come in between.
     func turn() {
         guard isRunning else { return }
         for hook in hooks { hook() }
@@ -122,7 +122,7 @@ final class LocalSocket: ClientConnection, Socket {
         }
     }
 
-    /// The programs send too little to be held back for long, and the link keeps what it cannot serve yet.
+    /// Does nothing: the clients send little, and the link buffers what it cannot serve yet.
     func setReading(_ enabled: Bool) {}
     func close(reason: String) { close(isSilent: false) }
 }

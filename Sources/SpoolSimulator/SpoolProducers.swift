@@ -8,15 +8,15 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 
-/// A Kafka producer and an AMQP publisher on the spool's machine. They end with its process, and repeat nothing.
+/// A Kafka producer and an AMQP publisher on the spool's machine. They end with its process, and never retry.
 final class SpoolProducers {
-    typealias Place = SpoolHistory.Place
+    typealias Destination = SpoolHistory.Destination
 
     /// The cluster refuses batches of the topic `narrow` that are larger than this, in bytes.
     static let narrowBytes = 200
-    static let narrow = Place(topic: "narrow")
-    static let queue = Place(topic: "jobs")
-    static let partitions = [Place(topic: "spooled"), Place(topic: "spooled", partition: 1), narrow]
+    static let narrow = Destination(topic: "narrow")
+    static let queue = Destination(topic: "jobs")
+    static let partitions = [Destination(topic: "spooled"), Destination(topic: "spooled", partition: 1), narrow]
     private static let version: Int16 = 9
 
     private unowned let run: SpoolRun
@@ -59,18 +59,19 @@ final class SpoolProducers {
     func close() { for socket in [kafka, amqp] { socket.close(isSilent: true) } }
 
     private func produce() {
-        let place = run.random.pick(Self.partitions)
+        let destination = run.random.pick(Self.partitions)
         var (builder, numbers) = (RecordBatchBuilder(), [Int]())
         for _ in 0...run.random.skewed(below: 4) {
             let isLarge = run.random.chance(perMille: 100)
-            let number = run.history.add(for: isLarge && place == Self.narrow ? nil : place)
+            let number = run.history.add(for: isLarge && destination == Self.narrow ? nil : destination)
             let value = "\(number) " + String(repeating: "x", count: isLarge ? Self.narrowBytes : 0)
             builder.append(key: nil, value: ByteSlice(utf8: value), timestamp: -1)
             numbers.append(number)
         }
         var (request, frame) = (ProduceRequest(transactionalId: nil, acks: -1, timeoutMs: 30_000), ByteWriter())
         request.append(
-            topic: ByteSlice(utf8: place.topic), partitions: [.init(index: place.partition, records: builder.finish())])
+            topic: ByteSlice(utf8: destination.topic),
+            partitions: [.init(index: destination.partition, records: builder.finish())])
         request.encodeFrame(into: &frame, version: Self.version, correlationId: Int32(requests.count))
         requests.append(numbers)
         kafka.send(frame.finish().dropFirst(4))
@@ -87,7 +88,7 @@ final class SpoolProducers {
         published.append(number)
     }
 
-    /// Notes the acknowledgements that have arrived.
+    /// Records the acknowledgements that have arrived.
     func receive() throws {
         for chunk in kafka.received { responses.append(chunk) }
         for chunk in amqp.received { input.append(chunk) }

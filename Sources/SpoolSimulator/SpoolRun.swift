@@ -13,7 +13,7 @@ import HoldfastSpool
 /// the cluster, the spool crashes and its connections break. The run depends only on the seed.
 ///
 /// The forwarders take turns, because they share the simulation's only thread.
-package final class SpoolRun: Guest {
+package final class SpoolRun: BlockingClient {
     private static let tickMicroseconds: UInt64 = 10_000
     /// Time for which one forwarder begins rounds. An idle one waits about as long for work.
     private static let turnMicroseconds: UInt64 = 200_000
@@ -34,7 +34,7 @@ package final class SpoolRun: Guest {
     private(set) var faults = (crashes: 0, breaks: 0)
 
     package init(seed: UInt64, trace: ((UInt64, String, String, String) -> Void)? = nil) {
-        let plan = SimulationPlan(forGuest: seed)
+        let plan = SimulationPlan(forBlockingClient: seed)
         simulation = Simulation(plan: plan, trace: trace)
         random = SimulationRandom(seed: seed ^ 0x7370_6f6f_6c)
         settings.cluster = (1...plan.machines + plan.spares).map {
@@ -47,7 +47,7 @@ package final class SpoolRun: Guest {
     }
 
     package func run() -> SimulationResult {
-        simulation.guest = self
+        simulation.blockingClient = self
         let result = simulation.run()
         crash()
         return result
@@ -72,7 +72,7 @@ package final class SpoolRun: Guest {
                 let connection = try host.clusterConnection()
                 try connection.open()
                 let request = CreateTopicsRequest(topics: [topic], timeoutMs: 1_000)
-                let code = try connection.ask(request, CreateTopicsResponse.self).topics.first?.errorCode
+                let code = try connection.exchange(request, CreateTopicsResponse.self).topics.first?.errorCode
                 guard code?.isError == false || code == .topicAlreadyExists else { throw ConnectionError("no topic") }
             }
         }
@@ -94,10 +94,12 @@ package final class SpoolRun: Guest {
             step()
         }
         checking {
-            let places = SpoolProducers.partitions + [SpoolProducers.queue]
-            let stored = try places.map { place in (place, try retrying { try read(place, $0.clusterConnection()) }) }
+            let destinations = SpoolProducers.partitions + [SpoolProducers.queue]
+            let stored = try destinations.map { destination in
+                (destination, try retrying { try read(destination, $0.clusterConnection()) })
+            }
             let dead = try retrying { try read(.init(topic: Backlog.deadLetterTopic), $0.localConnection()) }
-            simulation.note("spool", "checked", "\(history.confirmed.count) confirmed, \(dead.count) dead letters")
+            simulation.logEvent("spool", "checked", "\(history.confirmed.count) confirmed, \(dead.count) dead letters")
             if let violation = history.violation(stored: stored, deadLetters: dead) { simulation.fail(violation) }
         }
         crash()
@@ -129,7 +131,7 @@ package final class SpoolRun: Guest {
         if isProducing, random.chance(perMille: 200) { producers?.send() }
         checking { try producers?.receive() }
         process.turn()
-        // This crash comes between any two pieces of disk work, not only when a forwarder gets an answer.
+        // This crash comes between any two disk operations, not only when a forwarder gets an answer.
         guard random.chance(perMille: chances.crash / 2) else { return }
         simulation.after(random.between(0...3_000)) { [weak self] in if self?.isProducing == true { self?.crash() } }
     }
@@ -138,17 +140,17 @@ package final class SpoolRun: Guest {
         guard let ended = process.take() else { return }
         checking { try producers?.receive() }
         let losesPower = random.chance(perMille: 500)
-        simulation.note("spool", losesPower ? "power lost" : "killed")
+        simulation.logEvent("spool", losesPower ? "power lost" : "killed")
         ended.crash(losesPower: losesPower, vanishes: losesPower && random.chance(perMille: 100))
         producers.take()?.close()
         if isProducing { faults.crashes += 1 }
     }
 
-    func perhapsCrash() { if random.chance(perMille: chances.crash) { crash() } }
+    func maybeCrash() { if random.chance(perMille: chances.crash) { crash() } }
 
     func shouldBreakLink() -> Bool {
         guard random.chance(perMille: chances.break) else { return false }
-        simulation.note("spool", "connection breaks")
+        simulation.logEvent("spool", "connection breaks")
         faults.breaks += 1
         return true
     }
@@ -173,23 +175,25 @@ package final class SpoolRun: Guest {
     }
 
     /// Numbers of the committed messages in a partition or a queue.
-    private func read(_ place: SpoolHistory.Place, _ connection: LeaderConnection) throws -> [Int] {
+    private func read(_ destination: SpoolHistory.Destination, _ connection: LeaderConnection) throws -> [Int] {
         try connection.open()
         var (numbers, offset) = ([Int](), Int64(0))
         while true {
             var request = FetchRequest(maxWaitMs: 0, minBytes: 0, isolationLevel: 1)
             request.append(
-                topic: ByteSlice(utf8: place.topic),
-                partitions: [.init(index: place.partition, fetchOffset: offset, maxBytes: 1 << 20)])
-            let partition = try connection.ask(request, FetchResponse.self).partitions.first ?? .init()
+                topic: ByteSlice(utf8: destination.topic),
+                partitions: [.init(index: destination.partition, fetchOffset: offset, maxBytes: 1 << 20)])
+            let partition = try connection.exchange(request, FetchResponse.self).partitions.first ?? .init()
             if partition.errorCode == .unknownTopicOrPartition { return [] }
-            if partition.errorCode.isError { throw ConnectionError("reading \(place.topic): \(partition.errorCode)") }
+            if partition.errorCode.isError {
+                throw ConnectionError("reading \(destination.topic): \(partition.errorCode)")
+            }
             if offset >= partition.highWatermark { return numbers }
             let stored = try StoredBatches(partition, from: offset)
-            guard let end = stored.end else { throw ConnectionError("\(place.topic) has an open transaction") }
-            for record in try stored.pieces.flatMap({ try $0.records() }) {
+            guard let end = stored.end else { throw ConnectionError("\(destination.topic) has an open transaction") }
+            for record in try stored.chunks.flatMap({ try $0.records() }) {
                 guard let number = record.value?.text.split(separator: " ").first.flatMap({ Int($0) }) else {
-                    throw ConnectionError("\(place.topic) has a record that no producer has sent")
+                    throw ConnectionError("\(destination.topic) has a record that no producer has sent")
                 }
                 numbers.append(number)
             }

@@ -29,11 +29,11 @@ struct CampaignReport {
         if result.violation == nil { recoveries.append(result.recovery) } else { failures.append(result) }
     }
 
-    /// Faults that should have taken effect, but have not. Runs with queues have no groups and no compacted topic, so
-    /// the two kinds of runs count apart: `minimum` others are needed, or a tenth as many with queues.
+    /// Faults that should have taken effect, but have not. A fault is expected after `minimum` runs without queues. A
+    /// fault of queues is expected after a tenth as many runs with queues.
     func missing(afterRuns minimum: Int) -> [FaultClass] {
         coverage.missing.filter {
-            FaultClass.ofQueues.contains($0) ? queueRuns >= minimum / 10 : runs - queueRuns >= minimum
+            FaultClass.queueEvents.contains($0) ? queueRuns >= minimum / 10 : runs - queueRuns >= minimum
         }
     }
 

@@ -238,7 +238,7 @@ struct RelayTests {
         socket.write([1])
         socket.write([2])
         if isThirdAClose { socket.input?.connectionEnded() } else { socket.write([3]) }
-        try #require(nodes.cluster.network.framesUnderWay == 3)
+        try #require(nodes.cluster.network.framesInFlight == 3)
         nodes.cluster.network.rearrange(order)
         other.socket.write([4])
         nodes.settle()
@@ -254,7 +254,7 @@ struct RelayTests {
             session.send([byte])
             nodes.leader.endTurn()
         }
-        try #require(nodes.cluster.network.framesUnderWay == 3)
+        try #require(nodes.cluster.network.framesInFlight == 3)
         nodes.cluster.network.rearrange(order)
         nodes.settle()
         #expect(socket.received == [1] && socket.closeReason == RelayStream.outOfOrder && session.hasEnded)

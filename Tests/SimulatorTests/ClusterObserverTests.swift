@@ -66,10 +66,10 @@ struct ClusterObserverTests {
         replicas[0].isLeader = true
         for number in replicas.indices {
             replicas[number].append(through: 3)
-            #expect(observer.look(at: replicas[number]) == nil)
+            #expect(observer.check(at: replicas[number]) == nil)
         }
         replicas[0].commit = 3
-        #expect(observer.look(at: replicas[0]) == nil)
+        #expect(observer.check(at: replicas[0]) == nil)
     }
 
     private mutating func elect(_ number: Int, term: UInt64) {
@@ -80,82 +80,82 @@ struct ClusterObserverTests {
 
     @Test mutating func acceptsCorrectReplicas() {
         for number in replicas.indices { replicas[number].append(through: 5) }
-        for replica in replicas.reversed() { #expect(observer.look(at: replica) == nil) }
+        for replica in replicas.reversed() { #expect(observer.check(at: replica) == nil) }
         for number in replicas.indices {
             replicas[number].commit = 5
-            #expect(observer.look(at: replicas[number]) == nil)
+            #expect(observer.check(at: replicas[number]) == nil)
         }
         elect(1, term: 2)
-        #expect(observer.look(at: replicas[1]) == nil)
+        #expect(observer.check(at: replicas[1]) == nil)
         #expect(observer.committedIndex == 5 && observer.elections == 2 && observer.unflushedCommits == 0)
         #expect(observer.difference(replicas) == nil)
     }
 
     @Test mutating func reportsTwoEntriesWithOneIndexAndTerm() {
         for number in replicas.indices { replicas[number].append(through: 4) }
-        #expect(observer.look(at: replicas[1]) == nil)
+        #expect(observer.check(at: replicas[1]) == nil)
         replicas[2].chains[4] = 99
-        expect(observer.look(at: replicas[2]), "I3: node 3 has another entry 4 of term 1")
+        expect(observer.check(at: replicas[2]), "I3: node 3 has another entry 4 of term 1")
     }
 
     @Test mutating func reportsTwoLeadersOfOneTerm() {
         elect(1, term: 1)
-        expect(observer.look(at: replicas[1]), "I1")
+        expect(observer.check(at: replicas[1]), "I1")
     }
 
     @Test mutating func reportsALeaderThatCutsItsLog() {
         replicas[0].append(through: 4)
-        #expect(observer.look(at: replicas[0]) == nil)
+        #expect(observer.check(at: replicas[0]) == nil)
         replicas[0].cut(after: 3)
-        expect(observer.look(at: replicas[0]), "I2")
+        expect(observer.check(at: replicas[0]), "I2")
     }
 
     @Test mutating func reportsANewLeaderWithoutACommittedEntry() {
         replicas[1].cut(after: 2)
         elect(1, term: 2)
-        expect(observer.look(at: replicas[1]), "I4: leader 2 of term 2 ends at 2")
+        expect(observer.check(at: replicas[1]), "I4: leader 2 of term 2 ends at 2")
         replicas[2].chains[3] = 99
         elect(2, term: 3)
-        expect(observer.look(at: replicas[2]), "I4: leader 3 of term 3 has another history at 3")
+        expect(observer.check(at: replicas[2]), "I4: leader 3 of term 3 has another history at 3")
     }
 
     @Test(arguments: [true, false]) mutating func reportsACommittedEntryThatIsLostSilently(isOther: Bool) {
-        for replica in replicas { #expect(observer.look(at: replica) == nil) }
+        for replica in replicas { #expect(observer.check(at: replica) == nil) }
         if isOther { replicas[1].chains[3] = 99 } else { replicas[1].cut(after: 2) }
         var other = replicas[1]
         other.isRejoining = true
-        #expect(observer.look(at: other) == nil)
+        #expect(observer.check(at: other) == nil)
         other = replicas[2]
         other.cut(after: 1)
         other.appliedIndex = 3
-        #expect(observer.look(at: other) == nil, "the replica has applied the entry")
-        #expect(observer.look(at: replicas[2]) == nil)
+        #expect(observer.check(at: other) == nil, "the replica has applied the entry")
+        #expect(observer.check(at: replicas[2]) == nil)
         if isOther { replicas[2].chains[3] = 99 } else { replicas[2].cut(after: 2) }
-        expect(observer.look(at: replicas[2]), "I15: node 3 has lost the committed entry 3")
+        expect(observer.check(at: replicas[2]), "I15: node 3 has lost the committed entry 3")
     }
 
     @Test mutating func reportsDifferentCommittedEntries() {
         replicas[1].chains[2] = 99
         replicas[1].commit = 3
-        expect(observer.look(at: replicas[1]), "I5: node 2 committed another entry 2")
+        expect(observer.check(at: replicas[1]), "I5: node 2 committed another entry 2")
         replicas[2].append(through: 7)
         replicas[2].firstIndex = 6
         replicas[2].commit = 7
-        expect(observer.look(at: replicas[2]), "I5: node 3 committed 6, but nobody has committed 4")
+        expect(observer.check(at: replicas[2]), "I5: node 3 committed 6, but nobody has committed 4")
     }
 
     @Test mutating func reportsACommitThatGoesBackWithoutARestart() {
         replicas[0].commit = 2
-        expect(observer.look(at: replicas[0]), "I6: the commit")
+        expect(observer.check(at: replicas[0]), "I6: the commit")
         observer.started(machines[0])
         replicas[0].isLeader = false
-        #expect(observer.look(at: replicas[0]) == nil)
+        #expect(observer.check(at: replicas[0]) == nil)
     }
 
     @Test mutating func reportsALogThatEndsBeforeItsCommit() {
         replicas[1].commit = 3
         replicas[1].cut(after: 2)
-        expect(observer.look(at: replicas[1]), "I15")
+        expect(observer.check(at: replicas[1]), "I15")
     }
 
     // MARK: The disks
@@ -163,22 +163,22 @@ struct ClusterObserverTests {
     @Test mutating func reportsACommitWithoutAMajorityOnDisk() {
         replicas[0].append(through: 4)
         replicas[1].append(through: 4, isFlushed: false)
-        #expect(observer.look(at: replicas[1]) == nil)
+        #expect(observer.check(at: replicas[1]) == nil)
         replicas[0].commit = 4
-        expect(observer.look(at: replicas[0]), "I7: node 1 committed entry 4, but only 1 of 3 have it on disk")
+        expect(observer.check(at: replicas[0]), "I7: node 1 committed entry 4, but only 1 of 3 have it on disk")
     }
 
     @Test mutating func reportsARelaxedCommitWithoutAMajorityInMemory() {
         replicas[0].relaxed = [4, 5]
         replicas[0].append(through: 4, isFlushed: false)
         replicas[1].append(through: 4, isFlushed: false)
-        #expect(observer.look(at: replicas[1]) == nil)
+        #expect(observer.check(at: replicas[1]) == nil)
         replicas[0].commit = 4
-        #expect(observer.look(at: replicas[0]) == nil)
+        #expect(observer.check(at: replicas[0]) == nil)
         #expect(observer.unflushedCommits == 1)
         replicas[0].append(through: 5)
         replicas[0].commit = 5
-        expect(observer.look(at: replicas[0]), "I7: node 1 committed entry 5, but only 1 of 3 have it in memory")
+        expect(observer.check(at: replicas[0]), "I7: node 1 committed entry 5, but only 1 of 3 have it in memory")
     }
 
     /// Acknowledgements may be under way when the disk is lost, also those of unflushed entries. (Seed 365494.)
@@ -186,23 +186,23 @@ struct ClusterObserverTests {
         replicas[0].relaxed = [5]
         for number in 0...1 { replicas[number].append(through: 4) }
         for number in 0...1 { replicas[number].append(through: 5, isFlushed: false) }
-        #expect(observer.look(at: replicas[1]) == nil)
+        #expect(observer.check(at: replicas[1]) == nil)
         observer.diskReplaced(machines[1])
         replicas[0].commit = 5
-        #expect(observer.look(at: replicas[0]) == nil)
+        #expect(observer.check(at: replicas[0]) == nil)
         replicas[0].append(through: 6)
         replicas[0].commit = 6
-        expect(observer.look(at: replicas[0]), "I7: node 1 committed entry 6, but only 1 of 3 have it on disk")
+        expect(observer.check(at: replicas[0]), "I7: node 1 committed entry 6, but only 1 of 3 have it on disk")
     }
 
     @Test mutating func reportsDurableEntriesThatAreMissingAfterAStart() {
         observer.started(machines[1])
-        #expect(observer.lostDurable(replicas[1]) == nil)
+        #expect(observer.checkDurability(replicas[1]) == nil)
         replicas[1].cut(after: 2)
-        expect(observer.lostDurable(replicas[1]), "I7: the log of node 2 ends at 2, and was durable to 3")
+        expect(observer.checkDurability(replicas[1]), "I7: the log of node 2 ends at 2, and was durable to 3")
         // A snapshot may have the entry instead of the log.
         replicas[1].appliedIndex = 3
-        #expect(observer.lostDurable(replicas[1]) == nil)
+        #expect(observer.checkDurability(replicas[1]) == nil)
     }
 
     /// Node 2 has the same history as the snapshot, and must keep its log. The log of node 3 is replaced.
@@ -211,32 +211,32 @@ struct ClusterObserverTests {
         replicas[2].chains[2] = 99
         observer.received(snapshot: 2, replicas[2])
         for number in 1...2 { replicas[number].cut(after: 2) }
-        expect(observer.lostDurable(replicas[1]), "I7")
-        #expect(observer.lostDurable(replicas[2]) == nil)
+        expect(observer.checkDurability(replicas[1]), "I7")
+        #expect(observer.checkDurability(replicas[2]) == nil)
     }
 
     /// Above the last mark that is surely on the disk, damage looks like a torn write. Below it, a loss has no excuse.
     @Test mutating func damageExplainsOnlyALossAboveTheMarks() {
         replicas[1].append(through: 20)
-        #expect(observer.look(at: replicas[1]) == nil)
+        #expect(observer.check(at: replicas[1]) == nil)
         #expect(observer.lostEntries(replicas[1]) == nil)
         replicas[1].cut(after: 10)
         expect(observer.lostEntries(replicas[1]), "the log ends at 10, and was durable to 20")
         replicas[1].cut(after: 2)
         #expect(observer.lostEntries(replicas[1]) == nil)
-        expect(observer.lostDurable(replicas[1]), "I7")
+        expect(observer.checkDurability(replicas[1]), "I7")
     }
 
     /// Marks in truncated headers do not count for the entries in their place, even if the log is longer now. (Seed
     /// 208967.)
     @Test mutating func marksInTruncatedHeadersDoNotCount() {
         replicas[1].append(through: 40)
-        #expect(observer.look(at: replicas[1]) == nil)
+        #expect(observer.check(at: replicas[1]) == nil)
         replicas[1].cut(after: 5)
         replicas[1].append(through: 60, isFlushed: false)
-        #expect(observer.look(at: replicas[1]) == nil)
+        #expect(observer.check(at: replicas[1]) == nil)
         replicas[1].flushed = 60
-        #expect(observer.look(at: replicas[1]) == nil)
+        #expect(observer.check(at: replicas[1]) == nil)
         replicas[1].cut(after: 10)
         expect(observer.lostEntries(replicas[1]), "the log ends at 10, and was durable to 60")
     }
@@ -268,7 +268,7 @@ struct ClusterObserverTests {
 
     @Test func reportsATermBelowASentOne() {
         #expect(observer.frameSent(frame(3, term: 2), from: 1, to: 0) == nil)
-        expect(observer.look(at: replicas[1]), "I6: node 2 is in term 1, but has sent messages of term 2")
+        expect(observer.check(at: replicas[1]), "I6: node 2 is in term 1, but has sent messages of term 2")
     }
 
     @Test func reportsTwoVotesInOneTerm() {

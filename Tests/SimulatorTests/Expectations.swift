@@ -1,6 +1,6 @@
 import Testing
 
-/// Expects a violation that begins with `word`.
-func expect(_ wrong: String?, _ word: String, at place: SourceLocation = #_sourceLocation) {
-    #expect(wrong?.hasPrefix(word) == true, "\(wrong ?? "nothing") instead of \(word)", sourceLocation: place)
+/// Expects a violation that begins with `encoded`.
+func expect(_ wrong: String?, _ encoded: String, at place: SourceLocation = #_sourceLocation) {
+    #expect(wrong?.hasPrefix(encoded) == true, "\(wrong ?? "nothing") instead of \(encoded)", sourceLocation: place)
 }

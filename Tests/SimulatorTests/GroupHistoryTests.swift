@@ -8,47 +8,49 @@ struct GroupHistoryTests {
 
     init() { group = history.addGroup(partitions: 2) }
 
-    private func classic(_ member: String, _ generation: Int32, instance: String? = nil) -> GroupHistory.Claim {
+    private func classic(_ member: String, _ generation: Int32, instance: String? = nil) -> GroupHistory.MemberIdentity
+    {
         .init(group: group, isClassic: true, member: member, instance: instance, generation: generation)
     }
 
-    private func consumer(_ member: String, _ epoch: Int32, instance: String? = nil) -> GroupHistory.Claim {
+    private func consumer(_ member: String, _ epoch: Int32, instance: String? = nil) -> GroupHistory.MemberIdentity {
         .init(group: group, isClassic: false, member: member, instance: instance, generation: epoch)
     }
 
     /// Notes a share that a group leader has assigned, and that the member has received.
-    private func assign(_ claim: GroupHistory.Claim, _ partitions: [Int]) -> String? {
-        let asked = history.stamp()
-        history.proposes(claim, [(claim, partitions)])
-        return history.assigned(claim, partitions, asked: asked)
+    private func assign(_ identity: GroupHistory.MemberIdentity, _ partitions: [Int]) -> String? {
+        let requestedAt = history.nextTimestamp()
+        history.recordProposal(identity, [(identity, partitions)])
+        return history.assigned(identity, partitions, requestedAt: requestedAt)
     }
 
-    private func tell(_ claim: GroupHistory.Claim, sent: Int32) -> String? {
-        history.told(claim, sent: sent, asked: history.stamp())
+    private func tell(_ identity: GroupHistory.MemberIdentity, sent: Int32) -> String? {
+        history.checkResponse(identity, sent: sent, requestedAt: history.nextTimestamp())
     }
 
     private func commit(
-        _ claim: GroupHistory.Claim, _ offset: Int64, tenure: Int = 0, _ answer: GroupHistory.Answer = .acknowledged
+        _ identity: GroupHistory.MemberIdentity, _ offset: Int64, ownership: Int = 0,
+        _ answer: GroupHistory.Outcome = .acknowledged
     ) -> String? {
-        history.answered(history.commits(claim, 0, offset, tenure: tenure), answer)
+        history.onResponse(history.attemptCommit(identity, 0, offset, ownership: ownership), answer)
     }
 
     private func fetch(_ offset: Int64, floor: Int64) -> String? {
-        history.fetched(group, 0, offset, floor: floor, asked: history.stamp())
+        history.fetched(group, 0, offset, floor: floor, requestedAt: history.nextTimestamp())
     }
 
     @Test func acceptsACorrectHistory() {
         #expect(assign(classic("a", 1), [0, 1]) == nil)
         #expect(history.processed(group, 0, from: 0, to: 5) == nil)
-        #expect(commit(classic("a", 1), 5, tenure: 1) == nil)
+        #expect(commit(classic("a", 1), 5, ownership: 1) == nil)
         #expect(assign(classic("a", 2), [1]) == nil)
         #expect(assign(classic("b", 2), [0]) == nil)
         #expect(fetch(5, floor: history.floor(group, 0)) == nil)
-        #expect(commit(classic("b", 2), 7, tenure: 2) == nil)
+        #expect(commit(classic("b", 2), 7, ownership: 2) == nil)
         // The group changes to the KIP-848 protocol.
         #expect(tell(consumer("c", 3), sent: 0) == nil)
         #expect(tell(consumer("c", 4), sent: 3) == nil)
-        #expect(commit(consumer("c", 4), 9, tenure: 3) == nil)
+        #expect(commit(consumer("c", 4), 9, ownership: 3) == nil)
         #expect(history.newest(group) == 4)
     }
 
@@ -103,23 +105,23 @@ struct GroupHistoryTests {
 
     @Test func reportsAnAcceptedCommitOfAnOldGeneration() {
         #expect(assign(classic("a", 1), [0]) == nil)
-        let before = history.commits(classic("a", 1), 0, 3, tenure: 1)
+        let before = history.attemptCommit(classic("a", 1), 0, 3, ownership: 1)
         #expect(assign(classic("b", 2), [0]) == nil)
         // This commit was sent before the new generation began.
-        #expect(history.answered(before, .acknowledged) == nil)
-        expect(commit(classic("a", 1), 5, tenure: 1), "stale")
-        #expect(commit(classic("a", 1), 5, tenure: 1, .refused) == nil)
+        #expect(history.onResponse(before, .acknowledged) == nil)
+        expect(commit(classic("a", 1), 5, ownership: 1), "stale")
+        #expect(commit(classic("a", 1), 5, ownership: 1, .refused) == nil)
     }
 
     @Test func reportsAnAcceptedCommitOfAnOldEpoch() {
         #expect(tell(consumer("a", 3), sent: 0) == nil)
         #expect(tell(consumer("b", 4), sent: 0) == nil)
-        #expect(commit(consumer("a", 3), 3, tenure: 1) == nil)
+        #expect(commit(consumer("a", 3), 3, ownership: 1) == nil)
         #expect(tell(consumer("a", 4), sent: 3) == nil)
-        #expect(commit(consumer("a", 3), 4, tenure: 1) == nil, "the member has kept the partition")
+        #expect(commit(consumer("a", 3), 4, ownership: 1) == nil, "the member has kept the partition")
         history.revoked(consumer("a", 4), [0])
         #expect(tell(consumer("a", 5), sent: 4) == nil)
-        expect(commit(consumer("a", 3), 5, tenure: 1), "stale")
+        expect(commit(consumer("a", 3), 5, ownership: 1), "stale")
     }
 
     /// When a KIP-848 member joins, classic members may go on until they have joined again. A new classic generation
@@ -138,9 +140,9 @@ struct GroupHistoryTests {
     @Test func reportsAnAcceptedCommitOfAReplacedStaticMember() {
         #expect(assign(classic("a1", 1, instance: "a"), [0]) == nil)
         // The second process joins when the first one is a member already, and gets the same share.
-        #expect(history.assigned(classic("a2", 1, instance: "a"), [0], asked: history.stamp()) == nil)
-        #expect(commit(classic("a2", 1, instance: "a"), 3, tenure: 2) == nil)
-        expect(commit(classic("a1", 1, instance: "a"), 5, tenure: 1), "stale")
+        #expect(history.assigned(classic("a2", 1, instance: "a"), [0], requestedAt: history.nextTimestamp()) == nil)
+        #expect(commit(classic("a2", 1, instance: "a"), 3, ownership: 2) == nil)
+        expect(commit(classic("a1", 1, instance: "a"), 5, ownership: 1), "stale")
     }
 
     /// The first process is refused while it goes on as before, but not after it has joined again. (Seeds 3132, 5540
@@ -148,48 +150,48 @@ struct GroupHistoryTests {
     @Test func acceptsAReplacedStaticMemberThatHasJoinedAgain() {
         #expect(tell(consumer("a1", 1, instance: "a"), sent: 0) == nil)
         #expect(tell(consumer("a2", 2, instance: "a"), sent: 0) == nil)
-        expect(commit(consumer("a1", 1, instance: "a"), 3, tenure: 1), "stale")
+        expect(commit(consumer("a1", 1, instance: "a"), 3, ownership: 1), "stale")
         #expect(tell(consumer("a1", 3, instance: "a"), sent: 0) == nil)
-        #expect(commit(consumer("a1", 3, instance: "a"), 3, tenure: 2) == nil)
+        #expect(commit(consumer("a1", 3, instance: "a"), 3, ownership: 2) == nil)
     }
 
     /// The join requests overlap, so either process may be the last one.
     @Test func acceptsEitherOfTwoProcessesThatJoinTogether() {
-        let first = history.stamp()
-        let second = history.stamp()
-        history.proposes(classic("a1", 1), [(classic("a1", 1, instance: "a"), [0])])
-        #expect(history.assigned(classic("a1", 1, instance: "a"), [0], asked: first) == nil)
-        #expect(history.assigned(classic("a2", 1, instance: "a"), [0], asked: second) == nil)
-        #expect(commit(classic("a1", 1, instance: "a"), 5, tenure: 1) == nil)
+        let first = history.nextTimestamp()
+        let second = history.nextTimestamp()
+        history.recordProposal(classic("a1", 1), [(classic("a1", 1, instance: "a"), [0])])
+        #expect(history.assigned(classic("a1", 1, instance: "a"), [0], requestedAt: first) == nil)
+        #expect(history.assigned(classic("a2", 1, instance: "a"), [0], requestedAt: second) == nil)
+        #expect(commit(classic("a1", 1, instance: "a"), 5, ownership: 1) == nil)
     }
 
     @Test func reportsTwoMembersThatCommitInTurns() {
-        #expect(commit(consumer("a", 1), 1, tenure: 1) == nil)
-        #expect(commit(consumer("b", 1), 2, tenure: 2) == nil)
-        expect(commit(consumer("a", 1), 3, tenure: 1), "two owners")
+        #expect(commit(consumer("a", 1), 1, ownership: 1) == nil)
+        #expect(commit(consumer("b", 1), 2, ownership: 2) == nil)
+        expect(commit(consumer("a", 1), 3, ownership: 1), "two owners")
     }
 
     /// A member that gets a partition for the second time begins a new tenure.
     @Test func acceptsAPartitionThatReturnsToAMember() {
-        #expect(commit(consumer("a", 1), 1, tenure: 1) == nil)
-        #expect(commit(consumer("b", 2), 2, tenure: 2) == nil)
-        #expect(commit(consumer("a", 3), 3, tenure: 3) == nil)
+        #expect(commit(consumer("a", 1), 1, ownership: 1) == nil)
+        #expect(commit(consumer("b", 2), 2, ownership: 2) == nil)
+        #expect(commit(consumer("a", 3), 3, ownership: 3) == nil)
     }
 
     // MARK: Transactions
 
     @Test func reportsAMissingOffsetOfACommittedTransaction() {
-        let attempt = history.commits(classic("a", 1), 0, 5, tenure: 1, inTransaction: true)
+        let attempt = history.attemptCommit(classic("a", 1), 0, 5, ownership: 1, inTransaction: true)
         #expect(fetch(-1, floor: history.floor(group, 0)) == nil)
         #expect(history.accepted(attempt) == nil)
-        history.asked(attempt)
+        history.willCommit(attempt)
         #expect(fetch(5, floor: -1) == nil)
         #expect(history.ended(attempt) == nil)
         expect(fetch(-1, floor: history.floor(group, 0)), "lost")
     }
 
     @Test func reportsAnOffsetOfAnUncommittedTransaction() {
-        let attempt = history.commits(classic("a", 1), 0, 5, tenure: 1, inTransaction: true)
+        let attempt = history.attemptCommit(classic("a", 1), 0, 5, ownership: 1, inTransaction: true)
         #expect(history.accepted(attempt) == nil)
         expect(fetch(5, floor: -1), "phantom")
     }
@@ -197,32 +199,32 @@ struct GroupHistoryTests {
     /// A member that gets the old offset starts there, and processes the records of the transaction twice (KIP-447).
     @Test func reportsAnAnswerThatAnOpenTransactionChanges() {
         #expect(commit(classic("a", 1), 3) == nil)
-        let attempt = history.commits(classic("a", 1), 0, 5, tenure: 1, inTransaction: true)
+        let attempt = history.attemptCommit(classic("a", 1), 0, 5, ownership: 1, inTransaction: true)
         #expect(history.accepted(attempt) == nil)
         #expect(fetch(3, floor: 3) == nil)
-        history.asked(attempt)
+        history.willCommit(attempt)
         expect(history.ended(attempt), "unstable")
     }
 
     /// The timeout may have aborted the first transaction before the answer.
     @Test func acceptsAnAnswerDuringAnAbortedTransaction() {
-        let aborted = history.commits(classic("a", 1), 0, 5, tenure: 1, inTransaction: true)
+        let aborted = history.attemptCommit(classic("a", 1), 0, 5, ownership: 1, inTransaction: true)
         #expect(history.accepted(aborted) == nil)
         #expect(fetch(-1, floor: -1) == nil)
-        let committed = history.commits(classic("a", 1), 0, 5, tenure: 1, inTransaction: true)
+        let committed = history.attemptCommit(classic("a", 1), 0, 5, ownership: 1, inTransaction: true)
         #expect(history.accepted(committed) == nil)
-        history.asked(committed)
+        history.willCommit(committed)
         #expect(history.ended(committed) == nil)
     }
 
     /// The first request is sent before the transaction has its offsets. The second answer comes when the transaction
     /// is ending.
     @Test func acceptsEitherOffsetWhenATransactionBeginsOrEnds() {
-        let attempt = history.commits(classic("a", 1), 0, 5, tenure: 1, inTransaction: true)
-        let asked = history.stamp()
+        let attempt = history.attemptCommit(classic("a", 1), 0, 5, ownership: 1, inTransaction: true)
+        let requestedAt = history.nextTimestamp()
         #expect(history.accepted(attempt) == nil)
-        #expect(history.fetched(group, 0, -1, floor: -1, asked: asked) == nil)
-        history.asked(attempt)
+        #expect(history.fetched(group, 0, -1, floor: -1, requestedAt: requestedAt) == nil)
+        history.willCommit(attempt)
         #expect(fetch(-1, floor: -1) == nil)
         #expect(history.ended(attempt) == nil)
     }
@@ -230,14 +232,15 @@ struct GroupHistoryTests {
     /// The coordinator must refuse the offsets at once, not only the end of the transaction.
     @Test func reportsAnAcceptedTransactionOfAnOldGeneration() {
         #expect(assign(classic("a", 2), [0]) == nil)
-        expect(history.accepted(history.commits(classic("a", 1), 0, 5, tenure: 1, inTransaction: true)), "stale")
+        expect(
+            history.accepted(history.attemptCommit(classic("a", 1), 0, 5, ownership: 1, inTransaction: true)), "stale")
     }
 
     /// The next owner of the partition had to wait for this transaction.
     @Test func reportsATransactionThatMovesAnOffsetBack() {
-        #expect(commit(classic("b", 2), 7, tenure: 2) == nil)
-        let attempt = history.commits(classic("a", 2), 0, 5, tenure: 1, inTransaction: true)
-        history.asked(attempt)
+        #expect(commit(classic("b", 2), 7, ownership: 2) == nil)
+        let attempt = history.attemptCommit(classic("a", 2), 0, 5, ownership: 1, inTransaction: true)
+        history.willCommit(attempt)
         expect(history.ended(attempt), "went back")
     }
 
@@ -249,17 +252,17 @@ struct GroupHistoryTests {
     }
 
     @Test func reportsAShareThatNobodyAssigned() {
-        history.proposes(classic("a", 1), [(classic("a", 1), [0]), (classic("b", 1), [1])])
-        expect(history.assigned(classic("b", 1), [0], asked: 0), "assignment")
+        history.recordProposal(classic("a", 1), [(classic("a", 1), [0]), (classic("b", 1), [1])])
+        expect(history.assigned(classic("b", 1), [0], requestedAt: 0), "assignment")
     }
 
     /// Two group leaders may send an assignment, but the coordinator uses only one of them.
     @Test func reportsTwoAssignmentsOfOneGeneration() {
-        history.proposes(classic("a", 1), [(classic("a", 1), [0]), (classic("b", 1), [1])])
-        history.proposes(classic("b", 1), [(classic("a", 1), [1]), (classic("b", 1), [0])])
-        #expect(history.assigned(classic("b", 1), [0], asked: 0) == nil)
-        expect(history.assigned(classic("b", 1), [1], asked: 0), "assignment")
-        expect(history.assigned(classic("a", 1), [0], asked: 0), "two owners")
+        history.recordProposal(classic("a", 1), [(classic("a", 1), [0]), (classic("b", 1), [1])])
+        history.recordProposal(classic("b", 1), [(classic("a", 1), [1]), (classic("b", 1), [0])])
+        #expect(history.assigned(classic("b", 1), [0], requestedAt: 0) == nil)
+        expect(history.assigned(classic("b", 1), [1], requestedAt: 0), "assignment")
+        expect(history.assigned(classic("a", 1), [0], requestedAt: 0), "two owners")
     }
 
     @Test func reportsAnEpochThatGoesBack() {

@@ -4,7 +4,7 @@ import Testing
 /// `History` must report each kind of violation, and accept correct histories.
 struct HistoryTests {
     private let history = History()
-    private let place = History.Partition(stream: 0, partition: 0)
+    private let place = History.Partition(topic: 0, partition: 0)
     private let idempotent: Int
     private let plain: Int
 
@@ -57,7 +57,7 @@ struct HistoryTests {
         let neverSent = history.invoke(producer: plain, to: place)
         expect(history.read(neverSent, at: 0, in: place), "phantom")
         expect(history.read(History.Value(producer: 7, number: 0), at: 0, in: place), "phantom")
-        let elsewhere = History.Partition(stream: 0, partition: 1)
+        let elsewhere = History.Partition(topic: 0, partition: 1)
         expect(history.read(send(plain), at: 0, in: elsewhere), "phantom")
     }
 

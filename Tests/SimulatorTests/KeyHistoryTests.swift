@@ -6,20 +6,20 @@ struct KeyHistoryTests {
     private let history = KeyHistory(partitions: 1, keepsTombstones: true)
 
     /// Sends a record, which is acknowledged at `offset`.
-    private func stored(_ key: Int, at offset: Int64, isTombstone: Bool = false) -> KeyHistory.Seen {
+    private func stored(_ key: Int, at offset: Int64, isTombstone: Bool = false) -> KeyHistory.ObservedRecord {
         let number = history.send(key: key, to: 0, isTombstone: isTombstone)
         #expect(history.acknowledged(number, at: offset) == nil)
-        return KeyHistory.Seen(offset: offset, number: number, key: key, isTombstone: isTombstone)
+        return KeyHistory.ObservedRecord(offset: offset, number: number, key: key, isTombstone: isTombstone)
     }
 
     private func look(
-        _ records: [KeyHistory.Seen], from first: Int64 = 0, start: Int64 = 0, end: Int64,
-        _ pass: KeyHistory.Pass? = nil
+        _ records: [KeyHistory.ObservedRecord], from first: Int64 = 0, start: Int64 = 0, end: Int64,
+        _ scan: KeyHistory.Scan? = nil
     ) -> String? {
-        var pass = pass ?? history.beginPass(0)
-        pass.begin(at: first, start: start, end: end)
-        pass.records = records
-        return history.finish(pass)
+        var scan = scan ?? history.beginScan(0)
+        scan.begin(at: first, start: start, end: end)
+        scan.records = records
+        return history.finish(scan)
     }
 
     @Test func acceptsACorrectHistory() {
@@ -59,9 +59,9 @@ struct KeyHistoryTests {
     @Test func acceptsAnExpiredDeleteMarker() {
         let history = KeyHistory(partitions: 1, keepsTombstones: false)
         #expect(history.acknowledged(history.send(key: 1, to: 0, isTombstone: true), at: 0) == nil)
-        var pass = history.beginPass(0)
-        pass.begin(at: 0, start: 0, end: 1)
-        #expect(history.finish(pass) == nil)
+        var scan = history.beginScan(0)
+        scan.begin(at: 0, start: 0, end: 1)
+        #expect(history.finish(scan) == nil)
     }
 
     @Test func reportsARemovedRecordThatReturns() {
@@ -81,7 +81,7 @@ struct KeyHistoryTests {
 
     @Test func reportsAChangedOffset() {
         let one = stored(1, at: 5)
-        let moved = KeyHistory.Seen(offset: 4, number: 0, key: 1, isTombstone: false)
+        let moved = KeyHistory.ObservedRecord(offset: 4, number: 0, key: 1, isTombstone: false)
         expect(look([moved], end: 6), "moved")
         let number = history.send(key: 2, to: 0, isTombstone: false)
         expect(history.acknowledged(number, at: 5), "inconsistent")
@@ -90,10 +90,12 @@ struct KeyHistoryTests {
     }
 
     @Test func reportsARecordThatNobodySent() {
-        expect(look([KeyHistory.Seen(offset: 0, number: 7, key: 1, isTombstone: false)], end: 1), "phantom")
+        expect(look([KeyHistory.ObservedRecord(offset: 0, number: 7, key: 1, isTombstone: false)], end: 1), "phantom")
         let number = history.send(key: 1, to: 0, isTombstone: false)
-        expect(look([KeyHistory.Seen(offset: 0, number: number, key: 2, isTombstone: false)], end: 1), "phantom")
-        expect(look([KeyHistory.Seen(offset: 0, number: number, key: 1, isTombstone: true)], end: 1), "phantom")
+        expect(
+            look([KeyHistory.ObservedRecord(offset: 0, number: number, key: 2, isTombstone: false)], end: 1), "phantom")
+        expect(
+            look([KeyHistory.ObservedRecord(offset: 0, number: number, key: 1, isTombstone: true)], end: 1), "phantom")
     }
 
     @Test func abortedRecordsReplaceNothingAndAreNotRead() {
@@ -101,7 +103,7 @@ struct KeyHistoryTests {
         let transaction = history.begin()
         let number = history.send(key: 1, to: 0, isTombstone: false, in: transaction)
         #expect(history.acknowledged(number, at: 1) == nil)
-        let hidden = KeyHistory.Seen(offset: 1, number: number, key: 1, isTombstone: false)
+        let hidden = KeyHistory.ObservedRecord(offset: 1, number: number, key: 1, isTombstone: false)
         expect(look([one, hidden], end: 2), "aborted read")
         history.abandoned(transaction)
         expect(look([], end: 2), "lost")
@@ -109,9 +111,10 @@ struct KeyHistoryTests {
         let other = history.begin()
         let later = history.send(key: 1, to: 0, isTombstone: false, in: other)
         #expect(history.acknowledged(later, at: 2) == nil)
-        history.asked(other)
+        history.willCommit(other)
         // The transaction may still be committed, so its record may be there.
-        #expect(look([one, KeyHistory.Seen(offset: 2, number: later, key: 1, isTombstone: false)], end: 3) == nil)
+        #expect(
+            look([one, KeyHistory.ObservedRecord(offset: 2, number: later, key: 1, isTombstone: false)], end: 3) == nil)
         history.ended(other, commits: true)
         expect(look([one], end: 3), "lost")
     }
@@ -120,7 +123,7 @@ struct KeyHistoryTests {
         _ = stored(1, at: 0)
         expect(look([], from: 1, start: 1, end: 1), "lost")
         history.deleting(0, before: 1)
-        let before = history.beginPass(0)
+        let before = history.beginScan(0)
         history.deleted(0, before: 1)
         #expect(look([], from: 0, start: 0, end: 1, before) == nil)
         expect(look([], end: 1), "back")

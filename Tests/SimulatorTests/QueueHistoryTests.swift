@@ -9,7 +9,7 @@ struct QueueHistoryTests {
     private let history = QueueHistory(queues: [
         QueueRules(name: "work", deadLetters: .routed, deliveryLimit: 1, lifetimeMilliseconds: 60_000),
         QueueRules(name: "short", maximumLength: 1, refusesPublishes: true),
-        QueueRules(name: "own", keepsAll: false, isExclusive: true),
+        QueueRules(name: "own", isLossless: false, isExclusive: true),
         QueueRules(name: "ranked", hasPriorities: true),
     ])
 
@@ -17,16 +17,18 @@ struct QueueHistoryTests {
         Copy(message: history.publish(on: 0, to: [0], in: transaction), queue: 0)
     }
 
-    private func consumer(isAlone: Bool = false) -> QueueHistory.Subscription {
-        history.subscribe(on: history.addChannel(), isAlone: isAlone)
+    private func consumer(isSoleConsumer: Bool = false) -> QueueHistory.Subscription {
+        history.subscribe(on: history.addChannel(), isSoleConsumer: isSoleConsumer)
     }
 
     private func letter(_ copy: Copy) -> Copy { Copy(message: copy.message, queue: copy.queue, isDead: true) }
 
     /// Delivers a copy for the first time, to a new consumer that gives the verdict.
-    @discardableResult private func take(_ copy: Copy, _ verdict: QueueHistory.Verdict?) -> QueueHistory.Subscription {
+    @discardableResult private func take(_ copy: Copy, _ verdict: QueueHistory.Disposition?)
+        -> QueueHistory.Subscription
+    {
         let taker = consumer()
-        #expect(history.delivered(copy, to: taker, isFlagged: false) == nil)
+        #expect(history.delivered(copy, to: taker, isRedelivered: false) == nil)
         if let verdict { history.settled(copy, verdict, on: taker.channel) }
         return taker
     }
@@ -34,25 +36,25 @@ struct QueueHistoryTests {
     @Test func aConfirmedMessageMustArrive() {
         let copy = publish()
         #expect(history.audit() == nil)
-        #expect(history.answered(copy.message, isConfirmed: true) == nil)
+        #expect(history.onResponse(copy.message, isConfirmed: true) == nil)
         expect(history.audit(), "Q1")
         take(copy, .ack)
         #expect(history.audit() == nil)
     }
 
     @Test func onlyMessagesThatWereAcceptedArrive() {
-        expect(history.delivered(Copy(message: 0, queue: 0), to: consumer(), isFlagged: false), "Q1")
+        expect(history.delivered(Copy(message: 0, queue: 0), to: consumer(), isRedelivered: false), "Q1")
         let message = history.publish(on: 0, to: [1])
-        expect(history.delivered(Copy(message: message, queue: 0), to: consumer(), isFlagged: false), "Q1")
-        #expect(history.answered(message, isConfirmed: false) == nil)
-        expect(history.delivered(Copy(message: message, queue: 1), to: consumer(), isFlagged: false), "Q1")
+        expect(history.delivered(Copy(message: message, queue: 0), to: consumer(), isRedelivered: false), "Q1")
+        #expect(history.onResponse(message, isConfirmed: false) == nil)
+        expect(history.delivered(Copy(message: message, queue: 1), to: consumer(), isRedelivered: false), "Q1")
     }
 
     @Test func aMessageIsReturnedOrRefusedOnlyForAReason() {
-        expect(history.answered(publish().message, isConfirmed: true, isReturned: true), "Q1")
-        expect(history.answered(publish().message, isConfirmed: false), "Q1")
-        expect(history.answered(history.publish(on: 0, to: []), isConfirmed: true), "Q1")
-        #expect(history.answered(history.publish(on: 0, to: []), isConfirmed: true, isReturned: true) == nil)
+        expect(history.onResponse(publish().message, isConfirmed: true, isReturned: true), "Q1")
+        expect(history.onResponse(publish().message, isConfirmed: false), "Q1")
+        expect(history.onResponse(history.publish(on: 0, to: []), isConfirmed: true), "Q1")
+        #expect(history.onResponse(history.publish(on: 0, to: []), isConfirmed: true, isReturned: true) == nil)
     }
 
     @Test func aMessageHasOneOffset() {
@@ -63,30 +65,32 @@ struct QueueHistoryTests {
 
     @Test func aMessageDiesOnlyForAReason() {
         let copy = publish()
-        for reason in ["rejected", "expired", "maxlen"] { expect(history.died(copy, reason: reason, at: 0), "Q1") }
-        #expect(history.died(copy, reason: "expired", at: 60_000_000) == nil)
+        for reason in ["rejected", "expired", "maxlen"] {
+            expect(history.recordDeadLetter(copy, reason: reason, at: 0), "Q1")
+        }
+        #expect(history.recordDeadLetter(copy, reason: "expired", at: 60_000_000) == nil)
     }
 
     @Test func aCommittedAckIsFinal() {
         let (copy, early) = (publish(), consumer())
         let acker = take(copy, .ack)
-        expect(history.delivered(copy, to: acker, isFlagged: true), "Q2")
-        #expect(history.delivered(copy, to: consumer(), isFlagged: true) == nil)
+        expect(history.delivered(copy, to: acker, isRedelivered: true), "Q2")
+        #expect(history.delivered(copy, to: consumer(), isRedelivered: true) == nil)
         #expect(history.committed([copy]) == nil)
-        #expect(history.delivered(copy, to: early, isFlagged: true) == nil)
-        expect(history.delivered(copy, to: consumer(), isFlagged: true), "Q2")
+        #expect(history.delivered(copy, to: early, isRedelivered: true) == nil)
+        expect(history.delivered(copy, to: consumer(), isRedelivered: true), "Q2")
     }
 
     @Test func aSecondDeliveryIsFlagged() {
         let (copy, early, alsoEarly) = (publish(), consumer(), consumer())
-        #expect(history.delivered(copy, to: consumer(), isFlagged: true) == nil)
-        expect(history.delivered(copy, to: consumer(), isFlagged: false), "Q3")
-        #expect(history.delivered(copy, to: early, isFlagged: false) == nil)
-        expect(history.delivered(copy, to: alsoEarly, isFlagged: false), "Q3")
+        #expect(history.delivered(copy, to: consumer(), isRedelivered: true) == nil)
+        expect(history.delivered(copy, to: consumer(), isRedelivered: false), "Q3")
+        #expect(history.delivered(copy, to: early, isRedelivered: false) == nil)
+        expect(history.delivered(copy, to: alsoEarly, isRedelivered: false), "Q3")
     }
 
-    @Test(arguments: [nil, .requeue] as [QueueHistory.Verdict?])
-    func anUnsettledMessageComesAgain(verdict: QueueHistory.Verdict?) {
+    @Test(arguments: [nil, .requeue] as [QueueHistory.Disposition?])
+    func anUnsettledMessageComesAgain(verdict: QueueHistory.Disposition?) {
         take(publish(), verdict)
         expect(history.audit(), "Q4")
     }
@@ -94,39 +98,39 @@ struct QueueHistoryTests {
     @Test func poisonEnds() {
         let copy = publish()
         let taker = take(copy, .fail)
-        #expect(history.delivered(copy, to: taker, isFlagged: true) == nil)
+        #expect(history.delivered(copy, to: taker, isRedelivered: true) == nil)
         history.settled(copy, .fail, on: taker.channel)
-        expect(history.delivered(copy, to: taker, isFlagged: true), "Q5")
+        expect(history.delivered(copy, to: taker, isRedelivered: true), "Q5")
     }
 
     @Test func theMessagesOfAChannelStayInOrder() {
         let (first, second) = (publish(), publish())
         let taker = take(second, nil)
-        expect(history.delivered(first, to: taker, isFlagged: false), "Q6")
-        #expect(history.delivered(first, to: taker, isFlagged: true) == nil)
+        expect(history.delivered(first, to: taker, isRedelivered: false), "Q6")
+        #expect(history.delivered(first, to: taker, isRedelivered: true) == nil)
     }
 
     @Test func aReturnedMessageKeepsItsPlace() {
-        let (first, second, taker) = (publish(), publish(), consumer(isAlone: true))
-        #expect(history.delivered(first, to: taker, isFlagged: false) == nil)
+        let (first, second, taker) = (publish(), publish(), consumer(isSoleConsumer: true))
+        #expect(history.delivered(first, to: taker, isRedelivered: false) == nil)
         history.settled(first, .requeue, on: taker.channel)
-        expect(history.delivered(second, to: taker, isFlagged: false), "Q6")
+        expect(history.delivered(second, to: taker, isRedelivered: false), "Q6")
     }
 
     @Test func aHigherPriorityGoesFirst() {
         let copies = (0..<3).map { _ in Copy(message: history.publish(on: 0, to: [3]), queue: 3) }
-        #expect(history.answered(copies[1].message, isConfirmed: true) == nil)
-        let taker = consumer(isAlone: true)
-        #expect(history.answered(copies[2].message, isConfirmed: true) == nil)
-        expect(history.delivered(copies[0], to: taker, isFlagged: false), "Q6")
-        for copy in [copies[1], copies[0]] { #expect(history.delivered(copy, to: taker, isFlagged: false) == nil) }
+        #expect(history.onResponse(copies[1].message, isConfirmed: true) == nil)
+        let taker = consumer(isSoleConsumer: true)
+        #expect(history.onResponse(copies[2].message, isConfirmed: true) == nil)
+        expect(history.delivered(copies[0], to: taker, isRedelivered: false), "Q6")
+        for copy in [copies[1], copies[0]] { #expect(history.delivered(copy, to: taker, isRedelivered: false) == nil) }
     }
 
     @Test func aTransactionShowsWholeOrNotAtAll() {
         let transaction = history.begin()
         let (first, second) = (publish(in: transaction), publish(in: transaction))
-        expect(history.delivered(first, to: consumer(), isFlagged: false), "Q7")
-        history.asked(transaction)
+        expect(history.delivered(first, to: consumer(), isRedelivered: false), "Q7")
+        history.willCommit(transaction)
         take(first, .ack)
         expect(history.audit(), "Q7")
         take(second, .ack)
@@ -144,22 +148,22 @@ struct QueueHistoryTests {
         take(input, nil)
         history.ack(input, in: transaction)
         let output = publish(in: transaction)
-        history.asked(transaction)
+        history.willCommit(transaction)
         expect(history.audit(), "Q4")
         take(output, .ack)
         #expect(history.audit() == nil)
-        expect(history.delivered(input, to: consumer(), isFlagged: true), "Q2")
+        expect(history.delivered(input, to: consumer(), isRedelivered: true), "Q2")
     }
 
     @Test func aDeadLetterIsThereOnce() {
         let copy = publish()
         take(copy, .reject)
         expect(history.audit(), "Q8")
-        #expect(history.died(copy, reason: "rejected", at: 0) == nil)
+        #expect(history.recordDeadLetter(copy, reason: "rejected", at: 0) == nil)
         let taker = take(letter(copy), .ack)
         #expect(history.audit() == nil)
-        expect(history.delivered(letter(copy), to: taker, isFlagged: false), "Q8")
-        expect(history.delivered(copy, to: consumer(), isFlagged: true), "Q8")
+        expect(history.delivered(letter(copy), to: taker, isRedelivered: false), "Q8")
+        expect(history.delivered(copy, to: consumer(), isRedelivered: true), "Q8")
         expect(history.committed([copy]), "Q8")
     }
 
@@ -167,7 +171,7 @@ struct QueueHistoryTests {
         let copy = publish()
         take(copy, .ack)
         #expect(history.committed([copy]) == nil)
-        expect(history.died(copy, reason: "delivery_limit", at: 0), "Q8")
+        expect(history.recordDeadLetter(copy, reason: "delivery_limit", at: 0), "Q8")
     }
 
     @Test func oneMessageDoesNotKeepTheWholeLog() {

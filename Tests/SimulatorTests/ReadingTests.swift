@@ -49,9 +49,9 @@ struct ReadingTests {
     }
 
     @Test func reportsAnEndBelowAnAcknowledgedOffset() {
-        let place = History.Partition(stream: 0, partition: 0)
-        #expect(place.told(end: 5, acknowledgedBefore: 5) == nil)
-        expect(place.told(end: 4, acknowledgedBefore: 5), "stale read")
+        let place = History.Partition(topic: 0, partition: 0)
+        #expect(place.checkResponse(end: 5, acknowledgedBefore: 5) == nil)
+        expect(place.checkResponse(end: 4, acknowledgedBefore: 5), "stale read")
     }
 }
 
@@ -60,30 +60,32 @@ struct TopicHistoryTests {
     private var history = TopicHistory()
 
     @Test mutating func acceptsATopicThatIsCreatedAndDeleted() {
-        #expect(history.told(0, isThere: false, before: .notYet) == nil)
-        history.asks(for: .there, of: 0)
-        #expect(history.told(0, isThere: false, before: .notYet) == nil)
-        #expect(history.told(0, isThere: true, before: .notYet) == nil)
-        #expect(history.stage(of: 0) == .there)
-        history.asks(for: .gone, of: 0)
-        #expect(history.told(0, isThere: true, before: .there) == nil)
-        #expect(history.told(0, isThere: false, before: .there) == nil)
-        #expect(history.stage(of: 0) == .gone)
-        #expect(history.told(0, isThere: true, before: .there) == nil, "the request was sent before the deletion")
+        #expect(history.checkResponse(0, exists: false, before: .notCreated) == nil)
+        history.request(for: .created, of: 0)
+        #expect(history.checkResponse(0, exists: false, before: .notCreated) == nil)
+        #expect(history.checkResponse(0, exists: true, before: .notCreated) == nil)
+        #expect(history.stage(of: 0) == .created)
+        history.request(for: .deleted, of: 0)
+        #expect(history.checkResponse(0, exists: true, before: .created) == nil)
+        #expect(history.checkResponse(0, exists: false, before: .created) == nil)
+        #expect(history.stage(of: 0) == .deleted)
+        #expect(
+            history.checkResponse(0, exists: true, before: .created) == nil, "the request was sent before the deletion")
     }
 
     @Test mutating func reportsAnUnrequestedCreationOrDeletion() {
-        expect(history.told(0, isThere: true, before: .notYet), "I14: topic 0 exists, but nobody")
-        history.asks(for: .there, of: 0)
-        history.confirm(.there, of: 0)
-        expect(history.told(0, isThere: false, before: history.stage(of: 0)), "I14: topic 0 is gone, but nobody")
+        expect(history.checkResponse(0, exists: true, before: .notCreated), "I14: topic 0 exists, but nobody")
+        history.request(for: .created, of: 0)
+        history.confirm(.created, of: 0)
+        expect(
+            history.checkResponse(0, exists: false, before: history.stage(of: 0)), "I14: topic 0 is gone, but nobody")
     }
 
     @Test mutating func reportsADeletedTopicThatReturnsUnlessACreationIsUnderWay() {
-        history.asks(for: .gone, of: 3)
-        history.confirm(.gone, of: 3)
-        expect(history.told(3, isThere: true, before: .gone), "I14: topic 3 exists again")
-        history.mayReturn(3)
-        #expect(history.told(3, isThere: true, before: .gone) == nil)
+        history.request(for: .deleted, of: 3)
+        history.confirm(.deleted, of: 3)
+        expect(history.checkResponse(3, exists: true, before: .deleted), "I14: topic 3 exists again")
+        history.mayBeRecreated(3)
+        #expect(history.checkResponse(3, exists: true, before: .deleted) == nil)
     }
 }

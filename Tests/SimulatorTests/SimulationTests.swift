@@ -31,7 +31,7 @@ struct SimulationTests {
     /// Members join, leave and lose their disks. At the end they are what the operator was told.
     @Test func aClusterSurvivesChangesOfItsMembers() {
         let change = { (plan: inout SimulationPlan) in
-            plan.faults = FaultClass.ofMembers + [.transferToMember, .powerOne]
+            plan.faults = FaultClass.membershipFaults + [.transferToMember, .powerOne]
             plan.faultInterval = 150_000
             plan.safetyPhase = 8_000_000
         }
@@ -42,7 +42,7 @@ struct SimulationTests {
             coverage.add(first.result.coverage)
             if seed < 3 { #expect(first.lines == transcript(seed, change).lines) }
         }
-        for fault in FaultClass.ofMembers + [.memberReturned, .transferToMember] {
+        for fault in FaultClass.membershipFaults + [.memberReturned, .transferToMember] {
             #expect(coverage[fault] > 0, "\(fault)")
         }
     }
@@ -51,7 +51,7 @@ struct SimulationTests {
     @Test(arguments: [UInt64(1), 2, 3, 4]) func damageHitsAMinorityOfTheCurrentVoters(seed: UInt64) {
         let result = transcript(seed) { plan in
             plan.machines = 3
-            plan.faults = FaultClass.ofMembers + [.damagedLog, .staleSector]
+            plan.faults = FaultClass.membershipFaults + [.damagedLog, .staleSector]
             plan.faultInterval = 150_000
             plan.safetyPhase = 10_000_000
         }.result
@@ -70,7 +70,7 @@ struct SimulationTests {
             plan.groups?.staticPerMille = 500
             plan.groups?.slowRevocationPerMille = 700
             plan.groups?.lingeringPerMille = 300
-            plan.groups?.hasKeepers = true
+            plan.groups?.hasStandaloneCommitters = true
         }
         let seeds = (1...60 as ClosedRange<UInt64>).filter { GroupPlan(seed: $0) != nil }.prefix(8)
         var coverage = Coverage()
@@ -80,7 +80,7 @@ struct SimulationTests {
             coverage.add(first.result.coverage)
             if position < 2 { #expect(first.lines == transcript(seed, change).lines) }
         }
-        for event in FaultClass.ofGroups { #expect(coverage[event] > 0, "\(event)") }
+        for event in FaultClass.groupEvents { #expect(coverage[event] > 0, "\(event)") }
     }
 
     /// Seeds without groups must not depend on what groups draw.
@@ -135,6 +135,6 @@ struct SimulatedTimeTests {
                 before = clock.now
             }
         }
-        #expect(clock.real(1_000_000) < 1_000_000)
+        #expect(clock.simulatedDuration(1_000_000) < 1_000_000)
     }
 }

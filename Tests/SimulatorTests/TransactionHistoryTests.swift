@@ -5,20 +5,20 @@ import Testing
 /// `TransactionHistory` must report each kind of violation, and accept correct histories.
 struct TransactionHistoryTests {
     private let history = TransactionHistory()
-    private let author: Int
+    private let producer: Int
     private let identity = TransactionHistory.Identity(id: 7, epoch: 0)
 
     init() {
-        author = history.addAuthor()
-        #expect(history.initialized(author, as: identity, at: 10) == nil)
+        producer = history.addProducer()
+        #expect(history.initialized(producer, as: identity, at: 10) == nil)
     }
 
     /// Sends a transaction with a record in partition 0 and one in partition 1. The producer asks to commit it at
     /// `time`, if that is given.
     private func send(askedAt time: UInt64?) -> (number: Int, logs: [[TransactionHistory.Value]]) {
-        let number = history.begin(author, identity)
+        let number = history.begin(producer, identity)
         let logs = (0..<2).map { [history.add(to: number, in: $0)] }
-        if let time { history.asked(number, at: time) }
+        if let time { history.willCommit(number, at: time) }
         return (number, logs)
     }
 
@@ -40,13 +40,13 @@ struct TransactionHistoryTests {
     }
 
     @Test func reportsAnIdentityThatIsAssignedTwice() {
-        expect(history.initialized(author, as: identity, at: 20), "fencing")
-        #expect(history.initialized(author, as: .init(id: 7, epoch: 1), at: 20) == nil)
+        expect(history.initialized(producer, as: identity, at: 20), "fencing")
+        #expect(history.initialized(producer, as: .init(id: 7, epoch: 1), at: 20) == nil)
     }
 
     @Test func reportsACommitOfAFencedProducer() {
         let (early, late) = (send(askedAt: 20), send(askedAt: 40))
-        #expect(history.initialized(author, as: .init(id: 7, epoch: 1), at: 30) == nil)
+        #expect(history.initialized(producer, as: .init(id: 7, epoch: 1), at: 30) == nil)
         #expect(history.ended(early.number, commits: true) == nil)
         expect(history.ended(late.number, commits: true), "fencing")
     }

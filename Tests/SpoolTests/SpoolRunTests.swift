@@ -27,8 +27,8 @@ import Testing
     ] as [([Int], [Int], String?)])
     func theCheckRejectsBadHistories(stored: [Int], dead: [Int], words: String?) {
         var history = SpoolHistory()
-        let queue = SpoolHistory.Place(topic: "q")
-        for place in [queue, queue, nil] { history.confirm(history.add(for: place)) }
+        let queue = SpoolHistory.Destination(topic: "q")
+        for destination in [queue, queue, nil] { history.confirm(history.add(for: destination)) }
         _ = history.add(for: queue)
         let violation = history.violation(stored: [(queue, stored)], deadLetters: dead)
         #expect(words.map { violation?.contains($0) == true } ?? (violation == nil))

@@ -15,21 +15,21 @@ import Testing
 
         /// `setUp` runs on the new thread before the loop, and returns the clean-up to run after it.
         init(_ setUp: @escaping @Sendable (EventLoop) throws -> () -> Void) throws {
-            let (made, gate) = (Shared(), Gate())
+            let (made, semaphore) = (Shared(), BinarySemaphore())
             thread = try WorkerThread("test-loop") {
                 do {
                     let loop = try EventLoop()
                     let mailbox = loop.makeMailbox(of: Bool.self) { _ in loop.stop() }
                     let cleanUp = try setUp(loop)
                     made.mailbox.withLock { $0 = mailbox }
-                    gate.open()
+                    semaphore.signal()
                     loop.run()
                     cleanUp()
                 } catch {
                     preconditionFailure("test loop: \(error)")
                 }
             }
-            gate.pass()
+            semaphore.wait()
             guard let mailbox = made.mailbox.withLock({ $0 }) else { preconditionFailure("no mailbox") }
             stopping = mailbox
         }

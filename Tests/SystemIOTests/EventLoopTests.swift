@@ -126,17 +126,17 @@ import Testing
     /// A lost wake-up leaves the loop asleep for the whole turn.
     @Test func everyPostWakesASleepingLoop() throws {
         let loop = try EventLoop()
-        let gate = Gate()
+        let semaphore = BinarySemaphore()
         let rounds = 3_000
         var seen = 0
         let mailbox = loop.makeMailbox(of: Int.self) { messages in
             seen += messages.count
-            for _ in messages { gate.open() }
+            for _ in messages { semaphore.signal() }
         }
         let thread = try WorkerThread("poster") {
             for round in 0..<rounds {
                 mailbox.post(round)
-                gate.pass()
+                semaphore.wait()
             }
         }
         var turnsThatTimedOut = 0

@@ -5,7 +5,7 @@ import Testing
 
 @testable import HoldfastSystemIO
 
-@Suite struct DiskBurstTests {
+@Suite struct GroupCommitTests {
     private let a = DiskFile(id: 1)
     private let b = DiskFile(id: 2)
 

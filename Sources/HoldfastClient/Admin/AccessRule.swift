@@ -91,7 +91,7 @@ extension HoldfastAdmin {
             resourceType: 1, resourceName: nil, patternType: 1, principal: nil, host: nil, operation: 1,
             permissionType: 1)
         return try withController("listing the access rules") { () throws(RequestError) in
-            let answer = try self.cluster.ask(
+            let answer = try self.cluster.exchange(
                 DescribeAclsRequest(filter: all), DescribeAclsResponse.self, .controller)
             if answer.errorCode.isError {
                 throw ClusterClient.failure(answer.errorCode, "the access rules", answer.errorMessage)

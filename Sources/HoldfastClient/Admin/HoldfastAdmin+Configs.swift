@@ -6,7 +6,7 @@ extension HoldfastAdmin {
         let request = DescribeConfigsRequest(
             resources: [.init(resourceType: 2, resourceName: name, configurationKeys: nil)])
         return try cluster.retrying("reading the settings of topic '\(name)'") { _ throws(RequestError) in
-            let answer = try self.cluster.ask(request, DescribeConfigsResponse.self, .any)
+            let answer = try self.cluster.exchange(request, DescribeConfigsResponse.self, .any)
             guard let result = answer.results.first(where: { $0.resourceName == name }) else {
                 throw .failed(.malformed("no settings for topic '\(name)'"))
             }

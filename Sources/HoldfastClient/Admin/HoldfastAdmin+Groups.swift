@@ -6,7 +6,7 @@ extension HoldfastAdmin {
     /// All groups, sorted by name.
     public func listGroups() throws(HoldfastError) -> [GroupListing] {
         try withController("listing the groups") { () throws(RequestError) in
-            let answer = try self.cluster.ask(ListGroupsRequest(), ListGroupsResponse.self, .controller)
+            let answer = try self.cluster.exchange(ListGroupsRequest(), ListGroupsResponse.self, .controller)
             if answer.errorCode.isError { throw ClusterClient.failure(answer.errorCode, "the groups") }
             return answer.groups.map {
                 GroupListing(name: $0.groupId, protocolType: $0.protocolType, state: $0.groupState)
@@ -17,7 +17,7 @@ extension HoldfastAdmin {
     /// State, members and offsets of a group. Throws `refused` (GROUP_ID_NOT_FOUND) if there is no such group.
     public func describeGroup(_ name: String) throws(HoldfastError) -> GroupDescription {
         let group = try withController("describing group '\(name)'") { () throws(RequestError) in
-            let answer = try self.cluster.ask(
+            let answer = try self.cluster.exchange(
                 DescribeGroupsRequest(groups: [name]), DescribeGroupsResponse.self, .controller)
             guard let group = answer.groups.first(where: { $0.groupId == name }) else {
                 throw .failed(.malformed("no answer for group '\(name)'"))
@@ -38,7 +38,7 @@ extension HoldfastAdmin {
 
     /// Describes a group of the new consumer protocol (KIP-848). DescribeGroups reports such a group as Dead.
     private func describeConsumerProtocolGroup(_ name: String) throws(RequestError) -> GroupDescription {
-        let answer = try cluster.ask(
+        let answer = try cluster.exchange(
             ConsumerGroupDescribeRequest(groupIds: [name]), ConsumerGroupDescribeResponse.self, .controller)
         guard let group = answer.groups.first(where: { $0.groupId == name }) else {
             throw .failed(.malformed("no answer for group '\(name)'"))
@@ -65,7 +65,7 @@ extension HoldfastAdmin {
     /// Committed offset of each partition that has one. This is the offset of the next record to read.
     public func committedOffsets(of name: String) throws(HoldfastError) -> [TopicPartition: Int64] {
         try withController("reading the offsets of group '\(name)'") { () throws(RequestError) in
-            let answer = try self.cluster.ask(
+            let answer = try self.cluster.exchange(
                 OffsetFetchRequest(groups: [.init(groupId: name, topics: nil)]), OffsetFetchResponse.self, .controller)
             guard let group = answer.groups.first else { throw .failed(.malformed("no answer for group '\(name)'")) }
             if group.errorCode.isError { throw ClusterClient.failure(group.errorCode, "group '\(name)'") }
@@ -89,7 +89,7 @@ extension HoldfastAdmin {
             }.sorted { $0.partitionIndex < $1.partitionIndex })
         }
         try withController("setting the offsets of group '\(name)'") { () throws(RequestError) in
-            let answer = try self.cluster.ask(
+            let answer = try self.cluster.exchange(
                 OffsetCommitRequest(groupId: name, topics: topics), OffsetCommitResponse.self, .controller)
             for topic in answer.topics {
                 for partition in topic.partitions where partition.errorCode.isError {
@@ -110,7 +110,7 @@ extension HoldfastAdmin {
             let request = DeleteGroupsRequest(groupsNames: [name])
             let answer: DeleteGroupsResponse
             do throws(RequestError) {
-                answer = try self.cluster.ask(request, DeleteGroupsResponse.self, .controller)
+                answer = try self.cluster.exchange(request, DeleteGroupsResponse.self, .controller)
             } catch {
                 if case .lost = error { mayHaveExecuted = true }
                 throw error

@@ -14,7 +14,7 @@ extension HoldfastAdmin {
 
     private func describeUsers() throws(HoldfastError) -> [DescribeUserScramCredentialsResponse.Result] {
         try withController("listing the users") { () throws(RequestError) in
-            let answer = try self.cluster.ask(
+            let answer = try self.cluster.exchange(
                 DescribeUserScramCredentialsRequest(users: nil), DescribeUserScramCredentialsResponse.self, .controller)
             if answer.errorCode.isError {
                 throw ClusterClient.failure(answer.errorCode, "the users", answer.errorMessage)

@@ -101,7 +101,7 @@ public final class HoldfastAdmin {
 
     public func describeCluster() throws(HoldfastError) -> ClusterDescription {
         try cluster.retrying("describing the cluster") { _ throws(RequestError) in
-            let answer = try self.cluster.ask(
+            let answer = try self.cluster.exchange(
                 DescribeClusterRequest(includeClusterAuthorizedOperations: false), DescribeClusterResponse.self, .any)
             if answer.errorCode.isError {
                 throw ClusterClient.failure(answer.errorCode, "the cluster", answer.errorMessage)
@@ -145,7 +145,7 @@ public final class HoldfastAdmin {
     ) throws(RequestError) -> Response {
         try findController(attempt)
         do {
-            return try cluster.ask(request, type, .controller)
+            return try cluster.exchange(request, type, .controller)
         } catch {
             if case .lost = error { mayHaveExecuted = true }
             throw error

@@ -33,7 +33,7 @@ extension HoldfastAdmin {
     /// All quotas, sorted by owner and name.
     public func listQuotas() throws(HoldfastError) -> [Quota] {
         try withController("listing the quotas") { () throws(RequestError) in
-            let answer = try self.cluster.ask(
+            let answer = try self.cluster.exchange(
                 DescribeClientQuotasRequest(components: []), DescribeClientQuotasResponse.self, .controller)
             if answer.errorCode.isError {
                 throw ClusterClient.failure(answer.errorCode, "the quotas", answer.errorMessage)

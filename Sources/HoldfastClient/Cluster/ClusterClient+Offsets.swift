@@ -24,7 +24,7 @@ extension ClusterClient {
         _ topic: String, _ partition: Int32, _ timestamp: Int64
     ) throws(RequestError) -> Int64 {
         let wanted = ListOffsetsRequest.Partition(partitionIndex: partition, timestamp: timestamp)
-        let answer = try ask(
+        let answer = try exchange(
             ListOffsetsRequest(replicaId: -1, topics: [.init(name: topic, partitions: [wanted])]),
             ListOffsetsResponse.self, .leader(topic: topic, partition: partition))
         guard let result = answer.topics.first?.partitions.first, result.partitionIndex == partition else {

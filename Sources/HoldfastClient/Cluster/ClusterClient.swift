@@ -65,7 +65,7 @@ final class ClusterClient {
         let connection = try connection(for: target)
         let hadServed = connection.hasServed
         do throws(RequestError) {
-            return try ask(request, MetadataResponse.self, on: connection)
+            return try exchange(request, MetadataResponse.self, on: connection)
         } catch {
             guard case .lost(let lost) = error, lost.kind == .closed else { throw error }
             if hadServed { throw .retriable("\(lost.reason); it may have no connection to a leader") }
@@ -115,13 +115,13 @@ final class ClusterClient {
     // MARK: Requests
 
     /// Sends a request and waits for its answer, without retries.
-    func ask<Request: KafkaRequestBody, Response: KafkaResponseBody>(
+    func exchange<Request: KafkaRequestBody, Response: KafkaResponseBody>(
         _ request: Request, _ type: Response.Type, _ target: Target
     ) throws(RequestError) -> Response {
-        try ask(request, type, on: connection(for: target))
+        try exchange(request, type, on: connection(for: target))
     }
 
-    private func ask<Request: KafkaRequestBody, Response: KafkaResponseBody>(
+    private func exchange<Request: KafkaRequestBody, Response: KafkaResponseBody>(
         _ request: Request, _ type: Response.Type, on connection: BrokerConnection
     ) throws(RequestError) -> Response {
         do {

@@ -4,7 +4,7 @@ import HoldfastKafkaWire
 /// calls of `open` come from the same node. Every call blocks. After an error, call `open` again.
 package final class LeaderConnection {
     /// Reason why a request got no answer. It may have been executed.
-    package struct Failure: Error, CustomStringConvertible {
+    package struct LeaderConnectionError: Error, CustomStringConvertible {
         package let description: String
     }
 
@@ -22,26 +22,26 @@ package final class LeaderConnection {
     }
 
     /// Closes the connection, looks up the leader, and connects to the leader.
-    package func open() throws(Failure) {
+    package func open() throws(LeaderConnectionError) {
         connection = nil
         do throws(RequestError) {
             try cluster.refresh(topics: [], rotating: true)
             connection = try cluster.connect(to: cluster.controller())
         } catch {
-            throw Failure(description: error.reason)
+            throw LeaderConnectionError(description: error.reason)
         }
     }
 
     /// Sends a request and waits for its answer. No other request may be waiting for an answer.
-    package func ask<Response: KafkaResponseBody>(
+    package func exchange<Response: KafkaResponseBody>(
         _ request: some KafkaRequestBody, _ type: Response.Type
-    ) throws(Failure) -> Response {
+    ) throws(LeaderConnectionError) -> Response {
         try send(request)
         return try receive(type)
     }
 
     /// Sends a request without waiting for its answer. Small requests are collected until the next `receive`.
-    package func send(_ request: some KafkaRequestBody) throws(Failure) {
+    package func send(_ request: some KafkaRequestBody) throws(LeaderConnectionError) {
         try using { connection throws(RequestError) in
             try connection.enqueue(request)
             if connection.outputBytes >= 256 << 10 { try connection.flush() }
@@ -49,7 +49,7 @@ package final class LeaderConnection {
     }
 
     /// Waits for the answer to the oldest unanswered request.
-    package func receive<Response: KafkaResponseBody>(_ type: Response.Type) throws(Failure) -> Response {
+    package func receive<Response: KafkaResponseBody>(_ type: Response.Type) throws(LeaderConnectionError) -> Response {
         try using { connection throws(RequestError) in
             let limit = cluster.settings.requestTimeoutMilliseconds + throttleMilliseconds
             return try connection.awaitResponse(type, timeoutMilliseconds: limit)
@@ -58,13 +58,13 @@ package final class LeaderConnection {
 
     private func using<Result>(
         _ body: (BrokerConnection) throws(RequestError) -> Result
-    ) throws(Failure) -> Result {
-        guard let connection else { throw Failure(description: "the connection is not open") }
+    ) throws(LeaderConnectionError) -> Result {
+        guard let connection else { throw LeaderConnectionError(description: "the connection is not open") }
         do {
             return try body(connection)
         } catch {
             self.connection = nil
-            throw Failure(description: error.reason)
+            throw LeaderConnectionError(description: error.reason)
         }
     }
 }

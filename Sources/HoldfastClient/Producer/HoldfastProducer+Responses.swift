@@ -108,7 +108,7 @@ extension HoldfastProducer {
         else { return }
         do throws(RequestError) {
             let request = InitProducerIdRequest(transactionalId: nil, transactionTimeoutMs: Int32.max)
-            let answer = try cluster.ask(request, InitProducerIdResponse.self, .any)
+            let answer = try cluster.exchange(request, InitProducerIdResponse.self, .any)
             if answer.errorCode.isError { throw ClusterClient.failure(answer.errorCode, "asking for a producer id") }
             begin(ProducerIdentity(id: answer.producerId, epoch: answer.producerEpoch))
         } catch {

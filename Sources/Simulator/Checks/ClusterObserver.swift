@@ -6,113 +6,113 @@ import HoldfastRaft
 /// Checks after each event that the states of all nodes are consistent with each other and with earlier states.
 /// `Simulator.md` explains the rules I1 to I20. Methods that return a `String?` return the violation, or nil.
 final class ClusterObserver {
-    private struct Seen {
+    private struct ObservedState {
         /// Highest term in any message that this machine has sent.
-        var promisedTerm: UInt64 = 0
+        var highestSentTerm: UInt64 = 0
         var vote: (term: UInt64, candidate: Int)?
         var commit: UInt64 = 0
         /// True from a start until the first check. Until then, the fields below describe the machine's last process.
-        var isFresh = true
+        var isRestarted = true
         /// Term that this machine leads; 0 if it does not lead.
         var leaderTerm: UInt64 = 0
         var lastIndex: UInt64 = 0
         var written: UInt64 = 0
         var flushed: UInt64 = 0
-        /// If this machine leads: indexes of the entries that it must not commit before a majority has them on disk.
-        /// Entries of topics with `holdfast.flush=async` are not among them if this leader has appended them.
+        /// Indexes of the entries that this leader must not commit before a majority has them on disk. Its own entries
+        /// for topics with `holdfast.flush=async` are not included.
         var strict: [UInt64] = []
         /// Last log index of a received snapshot that replaces this machine's log; nil for none. After a restart, the
         /// log may end there, although later entries were durable.
-        var replacing: UInt64?
+        var snapshotIndex: UInt64?
         /// Highest log indexes on disks that this machine has lost. Late replies from before the loss can make a leader
         /// count these entries as if they still existed.
-        var held: (flushed: UInt64, written: UInt64) = (0, 0)
+        var lostDiskIndexes: (flushed: UInt64, written: UInt64) = (0, 0)
         /// Highest log indexes before the machine lost its newest entries; 0 when a leader knows of the loss. Until
         /// then, leaders may still count the lost copies, which is safe: see `RelaxedCommit.md`.
-        var forgotten: (flushed: UInt64, written: UInt64) = (0, 0)
+        var lostIndexes: (flushed: UInt64, written: UInt64) = (0, 0)
         /// Log index of the last committed entry on this machine's disk. A loss of this entry must be reported (I15).
-        var kept: UInt64 = 0
-        /// For recent entries: log index (`last`), and highest durable index when the entry was written (`flushed`).
-        /// The header of the entry also stores `flushed`, and so proves after damage which entries were durable.
-        var marks: [(last: UInt64, flushed: UInt64)] = []
+        var durableCommit: UInt64 = 0
+        /// Last log index and highest durable index, recorded when a recent entry was written. The entry's header also
+        /// stores the durable index, and so proves after damage which entries were durable.
+        var flushMarks: [(last: UInt64, flushed: UInt64)] = []
 
         /// Highest log index that a leader may count as stored on this machine: on its disk, or at least in its memory.
-        var onDisk: UInt64 { max(flushed, forgotten.flushed, held.flushed) }
-        var inMemory: UInt64 { max(written, forgotten.written, held.written) }
+        var onDisk: UInt64 { max(flushed, lostIndexes.flushed, lostDiskIndexes.flushed) }
+        var inMemory: UInt64 { max(written, lostIndexes.written, lostDiskIndexes.written) }
 
-        mutating func take(_ view: ReplicaView, isLossUnknown: Bool) {
+        mutating func update(_ view: ReplicaView, isLossUnknown: Bool) {
             if !isLossUnknown {
-                forgotten = (0, 0)
-            } else if isFresh {
-                forgotten = (max(forgotten.flushed, flushed), max(forgotten.written, written))
+                lostIndexes = (0, 0)
+            } else if isRestarted {
+                lostIndexes = (max(lostIndexes.flushed, flushed), max(lostIndexes.written, written))
             }
-            if isFresh || view.flushedIndex < flushed { replacing = nil }
-            noteMark(view)
+            if isRestarted || view.flushedIndex < flushed { snapshotIndex = nil }
+            recordFlushMark(view)
             written = view.writtenIndex
             flushed = view.flushedIndex
-            isFresh = false
+            isRestarted = false
             leaderTerm = view.isLeader ? view.term : 0
             lastIndex = view.lastIndex
             commit = view.commitIndex
         }
 
-        mutating func noteStrict(_ replica: some ObservedReplica, _ view: ReplicaView) {
+        mutating func recordStrictEntries(_ replica: some ObservedReplica, _ view: ReplicaView) {
             guard view.isLeader else { return strict = [] }
-            if leaderTerm != view.term || isFresh { return strict = [view.lastIndex] }
+            if leaderTerm != view.term || isRestarted { return strict = [view.lastIndex] }
             guard view.lastIndex > lastIndex else { return }
             for index in lastIndex + 1...view.lastIndex where !replica.isRelaxed(index) { strict.append(index) }
             strict.removeFirst(strict.lastIndex { $0 <= view.commitIndex } ?? 0)
         }
 
-        private mutating func noteMark(_ view: ReplicaView) {
+        private mutating func recordFlushMark(_ view: ReplicaView) {
             let isCut = view.flushedIndex < flushed
             guard isCut || lastIndex != view.lastIndex else { return }
             // Forgets truncated entries. `lastIndex` alone may not show a truncation: new entries can follow at once.
-            if isCut { marks.removeAll { $0.last > view.flushedIndex } }
-            while let newest = marks.last, newest.last >= view.lastIndex { marks.removeLast() }
-            marks.append((view.lastIndex, view.flushedIndex))
-            if marks.count > 64 { marks.removeFirst() }
+            if isCut { flushMarks.removeAll { $0.last > view.flushedIndex } }
+            while let newest = flushMarks.last, newest.last >= view.lastIndex { flushMarks.removeLast() }
+            flushMarks.append((view.lastIndex, view.flushedIndex))
+            if flushMarks.count > 64 { flushMarks.removeFirst() }
         }
     }
 
     /// Upper limit for the number of log entries in one sector of a disk.
     private static let entriesInSector: UInt64 = 16
 
-    private var seen: [Seen]
+    private var observed: [ObservedState]
     /// Number of the machine that leads each term.
     private var leaders: [UInt64: Int] = [:]
     /// Chain checksum of each committed entry, by log index.
     private var committed: [UInt64] = [0]
     /// Term of the node that first reported each entry as committed, by log index.
     private var committedTerms: [UInt64] = [0]
-    private struct Place: Hashable {
+    private struct EntryID: Hashable {
         let term: UInt64
         let index: UInt64
     }
     /// Chain checksum of each entry that was ever the last one in a log.
-    private var written: [Place: UInt64] = [:]
+    private var written: [EntryID: UInt64] = [:]
     private var newLeader: Int?
     private(set) var elections = 0
     /// Number of commits before a majority had the entry on disk, as topics with `holdfast.flush=async` allow.
     private(set) var unflushedCommits = 0
 
-    init(machines: Int) { seen = Array(repeating: Seen(), count: machines) }
+    init(machines: Int) { observed = Array(repeating: ObservedState(), count: machines) }
 
     var committedIndex: UInt64 { UInt64(committed.count - 1) }
 
     /// Forgets the terms, votes and entries of a machine, because an empty disk has replaced its old one.
     func diskReplaced(_ machine: Machine) {
-        let before = seen[machine.number]
-        seen[machine.number] = Seen()
-        seen[machine.number].held = (before.onDisk, before.inMemory)
+        let before = observed[machine.number]
+        observed[machine.number] = ObservedState()
+        observed[machine.number].lostDiskIndexes = (before.onDisk, before.inMemory)
     }
 
-    func started(_ machine: Machine) { seen[machine.number].isFresh = true }
+    func started(_ machine: Machine) { observed[machine.number].isRestarted = true }
 
     /// Called when a node has received a snapshot. `index`: last log index in the snapshot.
     func received(snapshot index: UInt64, _ replica: some ObservedReplica) {
         guard index <= committedIndex, replica.chain(at: index) != committed[Int(index)] else { return }
-        seen[number(replica)].replacing = index
+        observed[number(replica)].snapshotIndex = index
     }
 
     func becameLeader(_ machine: Machine, term: UInt64) {
@@ -121,14 +121,14 @@ final class ClusterObserver {
     }
 
     /// Checks I7 after a start: the node still has all entries that it has reported as durable.
-    func lostDurable(_ replica: some ObservedReplica) -> String? {
+    func checkDurability(_ replica: some ObservedReplica) -> String? {
         let last = replica.view.lastIndex
-        let before = seen[number(replica)]
-        guard max(last, replica.appliedIndex) < min(before.flushed, before.replacing ?? .max) else { return nil }
-        return "I7: the log of node \(replica.node) \(shortfall(last, before))"
+        let before = observed[number(replica)]
+        guard max(last, replica.appliedIndex) < min(before.flushed, before.snapshotIndex ?? .max) else { return nil }
+        return "I7: the log of node \(replica.node) \(describeLoss(last, before))"
     }
 
-    private func shortfall(_ last: UInt64, _ before: Seen) -> String {
+    private func describeLoss(_ last: UInt64, _ before: ObservedState) -> String {
         "ends at \(last), and was durable to \(before.flushed)"
     }
 
@@ -136,32 +136,34 @@ final class ClusterObserver {
     /// or if the header of an intact entry proves the loss: the node must then notice it.
     func lostEntries(_ replica: some ObservedReplica) -> String? {
         let last = replica.view.lastIndex
-        let before = seen[number(replica)]
+        let before = observed[number(replica)]
         guard last < before.flushed else { return nil }
         // Damage to one sector may hit the headers of the last durable entries, so only earlier ones can prove a loss.
-        let mark = before.marks.last { $0.last + Self.entriesInSector <= before.flushed }?.flushed ?? 0
-        return last < mark ? nil : "the log \(shortfall(last, before))"
+        let mark = before.flushMarks.last { $0.last + Self.entriesInSector <= before.flushed }?.flushed ?? 0
+        return last < mark ? nil : "the log \(describeLoss(last, before))"
     }
 
-    func look(at replica: some ObservedReplica) -> String? {
+    func check(at replica: some ObservedReplica) -> String? {
         let view = replica.view
         let number = number(replica)
-        let commit = seen[number].commit
-        let isFresh = seen[number].isFresh
-        if view.term < seen[number].promisedTerm {
-            let promised = "has sent messages of term \(seen[number].promisedTerm)"
+        let commit = observed[number].commit
+        let isRestarted = observed[number].isRestarted
+        if view.term < observed[number].highestSentTerm {
+            let promised = "has sent messages of term \(observed[number].highestSentTerm)"
             return "I6: node \(replica.node) is in term \(view.term), but \(promised)"
         }
-        if !isFresh, view.commitIndex < commit {
+        if !isRestarted, view.commitIndex < commit {
             return "I6: the commit of node \(replica.node) went back from \(commit) to \(view.commitIndex)"
         }
         if view.lastIndex < view.commitIndex { return "I15: node \(replica.node) has lost what it committed" }
-        seen[number].noteStrict(replica, view)
-        if isFresh || view.lastIndex != seen[number].lastIndex, let wrong = matchLast(replica, view) { return wrong }
-        if let wrong = lookAtLeader(replica, view) { return wrong }
-        if let wrong = compareCommitted(replica, view, from: isFresh ? 0 : commit) { return wrong }
-        if let wrong = lookAtKept(replica, view) { return wrong }
-        seen[number].take(view, isLossUnknown: replica.isLossUnknown)
+        observed[number].recordStrictEntries(replica, view)
+        if isRestarted || view.lastIndex != observed[number].lastIndex, let wrong = checkLogMatching(replica, view) {
+            return wrong
+        }
+        if let wrong = checkLeader(replica, view) { return wrong }
+        if let wrong = compareCommitted(replica, view, from: isRestarted ? 0 : commit) { return wrong }
+        if let wrong = checkDurableCommit(replica, view) { return wrong }
+        observed[number].update(view, isLossUnknown: replica.isLossUnknown)
         return view.commitIndex > commit && view.isLeader ? checkQuorum(replica, view) : nil
     }
 
@@ -171,14 +173,14 @@ final class ClusterObserver {
     func frameSent(_ bytes: ByteSlice, from: Int, to: Int) -> String? {
         guard bytes.count >= 13, (Self.voteRequest...Self.lastRaftKind).contains(bytes[0]) else { return nil }
         let term = bytes.uint64(at: 5)
-        seen[from].promisedTerm = max(seen[from].promisedTerm, term)
+        observed[from].highestSentTerm = max(observed[from].highestSentTerm, term)
         let isVote = bytes[0] == Self.voteReply && bytes[bytes.count - 1] & 1 == 1
         guard isVote || bytes[0] == Self.voteRequest else { return nil }
         let candidate = isVote ? to : from
-        if let vote = seen[from].vote, vote.term == term, vote.candidate != candidate {
+        if let vote = observed[from].vote, vote.term == term, vote.candidate != candidate {
             return "I6: node \(from + 1) voted for \(vote.candidate + 1) and for \(candidate + 1) in term \(term)"
         }
-        if seen[from].vote.map({ $0.term < term }) ?? true { seen[from].vote = (term, candidate) }
+        if observed[from].vote.map({ $0.term < term }) ?? true { observed[from].vote = (term, candidate) }
         return nil
     }
 
@@ -186,11 +188,11 @@ final class ClusterObserver {
     private static let voteReply: UInt8 = 4
     private static let lastRaftKind: UInt8 = 11
 
-    private func lookAtLeader(_ replica: some ObservedReplica, _ view: ReplicaView) -> String? {
+    private func checkLeader(_ replica: some ObservedReplica, _ view: ReplicaView) -> String? {
         guard view.isLeader else { return nil }
         let term = view.term
         let number = number(replica)
-        let before = seen[number]
+        let before = observed[number]
         if before.leaderTerm != term {
             if let other = leaders[term], other != number {
                 return "I1: nodes \(other + 1) and \(replica.node) both lead term \(term)"
@@ -198,7 +200,7 @@ final class ClusterObserver {
             leaders[term] = number
         }
         let last = view.lastIndex
-        if before.leaderTerm == term, !before.isFresh, last < before.lastIndex {
+        if before.leaderTerm == term, !before.isRestarted, last < before.lastIndex {
             return "I2: leader \(replica.node) of term \(term) cut its log from \(before.lastIndex) to \(last)"
         }
         guard newLeader == number else { return nil }
@@ -215,13 +217,13 @@ final class ClusterObserver {
     }
 
     /// Checks I3: entries with the same index and term are equal, and so are all entries before them.
-    private func matchLast(_ replica: some ObservedReplica, _ view: ReplicaView) -> String? {
+    private func checkLogMatching(_ replica: some ObservedReplica, _ view: ReplicaView) -> String? {
         guard let last = replica.lastEntry else { return nil }
-        let place = Place(term: last.term, index: view.lastIndex)
-        let known = written[place]
-        if known == nil { written[place] = last.chain }
+        let entryID = EntryID(term: last.term, index: view.lastIndex)
+        let known = written[entryID]
+        if known == nil { written[entryID] = last.chain }
         guard let known, known != last.chain else { return nil }
-        return "I3: node \(replica.node) has another entry \(place.index) of term \(place.term)"
+        return "I3: node \(replica.node) has another entry \(entryID.index) of term \(entryID.term)"
     }
 
     /// Checks I5: all nodes commit the same entry at an index.
@@ -251,16 +253,16 @@ final class ClusterObserver {
 
     /// Checks I15: a member keeps the committed entries that were on its disk, or reports that it has lost them.
     /// Otherwise its vote could elect a leader without these entries.
-    private func lookAtKept(_ replica: some ObservedReplica, _ view: ReplicaView) -> String? {
+    private func checkDurableCommit(_ replica: some ObservedReplica, _ view: ReplicaView) -> String? {
         func has(_ index: UInt64) -> Bool? { replica.chain(at: index).map { $0 == committed[Int(index)] } }
         let number = number(replica)
-        let kept = seen[number].kept
-        let isKept = view.lastIndex >= kept && has(kept) ?? true
-        if !isKept, replica.appliedIndex < kept, !replica.isRejoining {
-            return "I15: node \(replica.node) has lost the committed entry \(kept) without reporting it"
+        let durableCommit = observed[number].durableCommit
+        let isKept = view.lastIndex >= durableCommit && has(durableCommit) ?? true
+        if !isKept, replica.appliedIndex < durableCommit, !replica.isRejoining {
+            return "I15: node \(replica.node) has lost the committed entry \(durableCommit) without reporting it"
         }
         let end = min(view.flushedIndex, committedIndex)
-        if !isKept || end > kept, has(end) == true { seen[number].kept = end }
+        if !isKept || end > durableCommit, has(end) == true { observed[number].durableCommit = end }
         return nil
     }
 
@@ -269,23 +271,23 @@ final class ClusterObserver {
     private func checkQuorum(_ replica: some ObservedReplica, _ view: ReplicaView) -> String? {
         let voters = replica.voters
         let commit = view.commitIndex
-        let strict = seen[number(replica)].strict.last { $0 <= commit } ?? commit
-        let onDisk = holders(of: strict, voters, \.onDisk)
+        let strict = observed[number(replica)].strict.last { $0 <= commit } ?? commit
+        let onDisk = replicaCount(of: strict, voters, \.onDisk)
         if onDisk < voters.count / 2 + 1 {
             let count = "\(onDisk) of \(voters.count)"
             return "I7: node \(replica.node) committed entry \(strict), but only \(count) have it on disk"
         }
-        let inMemory = holders(of: commit, voters, \.inMemory)
+        let inMemory = replicaCount(of: commit, voters, \.inMemory)
         if inMemory < voters.count / 2 + 1 {
             let count = "\(inMemory) of \(voters.count)"
             return "I7: node \(replica.node) committed entry \(commit), but only \(count) have it in memory"
         }
-        if strict < commit, holders(of: commit, voters, \.onDisk) < voters.count / 2 + 1 { unflushedCommits += 1 }
+        if strict < commit, replicaCount(of: commit, voters, \.onDisk) < voters.count / 2 + 1 { unflushedCommits += 1 }
         return nil
     }
 
-    private func holders(of index: UInt64, _ voters: [UInt32], _ cursor: (Seen) -> UInt64) -> Int {
-        voters.count { cursor(seen[Int($0) - 1]) >= index }
+    private func replicaCount(of index: UInt64, _ voters: [UInt32], _ cursor: (ObservedState) -> UInt64) -> Int {
+        voters.count { cursor(observed[Int($0) - 1]) >= index }
     }
 
     /// Checks I18: all running members have equal logs and states.
@@ -305,8 +307,8 @@ final class ClusterObserver {
 }
 
 extension ClusterObserver {
-    func look(at machine: Machine) -> String? { machine.node.flatMap { look(at: $0.replica) } }
-    func lostDurable(_ machine: Machine) -> String? { machine.node.flatMap { lostDurable($0.replica) } }
+    func check(at machine: Machine) -> String? { machine.node.flatMap { check(at: $0.replica) } }
+    func checkDurability(_ machine: Machine) -> String? { machine.node.flatMap { checkDurability($0.replica) } }
     func lostEntries(_ machine: Machine) -> String? { machine.node.flatMap { lostEntries($0.replica) } }
 
     func received(snapshot index: UInt64, _ machine: Machine) {

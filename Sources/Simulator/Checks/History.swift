@@ -11,28 +11,28 @@ package final class History {
             self.number = number
         }
 
-        init(_ word: UInt64) {
-            producer = Int(word >> 32)
-            number = Int(word & 0xffff_ffff)
+        init(_ encoded: UInt64) {
+            producer = Int(encoded >> 32)
+            number = Int(encoded & 0xffff_ffff)
         }
 
-        var word: UInt64 { UInt64(producer) << 32 | UInt64(number) }
+        var encoded: UInt64 { UInt64(producer) << 32 | UInt64(number) }
         package var description: String { "\(producer):\(number)" }
     }
 
     package struct Partition: Hashable, CustomStringConvertible {
-        let stream: Int
+        let topic: Int
         let partition: Int
 
-        package init(stream: Int, partition: Int) {
-            self.stream = stream
+        package init(topic: Int, partition: Int) {
+            self.topic = topic
             self.partition = partition
         }
 
-        package var description: String { "stream \(stream) partition \(partition)" }
+        package var description: String { "stream \(topic) partition \(partition)" }
 
         /// Checks the end offset in an answer: all records acknowledged before the request must lie below it.
-        package func told(end: Int64, acknowledgedBefore acknowledged: Int64) -> String? {
+        package func checkResponse(end: Int64, acknowledgedBefore acknowledged: Int64) -> String? {
             if end >= acknowledged { return nil }
             return "stale read: \(self) ends at \(end), but \(acknowledged) was acknowledged before the request"
         }
@@ -47,15 +47,15 @@ package final class History {
         case acknowledged(Int64?)
     }
 
-    private struct Sent {
-        let place: Partition
+    private struct SentValue {
+        let target: Partition
         var attempts = 0
         var outcome = Outcome.open
     }
 
     private struct Producer {
         let isIdempotent: Bool
-        var sent: [Sent] = []
+        var sent: [SentValue] = []
     }
 
     private var producers: [Producer] = []
@@ -82,8 +82,8 @@ package final class History {
     }
 
     /// Returns a new value for `producer` to send.
-    package func invoke(producer: Int, to place: Partition) -> Value {
-        producers[producer].sent.append(Sent(place: place))
+    package func invoke(producer: Int, to target: Partition) -> Value {
+        producers[producer].sent.append(SentValue(target: target))
         return Value(producer: producer, number: producers[producer].sent.count - 1)
     }
 
@@ -99,10 +99,10 @@ package final class History {
         if isNews { acknowledgedCount += 1 }
         producers[value.producer].sent[value.number].outcome = .acknowledged(offset)
         guard let offset else { return nil }
-        prepare(sent.place)
-        let end = offsets[sent.place.stream][sent.place.partition].acknowledgedEnd
-        offsets[sent.place.stream][sent.place.partition].acknowledgedEnd = max(end, offset + 1)
-        return note(value, at: offset, in: sent.place, "acknowledged")
+        prepare(sent.target)
+        let end = offsets[sent.target.topic][sent.target.partition].acknowledgedEnd
+        offsets[sent.target.topic][sent.target.partition].acknowledgedEnd = max(end, offset + 1)
+        return recordValue(value, at: offset, in: sent.target, "acknowledged")
     }
 
     package func acknowledgedByLeader(_ value: Value) {
@@ -110,57 +110,57 @@ package final class History {
         producers[value.producer].sent[value.number].outcome = .acknowledgedByLeader
     }
 
-    package func read(_ value: Value, at offset: Int64, in place: Partition) -> String? {
+    package func read(_ value: Value, at offset: Int64, in target: Partition) -> String? {
         guard value.producer < producers.count, value.number < producers[value.producer].sent.count,
             producers[value.producer].sent[value.number].attempts > 0
-        else { return "phantom: \(value) at \(offset) of \(place) was never sent" }
+        else { return "phantom: \(value) at \(offset) of \(target) was never sent" }
         let sent = producers[value.producer].sent[value.number]
-        guard sent.place == place else { return "phantom: \(value) of \(sent.place) was read from \(place)" }
-        return note(value, at: offset, in: place, "read")
+        guard sent.target == target else { return "phantom: \(value) of \(sent.target) was read from \(target)" }
+        return recordValue(value, at: offset, in: target, "read")
     }
 
-    private func note(_ value: Value, at offset: Int64, in place: Partition, _ how: String) -> String? {
+    private func recordValue(_ value: Value, at offset: Int64, in target: Partition, _ how: String) -> String? {
         guard offset >= 0, offset < 1 << 24 else { return "\(value) was \(how) at offset \(offset)" }
         let position = Int(offset)
-        prepare(place)
-        let known = end(of: place)
+        prepare(target)
+        let known = end(of: target)
         if known <= position {
             let missing = repeatElement(Value?.none, count: position + 1 - known)
-            offsets[place.stream][place.partition].seen.append(contentsOf: missing)
+            offsets[target.topic][target.partition].seen.append(contentsOf: missing)
         }
-        if let before = offsets[place.stream][place.partition].seen[position], before != value {
-            return "inconsistent offset: \(offset) of \(place) was \(before), then \(value) was \(how) there"
+        if let before = offsets[target.topic][target.partition].seen[position], before != value {
+            return "inconsistent offset: \(offset) of \(target) was \(before), then \(value) was \(how) there"
         }
-        offsets[place.stream][place.partition].seen[position] = value
+        offsets[target.topic][target.partition].seen[position] = value
         return nil
     }
 
-    private func prepare(_ place: Partition) {
-        while offsets.count <= place.stream { offsets.append([]) }
-        while offsets[place.stream].count <= place.partition { offsets[place.stream].append(Offsets()) }
+    private func prepare(_ target: Partition) {
+        while offsets.count <= target.topic { offsets.append([]) }
+        while offsets[target.topic].count <= target.partition { offsets[target.topic].append(Offsets()) }
     }
 
-    private func known(_ place: Partition) -> Offsets? {
-        guard place.stream < offsets.count, place.partition < offsets[place.stream].count else { return nil }
-        return offsets[place.stream][place.partition]
+    private func known(_ target: Partition) -> Offsets? {
+        guard target.topic < offsets.count, target.partition < offsets[target.topic].count else { return nil }
+        return offsets[target.topic][target.partition]
     }
 
     /// One above the highest offset at which any client has seen a value.
-    package func end(of place: Partition) -> Int { known(place)?.seen.count ?? 0 }
+    package func end(of target: Partition) -> Int { known(target)?.seen.count ?? 0 }
 
-    package func acknowledgedEnd(of place: Partition) -> Int64 { known(place)?.acknowledgedEnd ?? 0 }
+    package func acknowledgedEnd(of target: Partition) -> Int64 { known(target)?.acknowledgedEnd ?? 0 }
 
     // MARK: Final audit
 
     /// Compares the complete contents of a partition with all that clients did and saw.
-    package func audit(_ place: Partition, _ log: [Value]) -> String? {
+    package func audit(_ target: Partition, _ log: [Value]) -> String? {
         for (offset, value) in log.enumerated() {
-            if let wrong = read(value, at: Int64(offset), in: place) { return wrong }
+            if let wrong = read(value, at: Int64(offset), in: target) { return wrong }
         }
-        if end(of: place) > log.count, let known = known(place)?.seen,
+        if end(of: target) > log.count, let known = known(target)?.seen,
             let lost = known[log.count...].compactMap({ $0 }).first
         {
-            return "lost: \(lost) was seen in \(place) at or above \(log.count), where the log ends now"
+            return "lost: \(lost) was seen in \(target) at or above \(log.count), where the log ends now"
         }
         var found: [[Int]] = producers.map { Array(repeating: 0, count: $0.sent.count) }
         var first: [[Int]] = producers.map { Array(repeating: -1, count: $0.sent.count) }
@@ -169,7 +169,7 @@ package final class History {
             if first[value.producer][value.number] < 0 { first[value.producer][value.number] = offset }
         }
         for (number, producer) in producers.enumerated() {
-            if let wrong = audit(producer, number, place, found: found[number], first: first[number], log) {
+            if let wrong = audit(producer, number, target, found: found[number], first: first[number], log) {
                 return wrong
             }
         }
@@ -177,32 +177,32 @@ package final class History {
     }
 
     private func audit(
-        _ producer: Producer, _ number: Int, _ place: Partition, found: [Int], first: [Int], _ log: [Value]
+        _ producer: Producer, _ number: Int, _ target: Partition, found: [Int], first: [Int], _ log: [Value]
     ) -> String? {
         var last = -1
-        for (position, sent) in producer.sent.enumerated() where sent.place == place {
+        for (position, sent) in producer.sent.enumerated() where sent.target == target {
             let value = Value(producer: number, number: position)
             guard case .acknowledged(let offset) = sent.outcome else {
                 if case .acknowledgedByLeader = sent.outcome, found[position] == 0 { lostLeaderAcks += 1 }
-                if found[position] > limit(producer, sent) { return duplicate(value, found[position], place) }
+                if found[position] > limit(producer, sent) { return duplicate(value, found[position], target) }
                 if producer.isIdempotent, first[position] >= 0 {
-                    if first[position] < last { return "reordered: \(value) in \(place)" }
+                    if first[position] < last { return "reordered: \(value) in \(target)" }
                     last = first[position]
                 }
                 continue
             }
-            if found[position] == 0 { return "lost: \(value), acknowledged, is not in \(place)" }
-            if let offset, log[Int(offset)] != value { return "lost: \(value) is not at \(offset) of \(place)" }
-            if found[position] > limit(producer, sent) { return duplicate(value, found[position], place) }
-            if first[position] < last { return "reordered: \(value) in \(place)" }
+            if found[position] == 0 { return "lost: \(value), acknowledged, is not in \(target)" }
+            if let offset, log[Int(offset)] != value { return "lost: \(value) is not at \(offset) of \(target)" }
+            if found[position] > limit(producer, sent) { return duplicate(value, found[position], target) }
+            if first[position] < last { return "reordered: \(value) in \(target)" }
             last = first[position]
         }
         return nil
     }
 
-    private func limit(_ producer: Producer, _ sent: Sent) -> Int { producer.isIdempotent ? 1 : sent.attempts }
+    private func limit(_ producer: Producer, _ sent: SentValue) -> Int { producer.isIdempotent ? 1 : sent.attempts }
 
-    private func duplicate(_ value: Value, _ count: Int, _ place: Partition) -> String {
-        "duplicate: \(value) is in \(place) \(count) times"
+    private func duplicate(_ value: Value, _ count: Int, _ target: Partition) -> String {
+        "duplicate: \(value) is in \(target) \(count) times"
     }
 }

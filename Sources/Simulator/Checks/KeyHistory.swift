@@ -2,7 +2,7 @@
 /// that removed records never return. A `String?` result is the violation, or nil.
 package final class KeyHistory {
     /// Record that a reader has received.
-    package struct Seen: Equatable {
+    package struct ObservedRecord: Equatable {
         let offset: Int64
         let number: Int
         let key: Int
@@ -16,17 +16,17 @@ package final class KeyHistory {
         }
     }
 
-    /// One reading of a partition, or of its last part. All answers come from one broker process, as others may lag.
-    package struct Pass {
+    /// One scan of a partition, or of its last part. All responses come from one broker process, as others may lag.
+    package struct Scan {
         let partition: Int
-        /// Last committed record of each key when the reading began.
+        /// Last committed record of each key when the scan began.
         fileprivate let last: [(key: Int, number: Int, offset: Int64)]
-        /// Records before this offset had been deleted when the reading began.
+        /// Records before this offset had been deleted when the scan began.
         fileprivate let deletedBefore: Int64
         private(set) var first: Int64 = 0
         private(set) var start: Int64 = 0
         package private(set) var end: Int64 = 0
-        package var records: [Seen] = []
+        package var records: [ObservedRecord] = []
 
         /// Sets the offsets to read, `first..<end`. `start`: first offset that the partition still has.
         package mutating func begin(at first: Int64, start: Int64, end: Int64) {
@@ -36,9 +36,9 @@ package final class KeyHistory {
         }
     }
 
-    private enum Fate { case open, asked, committed, aborted }
+    private enum TransactionState { case open, committing, committed, aborted }
 
-    private struct Sent {
+    private struct SentRecord {
         let partition: Int
         let key: Int
         let isTombstone: Bool
@@ -49,10 +49,10 @@ package final class KeyHistory {
     }
 
     private struct Partition {
-        /// By offset: number of the record (nil if unknown), and whether a reader has found that it was removed.
+        /// Number of the record at each offset (nil if unknown), and whether a reader has found that it was removed.
         var stored: [Int?] = []
-        var isGone: [Bool] = []
-        /// By key: numbers of its records, and last offset where one was removed: no older record may be left.
+        var isRemoved: [Bool] = []
+        /// Numbers of the records of each key, and the last offset where one was removed. No older record may be left.
         var sent: [Int: [Int]] = [:]
         var cleanedBefore: [Int: Int64] = [:]
         var deletedBefore: Int64 = 0
@@ -60,12 +60,12 @@ package final class KeyHistory {
         var maybeDeletedBefore: Int64 = 0
     }
 
-    private var sent: [Sent] = []
-    private var transactions: [Fate] = []
+    private var sent: [SentRecord] = []
+    private var transactions: [TransactionState] = []
     private var partitions: [Partition]
     private let keepsTombstones: Bool
 
-    /// `keepsTombstones`: whether compaction must keep a delete marker until its key gets a newer record.
+    /// Creates a history. With `keepsTombstones`, compaction must keep a tombstone until its key gets a newer record.
     package init(partitions: Int, keepsTombstones: Bool) {
         self.partitions = Array(repeating: Partition(), count: partitions)
         self.keepsTombstones = keepsTombstones
@@ -73,9 +73,9 @@ package final class KeyHistory {
 
     // MARK: Events
 
-    /// Notes a record that is about to be sent, and returns its number.
+    /// Records a record that is about to be sent, and returns its number.
     package func send(key: Int, to partition: Int, isTombstone: Bool, in transaction: Int? = nil) -> Int {
-        sent.append(Sent(partition: partition, key: key, isTombstone: isTombstone, transaction: transaction))
+        sent.append(SentRecord(partition: partition, key: key, isTombstone: isTombstone, transaction: transaction))
         partitions[partition].sent[key, default: []].append(sent.count - 1)
         return sent.count - 1
     }
@@ -87,21 +87,21 @@ package final class KeyHistory {
         return transactions.count - 1
     }
 
-    /// Notes that a client is about to commit the transaction.
-    package func asked(_ transaction: Int) { transactions[transaction] = .asked }
+    /// Records that a client is about to commit the transaction.
+    package func willCommit(_ transaction: Int) { transactions[transaction] = .committing }
 
     package func ended(_ transaction: Int, commits: Bool) {
         transactions[transaction] = commits ? .committed : .aborted
     }
 
-    /// Notes that the producer was fenced. The transaction is aborted, unless a request to commit it was sent.
+    /// Records that the producer was fenced. The transaction is aborted, unless a request to commit it was sent.
     package func abandoned(_ transaction: Int) {
         if transactions[transaction] == .open { transactions[transaction] = .aborted }
     }
 
     package func acknowledged(_ number: Int, at offset: Int64?) -> String? {
         sent[number].acknowledgedAt = sent[number].acknowledgedAt ?? sent.count
-        return offset.flatMap { note(number, at: $0) }
+        return offset.flatMap { recordOffset(number, at: $0) }
     }
 
     package func deleting(_ partition: Int, before offset: Int64) {
@@ -116,19 +116,19 @@ package final class KeyHistory {
         offset < partitions[partition].maybeDeletedBefore
     }
 
-    private func note(_ number: Int, at offset: Int64) -> String? {
+    private func recordOffset(_ number: Int, at offset: Int64) -> String? {
         guard offset >= 0, offset < 1 << 24 else { return "record \(number) is at offset \(offset)" }
         if let before = sent[number].offset, before != offset {
             return "moved: record \(number) was at \(before) and is at \(offset)"
         }
         sent[number].offset = offset
-        let place = sent[number].partition
-        let missing = Int(offset) + 1 - partitions[place].stored.count
-        if missing > 0 { partitions[place].stored += repeatElement(nil, count: missing) }
-        if let other = partitions[place].stored[Int(offset)], other != number {
-            return "inconsistent offset: \(offset) of partition \(place) had record \(other) and has \(number)"
+        let index = sent[number].partition
+        let missing = Int(offset) + 1 - partitions[index].stored.count
+        if missing > 0 { partitions[index].stored += repeatElement(nil, count: missing) }
+        if let other = partitions[index].stored[Int(offset)], other != number {
+            return "inconsistent offset: \(offset) of partition \(index) had record \(other) and has \(number)"
         }
-        partitions[place].stored[Int(offset)] = number
+        partitions[index].stored[Int(offset)] = number
         return nil
     }
 
@@ -145,10 +145,10 @@ package final class KeyHistory {
         sent[number].transaction.map { transactions[$0] == .aborted } ?? false
     }
 
-    // MARK: A pass
+    // MARK: Scans
 
-    /// Notes what a reading of the partition must find. Call this before the request for the partition's end offset.
-    package func beginPass(_ partition: Int) -> Pass {
+    /// Records what a scan of the partition must find. Call this before the request for the partition's end offset.
+    package func beginScan(_ partition: Int) -> Scan {
         let state = partitions[partition]
         let last = state.sent.keys.sorted().compactMap { key -> (key: Int, number: Int, offset: Int64)? in
             let committed = (state.sent[key] ?? []).compactMap { number -> (number: Int, offset: Int64)? in
@@ -156,83 +156,83 @@ package final class KeyHistory {
             }
             return committed.max { $0.offset < $1.offset }.map { (key, $0.number, $0.offset) }
         }
-        return Pass(partition: partition, last: last, deletedBefore: state.deletedBefore)
+        return Scan(partition: partition, last: last, deletedBefore: state.deletedBefore)
     }
 
-    package func finish(_ pass: Pass) -> String? {
-        let limit = partitions[pass.partition].maybeDeletedBefore
-        if pass.start < pass.deletedBefore {
-            return "back: partition \(pass.partition) begins at \(pass.start), but was deleted to \(pass.deletedBefore)"
+    package func finish(_ scan: Scan) -> String? {
+        let limit = partitions[scan.partition].maybeDeletedBefore
+        if scan.start < scan.deletedBefore {
+            return "back: partition \(scan.partition) begins at \(scan.start), but was deleted to \(scan.deletedBefore)"
         }
-        if pass.start > limit { return "lost: partition \(pass.partition) begins at \(pass.start) instead of \(limit)" }
-        var next = pass.first
-        for record in pass.records {
-            if record.offset < next || record.offset >= pass.end {
-                return "reordered: \(record.offset) of partition \(pass.partition) where \(next) was expected"
+        if scan.start > limit { return "lost: partition \(scan.partition) begins at \(scan.start) instead of \(limit)" }
+        var next = scan.first
+        for record in scan.records {
+            if record.offset < next || record.offset >= scan.end {
+                return "reordered: \(record.offset) of partition \(scan.partition) where \(next) was expected"
             }
             next = record.offset + 1
-            if let wrong = saw(record, in: pass.partition) { return wrong }
+            if let wrong = checkRecord(record, in: scan.partition) { return wrong }
         }
-        if let wrong = missed(pass) { return wrong }
-        remember(pass)
+        if let wrong = checkLatestRecords(scan) { return wrong }
+        recordRemovals(scan)
         return nil
     }
 
-    private func saw(_ record: Seen, in place: Int) -> String? {
-        guard record.number >= 0, record.number < sent.count, sent[record.number].partition == place,
+    private func checkRecord(_ record: ObservedRecord, in index: Int) -> String? {
+        guard record.number >= 0, record.number < sent.count, sent[record.number].partition == index,
             record.key == sent[record.number].key, record.isTombstone == sent[record.number].isTombstone
-        else { return "phantom: \(record) of partition \(place) was never sent" }
+        else { return "phantom: \(record) of partition \(index) was never sent" }
         if let transaction = sent[record.number].transaction, [.open, .aborted].contains(transactions[transaction]) {
             return "aborted read: record \(record.number) was not to be committed"
         }
-        if let wrong = note(record.number, at: record.offset) { return wrong }
-        let state = partitions[place]
-        if Int(record.offset) < state.isGone.count, state.isGone[Int(record.offset)] {
-            return "back: record \(record.number) at \(record.offset) of partition \(place) had been cleaned"
+        if let wrong = recordOffset(record.number, at: record.offset) { return wrong }
+        let state = partitions[index]
+        if Int(record.offset) < state.isRemoved.count, state.isRemoved[Int(record.offset)] {
+            return "back: record \(record.number) at \(record.offset) of partition \(index) had been cleaned"
         }
         if let offset = state.cleanedBefore[record.key], record.offset < offset {
-            return "kept: record \(record.number) of key \(record.key) at \(record.offset) of partition \(place), and "
+            return "kept: record \(record.number) of key \(record.key) at \(record.offset) of partition \(index), and "
                 + "the later one at \(offset) was cleaned"
         }
         return nil
     }
 
     /// Checks that the reader has found the last record of each key, or a newer one.
-    private func missed(_ pass: Pass) -> String? {
-        let deleted = partitions[pass.partition].maybeDeletedBefore
+    private func checkLatestRecords(_ scan: Scan) -> String? {
+        let deleted = partitions[scan.partition].maybeDeletedBefore
         var latest: [Int: Int64] = [:]
-        for record in pass.records { latest[record.key] = record.offset }
-        for (key, number, offset) in pass.last {
-            guard offset >= max(pass.first, deleted), offset < pass.end else { continue }
+        for record in scan.records { latest[record.key] = record.offset }
+        for (key, number, offset) in scan.last {
+            guard offset >= max(scan.first, deleted), offset < scan.end else { continue }
             if let found = latest[key], found >= offset { continue }
             if sent[number].isTombstone, !keepsTombstones { continue }
             // The record may be missing because a newer one has replaced it, even if the reader did not reach that one.
-            let isReplaced = (partitions[pass.partition].sent[key] ?? []).contains { other in
+            let isReplaced = (partitions[scan.partition].sent[key] ?? []).contains { other in
                 !isAborted(other) && !precedes(other, number) && sent[other].offset.map { $0 > offset } ?? true
             }
             if isReplaced { continue }
-            return "lost: record \(number), the last of key \(key), is not at \(offset) of partition \(pass.partition)"
+            return "lost: record \(number), the last of key \(key), is not at \(offset) of partition \(scan.partition)"
         }
         return nil
     }
 
-    /// Notes which records the reader did not find. Later readers must not find them, or older records of their keys.
-    private func remember(_ pass: Pass) {
-        var state = partitions[pass.partition]
-        var seen = pass.records[...]
-        let missing = Int(pass.end) - state.isGone.count
-        if missing > 0 { state.isGone += repeatElement(false, count: missing) }
-        for offset in Int(pass.first)..<max(Int(pass.end), Int(pass.first)) {
+    /// Records which records the reader did not find. Later readers must not find them, or older records of their keys.
+    private func recordRemovals(_ scan: Scan) {
+        var state = partitions[scan.partition]
+        var seen = scan.records[...]
+        let missing = Int(scan.end) - state.isRemoved.count
+        if missing > 0 { state.isRemoved += repeatElement(false, count: missing) }
+        for offset in Int(scan.first)..<max(Int(scan.end), Int(scan.first)) {
             if let next = seen.first, next.offset == Int64(offset) {
                 seen.removeFirst()
                 continue
             }
-            state.isGone[offset] = true
+            state.isRemoved[offset] = true
             if offset < state.stored.count, let number = state.stored[offset], isCommitted(number) {
                 let key = sent[number].key
                 state.cleanedBefore[key] = max(state.cleanedBefore[key] ?? 0, Int64(offset))
             }
         }
-        partitions[pass.partition] = state
+        partitions[scan.partition] = state
     }
 }

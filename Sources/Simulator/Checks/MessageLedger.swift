@@ -1,5 +1,5 @@
 /// Records the messages of the hostile clients, and checks the rules Q10 and Q11 of `Simulator.md`. It does not follow
-/// a message through the queues: it only asks whether the message has come out anywhere.
+/// a message through the queues: it only checks that the message was delivered somewhere.
 struct MessageLedger {
     private struct Message {
         let queue: String
@@ -9,7 +9,8 @@ struct MessageLedger {
         var isAcked = false
     }
 
-    /// Steps that one operation of the simulated clients may take, such as routing one message with 1,200 headers.
+    /// Maximum number of steps that one operation of the simulated clients may take, such as routing one message with
+    /// 1,200 headers.
     private static let operationSteps = 25_000
 
     private var messages: [Message] = []
@@ -22,7 +23,7 @@ struct MessageLedger {
         return messages.count - 1
     }
 
-    /// Notes that the message was confirmed, and not returned.
+    /// Records that the message was confirmed, and not returned.
     mutating func confirmed(_ message: Int) { messages[message].isConfirmed = true }
 
     mutating func acked(_ message: Int) { messages[message].isAcked = true }
@@ -34,8 +35,8 @@ struct MessageLedger {
         }
     }
 
-    /// Checks Q11. Each of the three kinds of work may use `budget`, and finish the operation that it has begun. One
-    /// read of a queue takes about as much as a budget, too.
+    /// Checks Q11. Each of the three kinds of work may use `budget` steps, and finish its current operation. One read
+    /// of a queue takes about one more budget.
     static func checkTurn(steps: Int, budget: Int) -> String? {
         guard steps > 4 * budget + operationSteps else { return nil }
         return "Q11: a turn of the event loop took \(steps) steps, with a budget of \(budget)"

@@ -13,13 +13,13 @@ final class QueueHistory {
     /// A `basic.consume` or `basic.get`.
     struct Subscription {
         let channel: Int
-        /// Value of `moment` when the client sent the request.
+        /// Logical time at which the client sent the request.
         let since: Int
         /// Whether this is the queue's only consumer, with a prefetch of 1. It then sees the exact order of the queue.
-        let isAlone: Bool
+        let isSoleConsumer: Bool
     }
 
-    enum Verdict {
+    enum Disposition {
         case ack, reject
         /// The message goes back into its queue. `fail` counts towards the delivery limit.
         case requeue, fail
@@ -35,8 +35,8 @@ final class QueueHistory {
     }
 
     /// Publishes and acks that take effect together or not at all: a transaction, or a single publish.
-    private struct Unit {
-        enum Stage { case open, asked, stored, refused }
+    private struct AtomicWrite {
+        enum Stage { case open, committing, stored, refused }
 
         let isTransaction: Bool
         var stage: Stage
@@ -44,25 +44,25 @@ final class QueueHistory {
         var acks: [Copy] = []
     }
 
-    private struct Fate {
-        /// Value of `moment` at the first delivery, and when the copy was known to have left its queue for good.
+    private struct CopyState {
+        /// Logical times of the first delivery, and of the moment when the copy was known to have left its queue.
         var seenAt: Int?
-        var goneAt: Int?
-        var wasUnflagged = false
+        var removedAt: Int?
+        var hadFirstDelivery = false
         var isAcked = false
         var isAckCommitted = false
         var isRejected = false
         /// Offset at which a Kafka client has read the copy.
         var offset: Int64?
-        /// Channels that have received the copy, once for each time. `keepers` have not returned it.
+        /// Channels that have received the copy, once for each delivery. `holders` have not returned it.
         var receivers: [Int] = []
-        var keepers: [Int] = []
+        var holders: [Int] = []
         /// Channels that have returned the copy as a failure, once for each time.
         var failures: [Int] = []
     }
 
-    /// The way from a publishing channel through a queue to a consuming channel. Each priority has its own.
-    private struct Path: Hashable {
+    /// Path from a publishing channel through a queue to a consuming channel. Each priority has its own path.
+    private struct DeliveryPath: Hashable {
         let publisher: Int
         let queue: Int
         let priority: UInt8
@@ -74,35 +74,35 @@ final class QueueHistory {
 
     private let queues: [QueueRules]
     private var messages: [Message] = []
-    private var units: [Unit] = []
-    private var fates: [Copy: Fate] = [:]
-    /// Last message that has gone each way in order.
-    private var latest: [Path: Int] = [:]
+    private var units: [AtomicWrite] = []
+    private var states: [Copy: CopyState] = [:]
+    /// Last message that was delivered in order on each path.
+    private var latest: [DeliveryPath: Int] = [:]
     /// Last copy that each channel has returned, until its next delivery.
     private var returned: [Int: Copy] = [:]
-    /// Confirmed copies in queues with priorities that no client has seen, and the value of `moment` at the confirm.
+    /// Confirmed copies in priority queues that no client has seen yet, with the logical time of the confirm.
     private var unseen: [(copy: Copy, since: Int)] = []
     private var channels = 0
     /// Logical clock. It tells which of two events came first.
-    private var moment = 0
+    private var clock = 0
     private(set) var confirmedCount = 0
 
     var messageCount: Int { messages.count }
 
     init(queues: [QueueRules]) { self.queues = queues }
 
-    private subscript(copy: Copy) -> Fate {
-        get { fates[copy] ?? Fate() }
-        set { fates[copy] = newValue }
+    private subscript(copy: Copy) -> CopyState {
+        get { states[copy] ?? CopyState() }
+        set { states[copy] = newValue }
     }
 
     private func name(_ copy: Copy) -> String {
         "\(copy.isDead ? "dead letter" : "message") \(copy.message) of queue \(queues[copy.queue].name)"
     }
 
-    private func nextMoment() -> Int {
-        moment += 1
-        return moment
+    private func nextTimestamp() -> Int {
+        clock += 1
+        return clock
     }
 
     func addChannel() -> Int {
@@ -116,7 +116,7 @@ final class QueueHistory {
 
     /// Returns the number of a new transaction.
     func begin() -> Int {
-        units.append(Unit(isTransaction: true, stage: .open))
+        units.append(AtomicWrite(isTransaction: true, stage: .open))
         return units.count - 1
     }
 
@@ -125,7 +125,7 @@ final class QueueHistory {
         on channel: Int, to queues: [Int], in transaction: Int? = nil, expirationMilliseconds: Int? = nil,
         at time: UInt64 = 0
     ) -> Int {
-        if transaction == nil { units.append(Unit(isTransaction: false, stage: .asked)) }
+        if transaction == nil { units.append(AtomicWrite(isTransaction: false, stage: .committing)) }
         messages.append(
             Message(
                 unit: transaction ?? units.count - 1, channel: channel, queues: queues, time: time,
@@ -133,8 +133,8 @@ final class QueueHistory {
         return messages.count - 1
     }
 
-    /// Notes the answer to a mandatory publish. `isReturned`: whether `basic.return` has come before it.
-    func answered(_ message: Int, isConfirmed: Bool, isReturned: Bool = false) -> String? {
+    /// Records the answer to a mandatory publish. `isReturned`: whether `basic.return` has come before it.
+    func onResponse(_ message: Int, isConfirmed: Bool, isReturned: Bool = false) -> String? {
         let routes = messages[message].queues
         if isConfirmed, isReturned != routes.isEmpty {
             return "Q1: message \(message) has \(routes.count) queues, but was \(isReturned ? "" : "not ")returned"
@@ -144,13 +144,13 @@ final class QueueHistory {
         }
         if isConfirmed { confirmedCount += 1 }
         for queue in routes where isConfirmed && queues[queue].hasPriorities {
-            unseen.append((Copy(message: message, queue: queue), nextMoment()))
+            unseen.append((Copy(message: message, queue: queue), nextTimestamp()))
         }
         return ended(messages[message].unit, commits: isConfirmed)
     }
 
-    /// Notes that a client is about to commit the transaction.
-    func asked(_ transaction: Int) { units[transaction].stage = .asked }
+    /// Records that a client is about to commit the transaction.
+    func willCommit(_ transaction: Int) { units[transaction].stage = .committing }
 
     func ended(_ unit: Int, commits: Bool) -> String? {
         units[unit].stage = commits ? .stored : .refused
@@ -160,24 +160,24 @@ final class QueueHistory {
 
     // MARK: Consuming
 
-    func subscribe(on channel: Int, isAlone: Bool = false) -> Subscription {
-        Subscription(channel: channel, since: nextMoment(), isAlone: isAlone)
+    func subscribe(on channel: Int, isSoleConsumer: Bool = false) -> Subscription {
+        Subscription(channel: channel, since: nextTimestamp(), isSoleConsumer: isSoleConsumer)
     }
 
-    func delivered(_ copy: Copy, to subscription: Subscription, isFlagged: Bool) -> String? {
+    func delivered(_ copy: Copy, to subscription: Subscription, isRedelivered: Bool) -> String? {
         if let wrong = exists(copy) { return wrong }
-        if let wrong = checkRepetition(copy, subscription, isFlagged: isFlagged) { return wrong }
-        if let wrong = checkOrder(copy, subscription, isFlagged: isFlagged) { return wrong }
-        var fate = self[copy]
-        fate.seenAt = fate.seenAt ?? nextMoment()
-        fate.wasUnflagged = fate.wasUnflagged || !isFlagged
-        fate.receivers.append(subscription.channel)
-        fate.keepers.append(subscription.channel)
-        self[copy] = fate
+        if let wrong = checkRedelivery(copy, subscription, isRedelivered: isRedelivered) { return wrong }
+        if let wrong = checkOrder(copy, subscription, isRedelivered: isRedelivered) { return wrong }
+        var state = self[copy]
+        state.seenAt = state.seenAt ?? nextTimestamp()
+        state.hadFirstDelivery = state.hadFirstDelivery || !isRedelivered
+        state.receivers.append(subscription.channel)
+        state.holders.append(subscription.channel)
+        self[copy] = state
         return nil
     }
 
-    /// Notes that a Kafka client has read the copy from its queue's topic.
+    /// Records that a Kafka client has read the copy from its queue's topic.
     func read(_ copy: Copy, at offset: Int64) -> String? {
         if let wrong = exists(copy) { return wrong }
         if let known = self[copy].offset, known != offset {
@@ -187,8 +187,8 @@ final class QueueHistory {
         return nil
     }
 
-    /// Notes that the dead letter of `copy` has arrived. `reason` is that of `x-death`, `time` is in microseconds.
-    func died(_ copy: Copy, reason: String, at time: UInt64) -> String? {
+    /// Records that the dead letter of `copy` has arrived. `reason` is that of `x-death`, `time` is in microseconds.
+    func recordDeadLetter(_ copy: Copy, reason: String, at time: UInt64) -> String? {
         if let wrong = exists(copy) { return wrong }
         let (rules, message) = (queues[copy.queue], messages[copy.message])
         let age = Int((time - message.time).converted(from: .microseconds, to: .milliseconds))
@@ -203,25 +203,25 @@ final class QueueHistory {
             }
         if !isJustified { return "Q1: \(name(copy)) is dead after \(age) ms with the false reason '\(reason)'" }
         if self[copy].isAckCommitted { return "Q8: \(name(copy)) was acked, and is a dead letter, too" }
-        if self[copy].goneAt == nil { self[copy].goneAt = nextMoment() }
+        if self[copy].removedAt == nil { self[copy].removedAt = nextTimestamp() }
         return nil
     }
 
-    /// Notes that a client sends a verdict, outside a transaction.
-    func settled(_ copy: Copy, _ verdict: Verdict, on channel: Int) {
-        switch verdict {
+    /// Records that a client settles a delivery, outside a transaction.
+    func settled(_ copy: Copy, _ disposition: Disposition, on channel: Int) {
+        switch disposition {
         case .ack: self[copy].isAcked = true
         case .reject: self[copy].isRejected = true
         case .requeue, .fail:
-            self[copy].keepers.removeAll { $0 == channel }
+            self[copy].holders.removeAll { $0 == channel }
             returned[channel] = copy
-            if verdict == .fail { self[copy].failures.append(channel) }
+            if disposition == .fail { self[copy].failures.append(channel) }
         }
     }
 
     func ack(_ copy: Copy, in transaction: Int) { units[transaction].acks.append(copy) }
 
-    /// Notes that the acks of these copies are known to be committed.
+    /// Records that the acks of these copies are known to be committed.
     func committed(_ acks: [Copy]) -> String? {
         for copy in acks {
             if !copy.isDead, self[Copy(message: copy.message, queue: copy.queue, isDead: true)].seenAt != nil {
@@ -229,7 +229,7 @@ final class QueueHistory {
             }
             self[copy].isAcked = true
             self[copy].isAckCommitted = true
-            if self[copy].goneAt == nil { self[copy].goneAt = nextMoment() }
+            if self[copy].removedAt == nil { self[copy].removedAt = nextTimestamp() }
         }
         return nil
     }
@@ -251,43 +251,43 @@ final class QueueHistory {
         return unit.isSeen ? nil : committed(unit.acks)
     }
 
-    /// A deposed leader's delivery may arrive late. So earlier events count only if they precede the subscription.
-    private func checkRepetition(_ copy: Copy, _ subscription: Subscription, isFlagged: Bool) -> String? {
-        let fate = self[copy]
-        if fate.keepers.contains(subscription.channel) {
+    /// Checks a redelivery. Only events before the subscription count: a deposed leader's delivery may arrive late.
+    private func checkRedelivery(_ copy: Copy, _ subscription: Subscription, isRedelivered: Bool) -> String? {
+        let state = self[copy]
+        if state.holders.contains(subscription.channel) {
             return "\(copy.isDead ? "Q8" : "Q2"): \(name(copy)) came again to a channel that has not returned it"
         }
-        if fate.goneAt ?? .max < subscription.since {
-            return fate.isAckCommitted
+        if state.removedAt ?? .max < subscription.since {
+            return state.isAckCommitted
                 ? "Q2: \(name(copy)) came again after its ack was committed"
                 : "Q8: \(name(copy)) is still in its queue, and is a dead letter, too"
         }
-        let isKnown = fate.seenAt ?? .max < subscription.since || fate.receivers.contains(subscription.channel)
-        if !isFlagged, isKnown || fate.wasUnflagged {
+        let isKnown = state.seenAt ?? .max < subscription.since || state.receivers.contains(subscription.channel)
+        if !isRedelivered, isKnown || state.hadFirstDelivery {
             return "Q3: \(name(copy)) was delivered before, but is not flagged"
         }
-        let failures = fate.failures.count { $0 == subscription.channel }
+        let failures = state.failures.count { $0 == subscription.channel }
         if !copy.isDead, failures > queues[copy.queue].deliveryLimit ?? .max {
             return "Q5: \(name(copy)) came again after \(failures) failures"
         }
         return nil
     }
 
-    private func checkOrder(_ copy: Copy, _ subscription: Subscription, isFlagged: Bool) -> String? {
+    private func checkOrder(_ copy: Copy, _ subscription: Subscription, isRedelivered: Bool) -> String? {
         let rank = { (other: Copy) in self.queues[other.queue].hasPriorities ? Self.priority(of: other.message) : 0 }
-        if subscription.isAlone {
+        if subscription.isSoleConsumer {
             unseen.removeAll { self[$0.copy].seenAt != nil }
             for (other, since) in unseen where other.queue == copy.queue && since < subscription.since {
                 if rank(other) > rank(copy) { return "Q6: \(name(copy)) came before the more urgent \(other.message)" }
             }
         }
-        if let first = returned.removeValue(forKey: subscription.channel), subscription.isAlone, first != copy,
+        if let first = returned.removeValue(forKey: subscription.channel), subscription.isSoleConsumer, first != copy,
             rank(copy) <= rank(first)
         {
             return "Q6: \(name(first)) was returned, but message \(copy.message) has taken its place"
         }
-        guard !copy.isDead, !isFlagged || subscription.isAlone else { return nil }
-        let path = Path(
+        guard !copy.isDead, !isRedelivered || subscription.isSoleConsumer else { return nil }
+        let path = DeliveryPath(
             publisher: messages[copy.message].channel, queue: copy.queue, priority: rank(copy),
             consumer: subscription.channel)
         guard let before = latest.updateValue(copy.message, forKey: path), before > copy.message else { return nil }
@@ -301,20 +301,20 @@ final class QueueHistory {
         for (number, message) in messages.enumerated() {
             let unit = units[message.unit]
             guard unit.stage == .stored || unit.isSeen else { continue }
-            for queue in message.queues where queues[queue].keepsAll {
+            for queue in message.queues where queues[queue].isLossless {
                 if let wrong = audit(Copy(message: number, queue: queue), of: unit) { return wrong }
             }
         }
         return nil
     }
 
-    private func audit(_ copy: Copy, of unit: Unit) -> String? {
+    private func audit(_ copy: Copy, of unit: AtomicWrite) -> String? {
         let letter = Copy(message: copy.message, queue: copy.queue, isDead: true)
         if self[letter].seenAt != nil { return self[letter].isAcked ? nil : "Q4: \(name(letter)) does not come again" }
-        let fate = self[copy]
-        if fate.isAcked || fate.isRejected && queues[copy.queue].deadLetters == .dropped { return nil }
-        if fate.isRejected { return "Q8: \(name(copy)) was rejected, but its dead letter is missing" }
-        if fate.seenAt != nil { return "Q4: \(name(copy)) was not acked, and does not come again" }
+        let state = self[copy]
+        if state.isAcked || state.isRejected && queues[copy.queue].deadLetters == .dropped { return nil }
+        if state.isRejected { return "Q8: \(name(copy)) was rejected, but its dead letter is missing" }
+        if state.seenAt != nil { return "Q4: \(name(copy)) was not acked, and does not come again" }
         if unit.stage == .stored { return "Q1: \(name(copy)) was confirmed, but never arrives" }
         return "Q7: \(name(copy)) never arrives, although other parts of its publish or transaction are stored"
     }

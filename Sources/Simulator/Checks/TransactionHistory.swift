@@ -1,4 +1,4 @@
-/// Records what transactional producers write and what consumers read, and checks it. An *author* is a transactional
+/// Records what transactional producers write and what consumers read, and checks it. A *producer* is a transactional
 /// id, which several processes use one after another. A `String?` result is the violation, or nil.
 package final class TransactionHistory {
     /// Value of a record: number of its transaction, and number of the record in the transaction.
@@ -11,12 +11,12 @@ package final class TransactionHistory {
             self.number = number
         }
 
-        init(_ word: UInt64) {
-            transaction = Int(word >> 8)
-            number = Int(word & 0xff)
+        init(_ encoded: UInt64) {
+            transaction = Int(encoded >> 8)
+            number = Int(encoded & 0xff)
         }
 
-        var word: UInt64 { UInt64(transaction) << 8 | UInt64(number) }
+        var encoded: UInt64 { UInt64(transaction) << 8 | UInt64(number) }
         package var description: String { "transaction \(transaction) record \(number)" }
     }
 
@@ -31,52 +31,52 @@ package final class TransactionHistory {
         }
     }
 
-    private struct Sent {
-        let author: Int
+    private struct Transaction {
+        let producer: Int
         let identity: Identity
         /// Partition of each record, by the record's number.
-        var places: [Int] = []
+        var partitions: [Int] = []
         /// Time of the first request to commit, in microseconds; nil for none.
-        var askedAt: UInt64?
+        var commitRequestedAt: UInt64?
         var isCommitted = false
         var isAborted = false
     }
 
     /// Producer ids and epochs that the broker has assigned to each transactional id, and when (in microseconds).
     private var identities: [[(identity: Identity, at: UInt64)]] = []
-    private var transactions: [Sent] = []
+    private var transactions: [Transaction] = []
     package private(set) var committedCount = 0
 
     package init() {}
 
-    package func addAuthor() -> Int {
+    package func addProducer() -> Int {
         identities.append([])
         return identities.count - 1
     }
 
     // MARK: Events
 
-    package func initialized(_ author: Int, as identity: Identity, at time: UInt64) -> String? {
-        if identities[author].contains(where: { $0.identity == identity }) {
-            return "fencing: author \(author) was given \(identity) twice"
+    package func initialized(_ producer: Int, as identity: Identity, at time: UInt64) -> String? {
+        if identities[producer].contains(where: { $0.identity == identity }) {
+            return "fencing: author \(producer) was given \(identity) twice"
         }
-        identities[author].append((identity, time))
+        identities[producer].append((identity, time))
         return nil
     }
 
-    package func begin(_ author: Int, _ identity: Identity) -> Int {
-        transactions.append(Sent(author: author, identity: identity))
+    package func begin(_ producer: Int, _ identity: Identity) -> Int {
+        transactions.append(Transaction(producer: producer, identity: identity))
         return transactions.count - 1
     }
 
     package func add(to transaction: Int, in partition: Int) -> Value {
-        transactions[transaction].places.append(partition)
-        return Value(transaction: transaction, number: transactions[transaction].places.count - 1)
+        transactions[transaction].partitions.append(partition)
+        return Value(transaction: transaction, number: transactions[transaction].partitions.count - 1)
     }
 
-    /// Notes that a client is about to commit the transaction.
-    package func asked(_ transaction: Int, at time: UInt64) {
-        if transactions[transaction].askedAt == nil { transactions[transaction].askedAt = time }
+    /// Records that a client is about to commit the transaction.
+    package func willCommit(_ transaction: Int, at time: UInt64) {
+        if transactions[transaction].commitRequestedAt == nil { transactions[transaction].commitRequestedAt = time }
     }
 
     package func ended(_ transaction: Int, commits: Bool) -> String? {
@@ -87,9 +87,9 @@ package final class TransactionHistory {
         let sent = transactions[transaction]
         transactions[transaction].isCommitted = true
         committedCount += 1
-        let isFenced = identities[sent.author].contains { later in
+        let isFenced = identities[sent.producer].contains { later in
             later.identity.id == sent.identity.id && later.identity.epoch > sent.identity.epoch
-                && later.at < sent.askedAt ?? 0
+                && later.at < sent.commitRequestedAt ?? 0
         }
         return isFenced
             ? "fencing: transaction \(transaction) of \(sent.identity) was committed after a newer epoch was given out"
@@ -97,20 +97,23 @@ package final class TransactionHistory {
     }
 
     package func read(_ value: Value, in partition: Int) -> String? {
-        guard value.transaction < transactions.count, value.number < transactions[value.transaction].places.count else {
+        guard value.transaction < transactions.count, value.number < transactions[value.transaction].partitions.count
+        else {
             return "phantom: \(value) was never sent"
         }
         let sent = transactions[value.transaction]
-        if sent.places[value.number] != partition { return "phantom: \(value) was read from partition \(partition)" }
+        if sent.partitions[value.number] != partition {
+            return "phantom: \(value) was read from partition \(partition)"
+        }
         if sent.isAborted { return "aborted read: \(value) was aborted" }
-        return sent.askedAt == nil ? "aborted read: nobody asked to commit \(value)" : nil
+        return sent.commitRequestedAt == nil ? "aborted read: nobody asked to commit \(value)" : nil
     }
 
     // MARK: Final audit
 
     /// Checks the complete topic. `logs`: for each partition, the values that a reader of committed records has seen.
     package func audit(_ logs: [[Value]]) -> String? {
-        var found: [[Int]] = transactions.map { Array(repeating: 0, count: $0.places.count) }
+        var found: [[Int]] = transactions.map { Array(repeating: 0, count: $0.partitions.count) }
         for (partition, log) in logs.enumerated() {
             for value in log {
                 if let wrong = read(value, in: partition) { return wrong }
@@ -119,8 +122,8 @@ package final class TransactionHistory {
         }
         for (number, sent) in transactions.enumerated() {
             let seen = found[number]
-            if let place = seen.firstIndex(where: { $0 > 1 }) {
-                return "duplicate: transaction \(number) record \(place) is there \(seen[place]) times"
+            if let index = seen.firstIndex(where: { $0 > 1 }) {
+                return "duplicate: transaction \(number) record \(index) is there \(seen[index]) times"
             }
             let count = seen.reduce(0, +)
             if sent.isCommitted, count < seen.count {
@@ -139,8 +142,8 @@ package final class TransactionHistory {
         var last = [Int64](repeating: -1, count: identities.count)
         for log in logs {
             for value in log {
-                let author = transactions[value.transaction].author
-                last[author] = max(last[author], Int64(value.transaction))
+                let producer = transactions[value.transaction].producer
+                last[producer] = max(last[producer], Int64(value.transaction))
             }
         }
         return last

@@ -18,10 +18,10 @@ final class ClientSocket: ClientConnection {
     private var link: (any ClientInput)?
     private var backlog: [ByteSlice] = []
     private var isReading = true
-    private(set) var isRefused = false
+    private(set) var hasSessionEnded = false
 
     /// True if a fault has dropped bytes. The connection then delivers nothing more.
-    var isSevered = false
+    var isBroken = false
 
     // State of the client's end.
     private var assembler = FrameAssembler(maximumFrame: 16 << 20, bufferSize: 2048)
@@ -71,14 +71,14 @@ final class ClientSocket: ClientConnection {
                 }
             }
         }
-        simulation.carryResponse(writer.finish(), over: self)
+        simulation.transmitResponse(writer.finish(), over: self)
     }
 
     func setReading(_ enabled: Bool) {
         isReading = enabled
         // As with a real socket, the relay is never called from inside one of its own calls.
         guard receiver != nil else { return readBacklog() }
-        if enabled, !backlog.isEmpty { simulation.atBroker(of: self, after: 0) { self.readBacklog() } }
+        if enabled, !backlog.isEmpty { simulation.runOnBroker(of: self, after: 0) { self.readBacklog() } }
     }
 
     private func readBacklog() {
@@ -86,7 +86,7 @@ final class ClientSocket: ClientConnection {
     }
 
     func close(reason: String) {
-        simulation.note("node \(machine + 1)", "closes", "connection \(number): \(reason)")
+        simulation.logEvent("node \(machine + 1)", "closes", "connection \(number): \(reason)")
         simulation.brokerClosed(self)
     }
 
@@ -104,9 +104,9 @@ final class ClientSocket: ClientConnection {
         return machine.amqp.flatMap { machine.gateways?.openOnLeader(self, by: listener, of: $0) }
     }
 
-    /// `isNoticed`: false if the broker's process has ended.
+    /// Ends the broker's side of the connection. `isNoticed` is false if the broker's process has ended.
     func endSession(isNoticed: Bool = true) {
-        isRefused = true
+        hasSessionEnded = true
         if isNoticed { link?.connectionEnded() }
         link = nil
         backlog = []
@@ -124,10 +124,10 @@ final class ClientSocket: ClientConnection {
         if let receiver { return try receiver.receive(bytes) }
         assembler.append(bytes)
         while !isClosed, let frame = try assembler.next() {
-            guard !calls.isEmpty, frame.count >= 4 else { throw ClientFault("a response nobody asked for") }
+            guard !calls.isEmpty, frame.count >= 4 else { throw ViolationError("a response nobody asked for") }
             let call = calls.removeFirst()
             guard frame.int32(at: 0) == call.correlation else {
-                throw ClientFault(
+                throw ViolationError(
                     "node \(machine + 1) answered request \(frame.int32(at: 0)) of connection \(number) "
                         + "before request \(call.correlation)")
             }
@@ -147,7 +147,7 @@ final class ClientSocket: ClientConnection {
 }
 
 /// Violation that a client has found in a response.
-struct ClientFault: Error, CustomStringConvertible {
+struct ViolationError: Error, CustomStringConvertible {
     let description: String
 
     init(_ description: String) { self.description = description }

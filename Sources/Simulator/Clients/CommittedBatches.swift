@@ -19,7 +19,7 @@ extension FetchResponse.Partition {
             }
             if header.isControl { aborted.remove(header.producerId) }
             if header.lastOffset >= lastStableOffset {
-                throw ClientFault("offset \(header.lastOffset) is not below the last stable \(lastStableOffset)")
+                throw ViolationError("offset \(header.lastOffset) is not below the last stable \(lastStableOffset)")
             }
             let isHidden = header.isControl || (header.isTransactional && aborted.contains(header.producerId))
             try body(header, rest.slice(0, header.totalLength), !isHidden)

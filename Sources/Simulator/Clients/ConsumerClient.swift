@@ -4,16 +4,16 @@ import HoldfastSimulatedIO
 
 /// Consumer that reads one topic from its beginning, and sometimes moves on to the newest one.
 final class ConsumerClient: KafkaClient {
-    private var stream: Int?
+    private var topic: Int?
     private var positions: [Int64] = []
 
     func begin() { step(after: random.between(1_000...100_000)) }
 
     /// Whether the consumer has read everything in its topic that was acknowledged or seen by any client.
     var isAtEnd: Bool {
-        guard let stream else { return false }
+        guard let topic else { return false }
         return positions.enumerated().allSatisfy { partition, position in
-            position >= simulation.history.end(of: .init(stream: stream, partition: partition))
+            position >= simulation.history.end(of: .init(topic: topic, partition: partition))
         }
     }
 
@@ -22,21 +22,21 @@ final class ConsumerClient: KafkaClient {
     }
 
     private func step() {
-        if let current = simulation.workload.current, current != stream, stream == nil || random.chance(perMille: 300) {
-            stream = current
+        if let current = simulation.workload.current, current != topic, topic == nil || random.chance(perMille: 300) {
+            topic = current
             positions = Array(repeating: 0, count: simulation.plan.partitions)
         }
-        guard let stream else { return step(after: 50_000) }
-        findLeader { [unowned self] in self.fetch(stream) }
+        guard let topic else { return step(after: 50_000) }
+        findLeader { [unowned self] in self.fetch(topic) }
     }
 
     private func fetch(_ number: Int) {
-        guard var leader, number == stream else { return step(after: 20_000) }
+        guard var leader, number == topic else { return step(after: 20_000) }
         // Sometimes asks a random machine, like a client with outdated metadata.
         if random.chance(perMille: 100) { leader = random.below(simulation.machines.count) }
         if random.chance(perMille: 100) { return probe(number, at: leader) }
         let request = FetchRequest.of(
-            simulation.workload.streams[number], positions,
+            simulation.workload.topics[number], positions,
             maximumBytes: Int32(256 << random.below(10)), maxWaitMs: Int32(random.below(300)))
         call(request, to: leader, extraTime: 300_000, as: FetchResponse.self) { [unowned self] response in
             guard let response, response.errorCode == .none else {
@@ -44,7 +44,7 @@ final class ConsumerClient: KafkaClient {
                 return self.step(after: self.random.between(10_000...100_000))
             }
             var pause: UInt64 = 1000
-            for partition in response.partitions where !self.took(partition, of: number) { pause = 50_000 }
+            for partition in response.partitions where !self.handle(partition, of: number) { pause = 50_000 }
             self.step(after: pause)
         }
     }
@@ -54,14 +54,14 @@ final class ConsumerClient: KafkaClient {
         let partitions = positions.indices.map {
             ListOffsetsRequest.Partition(partitionIndex: Int32($0), timestamp: -1)
         }
-        let places = positions.indices.map { History.Partition(stream: number, partition: $0) }
-        let acknowledged = places.map { simulation.history.acknowledgedEnd(of: $0) }
-        let name = simulation.workload.streams[number].name
+        let targets = positions.indices.map { History.Partition(topic: number, partition: $0) }
+        let acknowledged = targets.map { simulation.history.acknowledgedEnd(of: $0) }
+        let name = simulation.workload.topics[number].name
         let request = ListOffsetsRequest(replicaId: -1, topics: [.init(name: name, partitions: partitions)])
         call(request, to: leader, as: ListOffsetsResponse.self) { [unowned self] response in
             for answer in response?.topics.first?.partitions ?? [] where answer.errorCode == .none {
-                let place = Int(answer.partitionIndex)
-                let wrong = places[place].told(end: answer.offset, acknowledgedBefore: acknowledged[place])
+                let target = Int(answer.partitionIndex)
+                let wrong = targets[target].checkResponse(end: answer.offset, acknowledgedBefore: acknowledged[target])
                 if let wrong { self.simulation.fail(wrong) }
             }
             self.step(after: 1000)
@@ -69,33 +69,34 @@ final class ConsumerClient: KafkaClient {
     }
 
     /// Checks the records that were fetched from a partition. Returns false after an error.
-    private func took(_ partition: FetchResponse.Partition, of number: Int) -> Bool {
-        let place = History.Partition(stream: number, partition: Int(partition.index))
+    private func handle(_ partition: FetchResponse.Partition, of number: Int) -> Bool {
+        let target = History.Partition(topic: number, partition: Int(partition.index))
         switch partition.errorCode {
         case .none: break
-        case .unknownTopicOrPartition where simulation.workload.streams[number].phase >= .deleting:
-            stream = nil
+        case .unknownTopicOrPartition where simulation.workload.topics[number].phase >= .deleting:
+            topic = nil
             return false
         // Retriable errors include "unknown topic": a deposed leader may not have heard of the topic yet.
         case let code where code.isRetriable:
             forgetLeader()
             return false
         default:
-            simulation.fail("\(name): fetch of \(place) at \(positions[place.partition]): \(partition.errorCode.name)")
+            simulation.fail(
+                "\(name): fetch of \(target) at \(positions[target.partition]): \(partition.errorCode.name)")
             return false
         }
         do {
-            for (offset, value) in try FetchedValues.decode(partition, from: positions[place.partition]) {
-                if let wrong = simulation.history.read(value, at: offset, in: place) {
+            for (offset, value) in try FetchedValues.decode(partition, from: positions[target.partition]) {
+                if let wrong = simulation.history.read(value, at: offset, in: target) {
                     simulation.fail("\(name): \(wrong)")
                     return false
                 }
-                positions[place.partition] = offset + 1
+                positions[target.partition] = offset + 1
             }
         } catch let error as RecordError {
-            simulation.fail("I16: \(name): \(place): \(error)")
+            simulation.fail("I16: \(name): \(target): \(error)")
         } catch {
-            simulation.fail("\(name): \(place): \(error)")
+            simulation.fail("\(name): \(target): \(error)")
         }
         return true
     }

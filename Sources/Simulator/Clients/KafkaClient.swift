@@ -7,11 +7,11 @@ class KafkaClient {
     let name: String
     private(set) unowned var simulation: Simulation
     var random: SimulationRandom
-    /// Number of the machine that leads, by the last metadata; nil if unknown.
+    /// Number of the machine that leads, according to the last metadata; nil if unknown.
     private(set) var leader: Int?
     private var sockets: [ClientSocket?]
     private var nextCorrelation: Int32 = 1
-    private var isAskingForLeader = false
+    private var isFetchingMetadata = false
     private var leaderWaiters: [() -> Void] = []
     /// Time after which the client gives up an unanswered request, in microseconds.
     let timeout: UInt64
@@ -26,7 +26,7 @@ class KafkaClient {
         timeout = random.between(300_000...1_500_000)
     }
 
-    /// Sends `request` to a machine. `then` gets nil without a response; the request may still have been carried out.
+    /// Sends `request` to a machine. `then` gets nil if there is no response; the request may still have been executed.
     func call<Response: KafkaResponseBody>(
         _ request: some KafkaRequestBody, to machine: Int, version: Int16? = nil, extraTime: UInt64 = 0,
         as type: Response.Type, then: @escaping (Response?) -> Void
@@ -49,18 +49,18 @@ class KafkaClient {
     }
 
     /// Sends a request that has no response.
-    func tell(_ request: some KafkaRequestBody, to machine: Int, version: Int16) {
+    func sendOneWay(_ request: some KafkaRequestBody, to machine: Int, version: Int16) {
         transmit(request, version: version, over: openSocket(to: machine))
     }
 
     private func transmit<Request: KafkaRequestBody>(_ request: Request, version: Int16, over socket: ClientSocket) {
         var writer = ByteWriter()
-        simulation.note(
+        simulation.logEvent(
             name, "sends",
             "\(Request.apiKey) \(nextCorrelation) to node \(socket.machine + 1), connection \(socket.number)")
         request.encodeFrame(into: &writer, version: version, correlationId: nextCorrelation, clientId: .empty)
         nextCorrelation += 1
-        simulation.carryRequest(writer.finish().dropFirst(4), over: socket)
+        simulation.transmitRequest(writer.finish().dropFirst(4), over: socket)
     }
 
     private func openSocket(to machine: Int) -> ClientSocket {
@@ -85,11 +85,11 @@ class KafkaClient {
     func findLeader(_ then: @escaping () -> Void) {
         if leader != nil { return then() }
         leaderWaiters.append(then)
-        askForLeader()
+        requestMetadata()
     }
 
     /// Repeats `request` to the leader until the answer is no retriable error, or `isWanted` returns false.
-    func askLeader<Response: KafkaResponseBody>(
+    func callLeader<Response: KafkaResponseBody>(
         _ request: some KafkaRequestBody, version: Int16? = nil, as type: Response.Type,
         while isWanted: @escaping () -> Bool = { true }, code: @escaping (Response) -> KafkaErrorCode,
         then: @escaping (Response, KafkaErrorCode) -> Void
@@ -97,7 +97,7 @@ class KafkaClient {
         guard isWanted() else { return }
         let again = { [unowned self] in
             self.simulation.after(self.random.between(10_000...80_000)) { [unowned self] in
-                self.askLeader(request, version: version, as: type, while: isWanted, code: code, then: then)
+                self.callLeader(request, version: version, as: type, while: isWanted, code: code, then: then)
             }
         }
         findLeader { [unowned self] in
@@ -133,15 +133,15 @@ class KafkaClient {
         }
     }
 
-    private func askForLeader() {
-        guard !isAskingForLeader else { return }
-        isAskingForLeader = true
+    private func requestMetadata() {
+        guard !isFetchingMetadata else { return }
+        isFetchingMetadata = true
         let machine = random.below(sockets.count)
         call(MetadataRequest(topics: []), to: machine, as: MetadataResponse.self) { [unowned self] response in
-            self.isAskingForLeader = false
+            self.isFetchingMetadata = false
             guard let response, response.controllerId > 0, Int(response.controllerId) <= self.sockets.count else {
                 return self.simulation.after(self.random.between(20_000...100_000)) { [unowned self] in
-                    self.askForLeader()
+                    self.requestMetadata()
                 }
             }
             self.leader = Int(response.controllerId) - 1

@@ -8,30 +8,30 @@ final class TopicWatcher: KafkaClient {
     func begin() { step(after: random.between(1_000...500_000)) }
 
     private func step(after delay: UInt64) {
-        simulation.after(delay) { [unowned self] in self.findLeader { [unowned self] in self.ask() } }
+        simulation.after(delay) { [unowned self] in self.findLeader { [unowned self] in self.sendRequest() } }
     }
 
-    private func ask() {
+    private func sendRequest() {
         guard let leader else { return step(after: 50_000) }
-        let streams = simulation.workload.streams.suffix(Self.newest)
-        let before = streams.map { simulation.topicHistory.stage(of: $0.number) }
+        let topics = simulation.workload.topics.suffix(Self.newest)
+        let before = topics.map { simulation.topicHistory.stage(of: $0.number) }
         let request = ListOffsetsRequest(
             replicaId: -1,
-            topics: streams.map { .init(name: $0.name, partitions: [.init(partitionIndex: 0, timestamp: -1)]) })
+            topics: topics.map { .init(name: $0.name, partitions: [.init(partitionIndex: 0, timestamp: -1)]) })
         call(request, to: leader, as: ListOffsetsResponse.self) { [unowned self] response in
             if response == nil { self.forgetLeader() }
-            for (topic, (stream, stage)) in zip(response?.topics ?? [], zip(streams, before)) {
-                self.took(topic.partitions.first?.errorCode, of: stream, stage)
+            for (answer, (topic, stage)) in zip(response?.topics ?? [], zip(topics, before)) {
+                self.handle(answer.partitions.first?.errorCode, of: topic, stage)
             }
             self.step(after: self.random.between(20_000...400_000))
         }
     }
 
-    private func took(_ code: KafkaErrorCode?, of stream: Stream, _ before: TopicHistory.Stage) {
+    private func handle(_ code: KafkaErrorCode?, of topic: WorkloadTopic, _ before: TopicHistory.Stage) {
         switch code {
         case .some(.none), .unknownTopicOrPartition:
-            let isThere = code != .unknownTopicOrPartition
-            let wrong = simulation.topicHistory.told(stream.number, isThere: isThere, before: before)
+            let exists = code != .unknownTopicOrPartition
+            let wrong = simulation.topicHistory.checkResponse(topic.number, exists: exists, before: before)
             if let wrong { simulation.fail("\(name): \(wrong)") }
         default: forgetLeader()
         }

@@ -4,12 +4,12 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 
 /// Process of a transactional producer. Each transaction has records in some partitions, and an offset of the
-/// producer's own group. If another process takes over the transactional id, this one goes on until it is refused.
+/// producer's own group. If another process takes over the transactional id, this one continues until it is refused.
 /// Half of the processes use transaction version 2 (KIP-890), if the cluster has it.
 final class TransactionClient: KafkaClient {
-    let author: Int
+    let producer: Int
     /// Separate client for batches that the producer does not wait for.
-    private let courier: KafkaClient
+    private let backgroundClient: KafkaClient
     private var identity: TransactionHistory.Identity?
     /// Next sequence number, by partition.
     private var sequences: [Int32] = []
@@ -21,21 +21,21 @@ final class TransactionClient: KafkaClient {
 
     static let topic = "transactions"
     static let partitionCount = 3
-    static func group(_ author: Int) -> String { "group-of-\(author)" }
+    static func group(_ producer: Int) -> String { "group-of-\(producer)" }
 
-    private var transactionalId: String { "author-\(author)" }
+    private var transactionalId: String { "author-\(producer)" }
     private var log: TransactionHistory { simulation.transactionHistory }
 
-    init(name: String, simulation: Simulation, random: SimulationRandom, author: Int) {
-        self.author = author
+    init(name: String, simulation: Simulation, random: SimulationRandom, producer: Int) {
+        self.producer = producer
         var random = random
-        courier = KafkaClient(name: "\(name)'s courier", simulation: simulation, random: random.fork())
+        backgroundClient = KafkaClient(name: "\(name)'s courier", simulation: simulation, random: random.fork())
         super.init(name: name, simulation: simulation, random: random)
     }
 
     func begin() {
         guard random.chance(perMille: 500) else { return initialize(expected: nil) }
-        askLeader(ApiVersionsRequest(), as: ApiVersionsResponse.self, code: { $0.errorCode }, then: {
+        callLeader(ApiVersionsRequest(), as: ApiVersionsResponse.self, code: { $0.errorCode }, then: {
             [unowned self] response, _ in
             let feature = response.finalizedFeatures.first { $0.name == "transaction.version" }
             self.usesVersion2 = feature?.maxVersionLevel == 2
@@ -48,23 +48,23 @@ final class TransactionClient: KafkaClient {
 
     // MARK: Identity
 
-    /// Returns true if the transaction cannot go on: another process or the timeout has fenced this one.
+    /// Returns true if the transaction cannot continue: another process or the timeout has fenced this one.
     private func isFenced(_ code: KafkaErrorCode, _ what: String) -> Bool {
         switch code {
         case .none, .duplicateSequenceNumber: return false
         case .transactionAbortable where usesVersion2, .invalidProducerEpoch where usesVersion2,
             .invalidTxnState where usesVersion2 && what == "Produce":
-            // The timeout may have aborted the transaction. The producer then aborts it, too, and goes on.
+            // The timeout may have aborted the transaction. The producer then aborts it, too, and continues.
             end(commits: false) { [unowned self] in self.next() }
         case .producerFenced, .invalidProducerEpoch, .invalidProducerIdMapping, .invalidTxnState:
-            simulation.note(name, "is fenced", "\(what): \(code.name)")
-            startAnew()
+            simulation.logEvent(name, "is fenced", "\(what): \(code.name)")
+            reinitialize()
         default: simulation.fail("\(name): \(what) was refused with \(code.name)")
         }
         return true
     }
 
-    private func startAnew() {
+    private func reinitialize() {
         identity = nil
         if !simulation.workload.isNewest(self) {
             isEnded = true
@@ -78,11 +78,11 @@ final class TransactionClient: KafkaClient {
         let request = InitProducerIdRequest(
             transactionalId: transactionalId, transactionTimeoutMs: Int32(random.between(1000...4000)),
             producerId: expected?.id ?? -1, producerEpoch: expected?.epoch ?? -1)
-        askLeader(request, as: InitProducerIdResponse.self, code: { $0.errorCode }, then: {
+        callLeader(request, as: InitProducerIdResponse.self, code: { $0.errorCode }, then: {
             [unowned self] response, code in
             if self.isFenced(code, "InitProducerId") { return }
             let identity = TransactionHistory.Identity(id: response.producerId, epoch: response.producerEpoch)
-            if let wrong = self.log.initialized(self.author, as: identity, at: self.simulation.now) {
+            if let wrong = self.log.initialized(self.producer, as: identity, at: self.simulation.now) {
                 return self.simulation.fail("\(self.name): \(wrong)")
             }
             self.identity = identity
@@ -100,14 +100,14 @@ final class TransactionClient: KafkaClient {
         }
         let interval = simulation.plan.produceInterval * simulation.slowdown
         simulation.after(random.between(5_000...interval * 2 + 5_000)) { [unowned self] in
-            if self.random.chance(perMille: 40) { self.simulation.workload.addIncarnation(of: self.author) }
+            if self.random.chance(perMille: 40) { self.simulation.workload.addIncarnation(of: self.producer) }
             self.beginTransaction()
         }
     }
 
     private func beginTransaction() {
         guard let identity else { return }
-        transaction = log.begin(author, identity)
+        transaction = log.begin(producer, identity)
         partitions = (0..<Self.partitionCount).filter { _ in random.chance(perMille: 600) }
         if partitions.isEmpty { partitions = [random.below(Self.partitionCount)] }
         if usesVersion2 { return random.chance(perMille: 200) ? abandon() : produce(0) }
@@ -118,7 +118,7 @@ final class TransactionClient: KafkaClient {
             let codes = response.topics.flatMap { $0.partitions.map(\.errorCode) }
             return codes.first { $0.isRetriable } ?? codes.first { $0.isError } ?? .none
         }
-        askLeader(request, as: AddPartitionsToTxnResponse.self, code: code) { [unowned self] _, code in
+        callLeader(request, as: AddPartitionsToTxnResponse.self, code: code) { [unowned self] _, code in
             if self.isFenced(code, "AddPartitionsToTxn") { return }
             if self.random.chance(perMille: 200) { return self.abandon() }
             self.produce(0)
@@ -132,7 +132,7 @@ final class TransactionClient: KafkaClient {
             attributes: RecordBatch.transactionalBit)
         for _ in 0..<count {
             var writer = ByteWriter(capacity: 8)
-            writer.uint64(log.add(to: transaction, in: partition).word)
+            writer.uint64(log.add(to: transaction, in: partition).encoded)
             writer.zeros(random.skewed(below: simulation.plan.maximumValueBytes))
             builder.append(key: nil, value: writer.finish(), timestamp: 1_700_000_000_000)
         }
@@ -149,7 +149,7 @@ final class TransactionClient: KafkaClient {
         let partition = partitions[position]
         let (request, count) = batch(partition)
         let code = { (response: ProduceResponse) in response.partitions.first?.errorCode ?? .unknownServerError }
-        askLeader(request, version: version(ProduceRequest.firstJoining), as: ProduceResponse.self, code: code) {
+        callLeader(request, version: version(ProduceRequest.firstJoining), as: ProduceResponse.self, code: code) {
             [unowned self] _, code in
             if self.isFenced(code, "Produce") { return }
             self.sequences[partition] += count
@@ -161,8 +161,8 @@ final class TransactionClient: KafkaClient {
         guard let identity else { return }
         let request = AddOffsetsToTxnRequest(
             transactionalId: transactionalId, producerId: identity.id, producerEpoch: identity.epoch,
-            groupId: Self.group(author))
-        askLeader(request, as: AddOffsetsToTxnResponse.self, code: { $0.errorCode }, then: { [unowned self] _, code in
+            groupId: Self.group(producer))
+        callLeader(request, as: AddOffsetsToTxnResponse.self, code: { $0.errorCode }, then: { [unowned self] _, code in
             if self.isFenced(code, "AddOffsetsToTxn") { return }
             self.commitOffsets()
         })
@@ -171,7 +171,7 @@ final class TransactionClient: KafkaClient {
     private func commitOffsets() {
         guard let identity else { return }
         let request = TxnOffsetCommitRequest(
-            transactionalId: transactionalId, groupId: Self.group(author), producerId: identity.id,
+            transactionalId: transactionalId, groupId: Self.group(producer), producerId: identity.id,
             producerEpoch: identity.epoch,
             topics: [
                 .init(name: Self.topic, partitions: [.init(partitionIndex: 0, committedOffset: Int64(transaction))])
@@ -180,7 +180,7 @@ final class TransactionClient: KafkaClient {
             response.topics.first?.partitions.first?.errorCode ?? .unknownServerError
         }
         let version = version(TxnOffsetCommitRequest.firstJoining)
-        askLeader(request, version: version, as: TxnOffsetCommitResponse.self, code: code) { [unowned self] _, code in
+        callLeader(request, version: version, as: TxnOffsetCommitResponse.self, code: code) { [unowned self] _, code in
             if self.isFenced(code, "TxnOffsetCommit") { return }
             self.end(commits: self.random.chance(perMille: 700)) { [unowned self] in self.next() }
         }
@@ -189,12 +189,12 @@ final class TransactionClient: KafkaClient {
     private func end(commits: Bool, then: @escaping () -> Void) {
         guard let identity else { return }
         let number = transaction
-        if commits { log.asked(number, at: simulation.now) }
+        if commits { log.willCommit(number, at: simulation.now) }
         let request = EndTxnRequest(
             transactionalId: transactionalId, producerId: identity.id, producerEpoch: identity.epoch,
             committed: commits)
         let version = version(EndTxnRequest.firstBumping)
-        askLeader(request, version: version, as: EndTxnResponse.self, code: { $0.errorCode }, then: {
+        callLeader(request, version: version, as: EndTxnResponse.self, code: { $0.errorCode }, then: {
             [unowned self] response, code in
             if self.isFenced(code, "EndTxn") { return }
             if self.usesVersion2 {
@@ -207,7 +207,7 @@ final class TransactionClient: KafkaClient {
     }
 
     /// Sends a batch and aborts the transaction at the same time: the batch may arrive before or after the abort. If
-    /// the batch gets no clear answer, the producer goes on with a new epoch (KIP-360). In transaction version 2, it
+    /// the batch gets no clear answer, the producer continues with a new epoch (KIP-360). In transaction version 2, it
     /// does not wait for the answer: the batch may arrive during the next transaction.
     private func abandon() {
         guard let leader else { return end(commits: false) { [unowned self] in self.next() } }
@@ -215,7 +215,7 @@ final class TransactionClient: KafkaClient {
         let (request, count) = batch(partition)
         var code: KafkaErrorCode?
         var isAborted = false
-        let goOn = { [unowned self] in
+        let proceed = { [unowned self] in
             guard isAborted, let code, !self.usesVersion2 else { return }
             switch code {
             case .none: self.sequences[partition] += count
@@ -228,15 +228,15 @@ final class TransactionClient: KafkaClient {
         let delay = random.pick([0, random.between(0...4_000), random.between(0...40_000)])
         simulation.after(delay) { [unowned self] in
             let version = self.version(ProduceRequest.firstJoining)
-            self.courier.call(request, to: leader, version: version, as: ProduceResponse.self) { response in
+            self.backgroundClient.call(request, to: leader, version: version, as: ProduceResponse.self) { response in
                 code = response?.partitions.first?.errorCode ?? .networkException
-                goOn()
+                proceed()
             }
         }
         simulation.after(random.between(0...1_000)) { [unowned self] in
             self.end(commits: false) {
                 isAborted = true
-                if self.usesVersion2 { self.next() } else { goOn() }
+                if self.usesVersion2 { self.next() } else { proceed() }
             }
         }
     }

@@ -29,7 +29,7 @@ final class TransactionReader: KafkaClient {
         ends = Array(repeating: .max, count: partitionCount)
     }
 
-    private func again(_ body: @escaping () -> Void) { simulation.after(random.between(20_000...100_000), body) }
+    private func retryLater(_ body: @escaping () -> Void) { simulation.after(random.between(20_000...100_000), body) }
 
     // MARK: Reading
 
@@ -46,7 +46,7 @@ final class TransactionReader: KafkaClient {
     }
 
     private func fetch() {
-        guard let leader else { return again { [unowned self] in self.step() } }
+        guard let leader else { return retryLater { [unowned self] in self.step() } }
         let maximum = Int32(200 << random.below(10))
         var request = FetchRequest(
             maxWaitMs: Int32(random.below(200)), minBytes: 1, maxBytes: maximum, isolationLevel: 1)
@@ -60,16 +60,16 @@ final class TransactionReader: KafkaClient {
         call(request, to: leader, extraTime: 200_000, as: FetchResponse.self) { [unowned self] response in
             guard let response, response.errorCode == .none, wasFinal == self.isFinal else {
                 self.forgetLeader()
-                return self.again { [unowned self] in self.step() }
+                return self.retryLater { [unowned self] in self.step() }
             }
             var isGood = true
-            for partition in response.partitions where !self.took(partition, from: asked) { isGood = false }
+            for partition in response.partitions where !self.handle(partition, from: asked) { isGood = false }
             if !isGood { self.forgetLeader() }
             self.simulation.after(isGood ? 1000 : 50_000) { [unowned self] in self.step() }
         }
     }
 
-    private func took(_ partition: FetchResponse.Partition, from asked: [Int64]) -> Bool {
+    private func handle(_ partition: FetchResponse.Partition, from asked: [Int64]) -> Bool {
         let number = Int(partition.index)
         guard partition.errorCode == .none else {
             if !partition.errorCode.isRetriable {
@@ -90,7 +90,7 @@ final class TransactionReader: KafkaClient {
         try partition.forEachCommittedBatch { header, batch, isVisible in
             guard header.lastOffset >= positions[number] else { return }
             if header.baseOffset > positions[number] {
-                throw ClientFault("skipped from \(positions[number]) to \(header.baseOffset)")
+                throw ViolationError("skipped from \(positions[number]) to \(header.baseOffset)")
             }
             if isVisible { try takeValues(RecordBatch.allRecords(of: batch), number) }
             positions[number] = header.lastOffset + 1
@@ -99,47 +99,51 @@ final class TransactionReader: KafkaClient {
 
     private func takeValues(_ records: [Record], _ number: Int) throws {
         for record in records where record.offset >= positions[number] {
-            guard let bytes = record.value, bytes.count >= 8 else { throw ClientFault("no value at \(record.offset)") }
+            guard let bytes = record.value, bytes.count >= 8 else {
+                throw ViolationError("no value at \(record.offset)")
+            }
             let value = TransactionHistory.Value(bytes.uint64(at: 0))
-            if let wrong = simulation.transactionHistory.read(value, in: number) { throw ClientFault(wrong) }
+            if let wrong = simulation.transactionHistory.read(value, in: number) { throw ViolationError(wrong) }
             logs[number].append(value)
         }
     }
 
-    // MARK: The end
+    // MARK: Final audit
 
     private func compare() {
         if let wrong = simulation.transactionHistory.audit(logs) { return simulation.fail(wrong) }
         compareOffsets(0)
     }
 
-    /// Checks that each transactional id, from number `author` on, has the committed offset of its last transaction.
-    private func compareOffsets(_ author: Int) {
+    /// Checks that each transactional id, from number `producer` on, has the committed offset of its last transaction.
+    private func compareOffsets(_ producer: Int) {
         let expected = simulation.transactionHistory.offsets(logs)
-        guard author < expected.count else {
+        guard producer < expected.count else {
             isAudited = true
             return
         }
         findLeader { [unowned self] in
-            guard let leader = self.leader else { return self.again { [unowned self] in self.compareOffsets(author) } }
+            guard let leader = self.leader else {
+                return self.retryLater { [unowned self] in self.compareOffsets(producer) }
+            }
             let request = OffsetFetchRequest(
                 groups: [
                     .init(
-                        groupId: TransactionClient.group(author),
+                        groupId: TransactionClient.group(producer),
                         topics: [.init(name: TransactionClient.topic, partitions: [0])])
                 ], requireStable: true)
             self.call(request, to: leader, as: OffsetFetchResponse.self) { [unowned self] response in
                 let group = response?.groups.first
                 guard let found = group?.topics.first?.partitions.first, found.errorCode == .none else {
                     self.forgetLeader()
-                    return self.again { [unowned self] in self.compareOffsets(author) }
+                    return self.retryLater { [unowned self] in self.compareOffsets(producer) }
                 }
-                if found.committedOffset != expected[author] {
+                if found.committedOffset != expected[producer] {
                     return self.simulation.fail(
-                        "torn: author \(author) has offset \(found.committedOffset), but its last transaction is "
-                            + "\(expected[author])")
+                        "torn: author \(producer) has offset \(found.committedOffset), but its last transaction is "
+                            + "\(expected[producer])")
                 }
-                self.compareOffsets(author + 1)
+                self.compareOffsets(producer + 1)
             }
         }
     }

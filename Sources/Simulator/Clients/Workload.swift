@@ -1,7 +1,7 @@
 import HoldfastSimulatedIO
 
 /// Topic of the workload. Producers write to the newest one. The others are checked and deleted, so the log can shrink.
-struct Stream {
+struct WorkloadTopic {
     enum Phase: Comparable {
         case creating, open, closing, deleting, deleted
     }
@@ -13,15 +13,15 @@ struct Stream {
 
 /// Clients of a run, and the topics that they share.
 final class Workload {
-    private(set) var streams: [Stream] = []
+    private(set) var topics: [WorkloadTopic] = []
     /// Number of the topic that gets new values.
     private(set) var current: Int?
     private(set) var producers: [ProducerClient] = []
     private var consumers: [ConsumerClient] = []
     private var topicWatcher: TopicWatcher?
-    private var director: DirectorClient?
+    private var topicAdmin: TopicAdminClient?
     /// All transactional producers so far, in order; also those that another process has replaced.
-    private var transactors: [TransactionClient] = []
+    private var transactionalProducers: [TransactionClient] = []
     private var transactionReader: TransactionReader?
     private var groups: [SimulatedGroup] = []
     private var compaction: SimulatedCompaction?
@@ -38,19 +38,20 @@ final class Workload {
     }
 
     func begin(in simulation: Simulation) {
-        let director = DirectorClient(name: "director", simulation: simulation, random: random.fork())
-        self.director = director
+        let topicAdmin = TopicAdminClient(name: "director", simulation: simulation, random: random.fork())
+        self.topicAdmin = topicAdmin
         for number in 0..<plan.producers {
             producers.append(
                 ProducerClient(
                     name: "producer\(number)", simulation: simulation, random: random.fork(),
-                    style: number == 0 ? .idempotent : random.pick([.idempotent, .renumbering, .plain, .careless])))
+                    style: number == 0 ? .idempotent : random.pick([.idempotent, .renumbering, .plain, .fireAndForget]))
+            )
         }
         for number in 0..<plan.consumers {
             consumers.append(
                 ConsumerClient(name: "consumer\(number)", simulation: simulation, random: random.fork()))
         }
-        if plan.transactors > 0 {
+        if plan.transactionalProducers > 0 {
             self.simulation = simulation
             transactionReader = TransactionReader(
                 name: "reader of transactions", simulation: simulation, random: random.fork())
@@ -58,7 +59,7 @@ final class Workload {
         if let groups = plan.groups { addGroups(groups, to: simulation) }
         compaction = plan.compaction.map { SimulatedCompaction(simulation: simulation, plan: $0) }
         topicWatcher = TopicWatcher(name: "topic watcher", simulation: simulation, random: random.fork())
-        director.begin()
+        topicAdmin.begin()
         topicWatcher?.begin()
         transactionReader?.begin()
         for producer in producers { producer.begin() }
@@ -80,42 +81,43 @@ final class Workload {
 
     /// Starts the transactional producers. Called when their topic exists.
     func beginTransactions() {
-        guard let simulation, transactors.isEmpty else { return }
-        for _ in 0..<plan.transactors { addIncarnation(of: simulation.transactionHistory.addAuthor()) }
+        guard let simulation, transactionalProducers.isEmpty else { return }
+        for _ in 0..<plan.transactionalProducers { addIncarnation(of: simulation.transactionHistory.addProducer()) }
     }
 
-    /// Starts another producer with the transactional id of `author`. The producer that had this id is not notified.
-    func addIncarnation(of author: Int) {
-        guard let simulation, transactors.count < 200, !isClosing else { return }
+    /// Starts another producer with the transactional id of `producer`. The producer that had this id is not notified.
+    func addIncarnation(of producer: Int) {
+        guard let simulation, transactionalProducers.count < 200, !isClosing else { return }
         let client = TransactionClient(
-            name: "transactor\(transactors.count)", simulation: simulation, random: random.fork(), author: author)
-        transactors.append(client)
+            name: "transactor\(transactionalProducers.count)", simulation: simulation, random: random.fork(),
+            producer: producer)
+        transactionalProducers.append(client)
         client.begin()
     }
 
     func isNewest(_ client: TransactionClient) -> Bool {
-        transactors.last { $0.author == client.author } === client
+        transactionalProducers.last { $0.producer == client.producer } === client
     }
 
-    // MARK: Streams
+    // MARK: Topics
 
-    func addStream() -> Stream {
-        streams.append(Stream(number: streams.count))
-        return streams[streams.count - 1]
+    func addTopic() -> WorkloadTopic {
+        topics.append(WorkloadTopic(number: topics.count))
+        return topics[topics.count - 1]
     }
 
     func opened(_ number: Int) {
-        streams[number].phase = .open
-        if let current { streams[current].phase = .closing }
+        topics[number].phase = .open
+        if let current { topics[current].phase = .closing }
         current = number
     }
 
-    func advance(_ number: Int, to phase: Stream.Phase) { streams[number].phase = phase }
+    func advance(_ number: Int, to phase: WorkloadTopic.Phase) { topics[number].phase = phase }
 
     /// Whether no producer has anything left to send to this topic.
-    func isQuiet(_ stream: Int) -> Bool { producers.allSatisfy { $0.pendingBatches(in: stream) == 0 } }
+    func isQuiet(_ topic: Int) -> Bool { producers.allSatisfy { $0.pendingBatches(in: topic) == 0 } }
 
-    // MARK: The end
+    // MARK: End of the run
 
     func close() {
         isClosing = true
@@ -126,7 +128,7 @@ final class Workload {
 
     /// Whether every value was acknowledged or given up.
     var isDrained: Bool {
-        producers.allSatisfy(\.isIdle) && transactors.allSatisfy(\.isIdle) && groups.allSatisfy(\.isDrained)
+        producers.allSatisfy(\.isIdle) && transactionalProducers.allSatisfy(\.isIdle) && groups.allSatisfy(\.isDrained)
             && compaction?.isDrained ?? true
     }
 
@@ -138,21 +140,22 @@ final class Workload {
 
     /// Starts the final checks: clients read all topics to the end, and compare the contents with what was sent.
     func beginFinalAudit() {
-        director?.beginFinalAudit()
+        topicAdmin?.beginFinalAudit()
         transactionReader?.beginFinalAudit()
         for group in groups { group.beginFinalAudit() }
         compaction?.beginFinalAudit()
     }
 
     var isAudited: Bool {
-        director?.isAudited ?? false && transactionReader?.isAudited ?? true && groups.allSatisfy(\.isAudited)
+        topicAdmin?.isAudited ?? false && transactionReader?.isAudited ?? true && groups.allSatisfy(\.isAudited)
             && compaction?.isAudited ?? true && consumers.allSatisfy(\.isAtEnd)
     }
 
     /// Reason why `isAudited` is false, if a group or a consumer causes it.
-    var unrest: String? {
+    var instabilityReason: String? {
         if let group = groups.first(where: { !$0.isAudited }) {
-            return "\(group.name) does not become stable: \(group.unrest ?? "its last checks are not complete")"
+            return
+                "\(group.name) does not become stable: \(group.instabilityReason ?? "its last checks are not complete")"
         }
         return consumers.first { !$0.isAtEnd }.map { "\($0.name) has not read its topic to the end" }
     }

@@ -21,7 +21,7 @@ final class ClusterOperator {
     /// Members after all confirmed changes. The cluster must have exactly these in the end.
     private(set) var membership: Membership
     private var steps: [Step] = []
-    private var subject: Machine?
+    private var target: Machine?
     private var fault = FaultClass.memberAdded
     /// Numbers of the machines that still have the data directory of a removed member.
     private var removed: [Int] = []
@@ -30,7 +30,7 @@ final class ClusterOperator {
     /// Number of entries that the learner lacked when its promotion was last refused.
     private(set) var missing: UInt64?
     /// Number of the current request. Answers to earlier ones are ignored.
-    private var question = 0
+    private var requestNumber = 0
 
     init(simulation: Simulation) {
         self.simulation = simulation
@@ -40,16 +40,17 @@ final class ClusterOperator {
     }
 
     var isIdle: Bool { steps.isEmpty }
-    var undone: String {
-        "\(fault.rawValue) of node \(subject.map { "\($0.id)" } ?? "none"), at \(steps.first?.rawValue ?? "its end"),"
+    var jobDescription: String {
+        "\(fault.rawValue) of node \(target.map { "\($0.id)" } ?? "none"), at \(steps.first?.rawValue ?? "its end"),"
     }
-    func isAbout(_ machine: Machine) -> Bool { !isIdle && subject === machine }
+    func isChanging(_ machine: Machine) -> Bool { !isIdle && target === machine }
     func hasRemoved(_ machine: Machine) -> Bool { removed.contains(machine.number) }
 
     /// Whether the node may stop because it is no longer a member: its removal was requested or confirmed, or its disk
     /// was wrongly formatted as a founder's. After a disk loss, a removal does not count: it is for the old disk.
     func mayLeave(_ machine: Machine) -> Bool {
-        hasRemoved(machine) || machine.data == .posing || (isAbout(machine) && steps.first == .remove && !isDiskLost)
+        hasRemoved(machine) || machine.data == .falseFounder
+            || (isChanging(machine) && steps.first == .remove && !isDiskLost)
     }
 
     private var isDiskLost: Bool { [.lostDisk, .lostDiskAsFounder].contains(fault) }
@@ -70,7 +71,7 @@ final class ClusterOperator {
 
     private func add(_ fault: FaultClass) {
         let outside = simulation.machines.filter { machine in
-            !membership.contains(machine.id.rawValue) && isAffordable(membership.voters + [machine.id.rawValue])
+            !membership.contains(machine.id.rawValue) && isWithinFaultBudget(membership.voters + [machine.id.rawValue])
         }
         guard !outside.isEmpty, membership.voters.count <= simulation.plan.machines else { return }
         begin(fault, random.pick(outside), [.format, .add, .promote])
@@ -99,9 +100,9 @@ final class ClusterOperator {
 
     private func begin(_ fault: FaultClass, _ machine: Machine, _ steps: [Step]) {
         self.fault = fault
-        subject = machine
+        target = machine
         self.steps = steps
-        simulation.note("operator", "begins", "\(fault.rawValue) of node \(machine.id)")
+        simulation.logEvent("operator", "begins", "\(fault.rawValue) of node \(machine.id)")
         proceed()
     }
 
@@ -110,12 +111,12 @@ final class ClusterOperator {
     private var removable: [Machine] {
         simulation.machines.filter { machine in
             let id = machine.id.rawValue
-            return membership.voters.contains(id) && isAffordable(membership.voters.filter { $0 != id })
+            return membership.voters.contains(id) && isWithinFaultBudget(membership.voters.filter { $0 != id })
         }
     }
 
     /// Whether the machines that may lose data (`Nemesis.victims`) are a minority of these voters.
-    private func isAffordable(_ voters: [MemberID]) -> Bool {
+    private func isWithinFaultBudget(_ voters: [MemberID]) -> Bool {
         let victims = voters.count { simulation.nemesis.victims.contains(Int($0) - 1) }
         return voters.count >= 2 && victims <= (voters.count - 1) / 2
     }
@@ -133,18 +134,18 @@ final class ClusterOperator {
     // MARK: Steps
 
     private func proceed() {
-        guard let step = steps.first, let machine = subject else { return }
+        guard let step = steps.first, let machine = target else { return }
         switch step {
         case .loseDisk: simulation.loseDisk(of: machine, random.pick([.killed, .power]))
-        case .pose: simulation.formatAnew(machine, isPosing: true)
+        case .pose: simulation.reformat(machine, asFounder: true)
         case .format:
             removed.removeAll { $0 == machine.number }
-            simulation.formatAnew(machine)
+            simulation.reformat(machine)
         // A removed node with an old configuration may tell the empty one that it is no member. It then stops, too.
-        case .awaitRefusal: if !machine.health.hasRefused, !machine.isLeaving { return again() }
-        case .add: return ask(.addLearner(machine.id.rawValue))
-        case .promote: return ask(.promote(machine.id.rawValue))
-        case .remove: return ask(.remove(machine.id.rawValue))
+        case .awaitRefusal: if !machine.health.hasRefused, !machine.isLeaving { return retryLater() }
+        case .add: return requestChange(.addLearner(machine.id.rawValue))
+        case .promote: return requestChange(.promote(machine.id.rawValue))
+        case .remove: return requestChange(.remove(machine.id.rawValue))
         }
         finishStep()
     }
@@ -154,59 +155,60 @@ final class ClusterOperator {
         simulation.after(random.between(1_000...300_000)) { [unowned self] in self.proceed() }
     }
 
-    private func again() {
+    private func retryLater() {
         simulation.after(random.between(10_000...200_000)) { [unowned self] in self.proceed() }
     }
 
     // MARK: Changes
 
-    private func ask(_ change: MembershipChange) {
+    private func requestChange(_ change: MembershipChange) {
         let leaders = simulation.machines.filter { !$0.isPaused && $0.node?.replica.isLeader == true }
-        guard !leaders.isEmpty, let subject else { return again() }
+        guard !leaders.isEmpty, let target else { return retryLater() }
         let leader = random.pick(leaders)
-        let number = nextQuestion()
-        let peer = Endpoint(host: "n\(subject.id)", port: 7)
-        let record = steps.first == .add ? MemberRecord(id: subject.id.rawValue, peer: peer) : nil
+        let number = nextRequestNumber()
+        let peer = Endpoint(host: "n\(target.id)", port: 7)
+        let record = steps.first == .add ? MemberRecord(id: target.id.rawValue, peer: peer) : nil
         let before = leader.node?.replica.membership.configurations.lastIndex
         leader.node?.replica.change(change, record: record) { [unowned self] outcome in
-            guard number == self.question else { return }
-            self.answered(change, outcome)
+            guard number == self.requestNumber else { return }
+            self.onResponse(change, outcome)
         }
-        let isUnderWay = leader.node?.replica.membership.configurations.lastIndex != before
-        if fault == .twoChanges, number == question, isUnderWay { askMeanwhile(leader) }
+        let isPending = leader.node?.replica.membership.configurations.lastIndex != before
+        if fault == .twoChanges, number == requestNumber, isPending { requestConcurrentChange(leader) }
         simulation.finishTurn(leader)
     }
 
     /// Returns a number for a new request. If no answer comes in time, repeats the current step.
-    private func nextQuestion() -> Int {
-        question += 1
-        let number = question
+    private func nextRequestNumber() -> Int {
+        requestNumber += 1
+        let number = requestNumber
         simulation.after(random.between(300_000...3_000_000)) { [unowned self] in
-            guard number == self.question else { return }
-            self.question += 1
+            guard number == self.requestNumber else { return }
+            self.requestNumber += 1
             self.proceed()
         }
         return number
     }
 
-    private func answered(_ change: MembershipChange, _ outcome: ChangeOutcome) {
-        question += 1
-        simulation.note("operator", "\(change)", "\(outcome)")
+    private func onResponse(_ change: MembershipChange, _ outcome: ChangeOutcome) {
+        requestNumber += 1
+        simulation.logEvent("operator", "\(change)", "\(outcome)")
         switch outcome {
-        case .committed: made(change)
-        // Either an earlier request has already made this change, or a former leader has answered. `look` finds out.
+        case .committed: onCommitted(change)
+        // Either an earlier request has already made this change, or a former leader has answered. Reading the members
+        // shows which.
         case .refused(.alreadyMember), .refused(.unknownMember):
-            simulation.after(1_000) { [unowned self] in self.look(change) }
+            simulation.after(1_000) { [unowned self] in self.readMembers(change) }
         case .refused(.notCaughtUp(let matched, let last)):
             missing = last - min(matched, last)
-            again()
+            retryLater()
         case .refused(.lastVoter): simulation.fail("\(change) was refused as if only one voter was left")
-        case .refused, .unknown: again()
+        case .refused, .unknown: retryLater()
         }
     }
 
     /// Requests a second change during the first. The leader must refuse it: two separate majorities could exist.
-    private func askMeanwhile(_ leader: Machine) {
+    private func requestConcurrentChange(_ leader: Machine) {
         let other = MemberID(1 + random.below(simulation.machines.count))
         let changes: [MembershipChange] = [.restate, .remove(other), .addLearner(other), .promote(other)]
         let change = random.pick(changes)
@@ -219,15 +221,15 @@ final class ClusterOperator {
     }
 
     /// Reads the members from a leader that has confirmed its leadership.
-    private func look(_ change: MembershipChange) {
+    private func readMembers(_ change: MembershipChange) {
         let leaders = simulation.machines.filter { !$0.isPaused && $0.isLeader }
-        guard !leaders.isEmpty else { return again() }
+        guard !leaders.isEmpty else { return retryLater() }
         let leader = random.pick(leaders)
-        let number = nextQuestion()
+        let number = nextRequestNumber()
         leader.node?.replica.readBarrier { [unowned self, unowned leader] isSure in
-            guard number == self.question else { return }
-            self.question += 1
-            guard isSure, let replica = leader.node?.replica else { return self.again() }
+            guard number == self.requestNumber else { return }
+            self.requestNumber += 1
+            guard isSure, let replica = leader.node?.replica else { return self.retryLater() }
             self.found(
                 replica.membership.configurations.entry(at: replica.appliedIndex).configuration.membership, change)
         }
@@ -235,12 +237,12 @@ final class ClusterOperator {
     }
 
     private func found(_ found: Membership, _ change: MembershipChange) {
-        if found == membership { return again() }
+        if found == membership { return retryLater() }
         guard found == after(change) else {
             let told = "the operator was told \(membership) before \(change)"
             return simulation.fail("I14: the members are \(found), \(told)")
         }
-        made(change)
+        onCommitted(change)
     }
 
     private func after(_ change: MembershipChange) -> Membership {
@@ -253,16 +255,16 @@ final class ClusterOperator {
         }
     }
 
-    private func made(_ change: MembershipChange) {
+    private func onCommitted(_ change: MembershipChange) {
         membership = after(change)
-        guard let subject else { return }
+        guard let target else { return }
         switch change {
         case .remove:
-            if !isDiskLost { removed.append(subject.number) }
+            if !isDiskLost { removed.append(target.number) }
             if [.memberRemoved, .leaderRemoved].contains(fault) { simulation.coverage[fault] += 1 }
         case .promote:
-            simulation.coverage[known.contains(subject.number) ? .memberReturned : .memberAdded] += 1
-            known.append(subject.number)
+            simulation.coverage[known.contains(target.number) ? .memberReturned : .memberAdded] += 1
+            known.append(target.number)
         case .addLearner, .restate: break
         }
         finishStep()

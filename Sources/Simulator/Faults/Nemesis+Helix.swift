@@ -9,24 +9,24 @@ extension Nemesis {
         let logs = machines.compactMap { $0.node?.replica.log }
         guard logs.count == machines.count else { return }
         let last = logs.reduce(simulation.observer.committedIndex) { min($0, $1.flushedIndex) }
-        let entries = machines.compactMap { spoil($0, through: last, logs: logs) }
+        let entries = machines.compactMap { corruptEntry($0, through: last, logs: logs) }
         guard entries.count == machines.count else { return }
-        fired(.helix, in: simulation, entries.map { "entry \($0)" }.joined(separator: ", "))
+        recordFault(.helix, in: simulation, entries.map { "entry \($0)" }.joined(separator: ", "))
         if random.chance(perMille: 500) { stop(machines, .killed, in: simulation) }
     }
 
     /// Damages `machine`'s copy of an entry that is intact on all machines. Returns its log index; nil if none found.
-    private func spoil(_ machine: Machine, through last: UInt64, logs: [LogStore]) -> UInt64? {
+    private func corruptEntry(_ machine: Machine, through last: UInt64, logs: [LogStore]) -> UInt64? {
         let log = logs[machine.number]
         let first = logs.reduce(0) { max($0, $1.firstIndex) }
         let active = machine.disk.paths.last { $0.hasSuffix(".log") }
         for _ in 0..<20 where first < last {
             let index = random.between(first...last)
-            guard !spoiled.contains(index), let place = log.location(of: index),
+            guard !corruptedEntries.contains(index), let place = log.location(of: index),
                 logs.allSatisfy({ $0.location(of: index)?.chain == place.chain }),
                 let path = machine.disk.path(of: place.file), path != active
             else { continue }
-            spoiled.insert(index)
+            corruptedEntries.insert(index)
             machine.health.hasBadEntry = true
             machine.disk.flip(path, byte: Int(place.headerOffset) + random.below(place.byteCount), mask: 1)
             return index

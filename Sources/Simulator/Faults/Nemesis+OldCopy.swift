@@ -3,8 +3,8 @@ import HoldfastNode
 import HoldfastSimulatedIO
 
 extension Nemesis {
-    /// Copies the disk of a victim, and restores it later. Half of the time, the worst schedule surrounds that. For
-    /// three nodes, of which node 2 is the victim:
+    /// Copies the disk of a victim, and restores it later. Half of the time, it runs the worst schedule for three
+    /// nodes, of which node 2 is the victim:
     /// 1. Node 1 is cut off. Nodes 2 and 3 commit entries.
     /// 2. Node 2 is restored. Node 3 is cut off, and node 1 is reconnected.
     /// 3. Nodes 1 and 2 must not commit anything: they lack the entries of step 1.
@@ -15,26 +15,26 @@ extension Nemesis {
         let (disk, copy) = (machine.disk, machine.disk.duplicate(seed: 0))
         let (starts, directory) = (node.replica.log.starts, node.identity.incarnation)
         let others = simulation.machines.filter { !victims.contains($0.number) && $0.data != .none }
-        let keeper = random.chance(perMille: 500) ? random.pick(others) : nil
+        let survivor = random.chance(perMille: 500) ? random.pick(others) : nil
         let time = random.between(100_000...1_500_000)
         func begin() {
             guard isActive else { return }
-            // An image can be recognised only by nodes that have saved a later start of the victim.
+            // An image can be recognised only by nodes that have saved a later boot epoch of the victim.
             let isRecognisable = others.allSatisfy { other in
                 other.node?.replica.savedStarts.newest(of: directory).map(starts.includes) == false
             }
             guard fault == .oldCopy || isRecognisable else { return simulation.after(50_000, begin) }
-            for other in others where keeper != nil && other !== keeper {
+            for other in others where survivor != nil && other !== survivor {
                 isolate(other.number, withClients: false, for: time, in: simulation)
             }
             simulation.after(time) { [unowned self] in
                 guard isActive, machine.disk === disk, !machine.health.isKeptDown else { return }
-                fired(fault, in: simulation, "node \(machine.id)")
+                recordFault(fault, in: simulation, "node \(machine.id)")
                 stop([machine], .killed, in: simulation)
                 disk.restore(copy, asImage: fault == .oldImage)
                 machine.noteDamage()
                 simulation.observer.diskReplaced(machine)
-                if let keeper { isolate(keeper.number, withClients: false, for: 3_000_000, in: simulation) }
+                if let survivor { isolate(survivor.number, withClients: false, for: 3_000_000, in: simulation) }
             }
         }
         simulation.after(random.between(0...1_000_000), begin)

@@ -1,22 +1,23 @@
 import HoldfastSimulatedIO
 
-/// Moments at which a client of a queue relies on a log entry that may be only a few milliseconds old.
-enum QueueMoment: CaseIterable {
+/// Points at which a client of a queue relies on a log entry that may be only a few milliseconds old.
+enum QueueCrashPoint: CaseIterable {
     case confirmed, acksCommitted
-    /// Several messages have arrived together for the first time, so the leader has probably raised `handedOut`.
+    /// Several messages have arrived together for the first time, so the leader has probably raised its limit of
+    /// delivered messages.
     case flooded
     /// The parts of a publish or a transaction are on their way to the disks.
     case storing
 }
 
 extension Nemesis {
-    /// Called by clients. If the fault `crashAtAnswer` waits for this moment, all machines lose power.
-    func notice(_ moment: QueueMoment, in simulation: Simulation) {
-        guard awaitedMoments.remove(moment) != nil else { return }
+    /// Called by clients. If the fault `crashAtAnswer` waits for this point, all machines lose power.
+    func onCrashPoint(_ point: QueueCrashPoint, in simulation: Simulation) {
+        guard armedCrashPoints.remove(point) != nil else { return }
         let span = 2 * simulation.plan.latency.upperBound + simulation.plan.diskLatency.upperBound
-        simulation.after(moment == .storing ? random.between(0...span) : 0) { [unowned self] in
+        simulation.after(point == .storing ? random.between(0...span) : 0) { [unowned self] in
             guard self.isActive else { return }
-            self.fired(.crashAtAnswer, in: simulation, "\(moment)")
+            self.recordFault(.crashAtAnswer, in: simulation, "\(point)")
             self.stopProcesses(.powerAll, in: simulation)
         }
     }
@@ -27,15 +28,15 @@ extension Nemesis {
     func freezeLeader(in simulation: Simulation) {
         guard let leader = simulation.machines.first(where: { $0.isLeader && !$0.isPaused }) else { return }
         let (duration, incarnation) = (random.between(800_000...2_000_000), leader.incarnation)
-        fired(.leaderFrozen, in: simulation, "node \(leader.id)")
+        recordFault(.leaderFrozen, in: simulation, "node \(leader.id)")
         isolate(leader.number, withClients: false, for: duration + 500_000, in: simulation)
         leader.pause(until: simulation.now + duration)
-        // Requests of its old clients would become log entries, and new clients would wait for these in vain.
-        for socket in simulation.sockets where socket.machine == leader.number { socket.isSevered = true }
-        cure(after: duration, in: simulation) {
+        // Break its old connections. Their requests would become log entries that never commit, and block new clients.
+        for socket in simulation.sockets where socket.machine == leader.number { socket.isBroken = true }
+        scheduleHeal(after: duration, in: simulation) {
             guard leader.incarnation == incarnation else { return }
             simulation.resume(leader)
-            simulation.workload.queues?.sendVisitor(to: leader.number)
+            simulation.workload.queues?.connectConsumer(to: leader.number)
         }
     }
 }

@@ -9,27 +9,27 @@ final class Nemesis {
     var random: SimulationRandom
     private let plan: SimulationPlan
     /// Current faults: number of the fault, and closure that ends it. In ascending order of the numbers.
-    private var cures: [(number: Int, end: () -> Void)] = []
+    private var activeFaults: [(number: Int, end: () -> Void)] = []
     private var nextNumber = 0
     private(set) var isActive = true
     /// Machines whose stored data may be damaged: a fixed minority, so that the others always have a good copy.
     let victims: [Int]
     /// Machines whose wall clocks jump: a minority, because records expire by the clocks of a majority.
-    private var jumping: [Machine] = []
+    private var clockJumpMachines: [Machine] = []
     /// Log indexes of the entries that the fault `helix` has damaged. Each is damaged on just one machine.
-    var spoiled: Set<UInt64> = []
-    /// True while a schedule of `forgetBehindLeader` is under way. Only one runs at a time.
-    var isForgetting = false
-    /// Moments at which the fault `crashAtAnswer` strikes next.
-    var awaitedMoments: Set<QueueMoment> = []
+    var corruptedEntries: Set<UInt64> = []
+    /// True while a schedule of `loseWritesBehindLeader` is in progress. Only one runs at a time.
+    var isLosingWrites = false
+    /// Points at which the fault `crashAtAnswer` is injected next.
+    var armedCrashPoints: Set<QueueCrashPoint> = []
     /// Machines whose power fails during their next start, while the node reads its disk.
     private var crashesInRecovery: [Int] = []
 
     init(random: SimulationRandom, plan: SimulationPlan) {
         var random = random
         let order = (0..<plan.machines).shuffled(using: &random)
-        let isHurt = plan.faults.contains(where: FaultClass.ofVictims.contains)
-            || plan.hasRelaxed && plan.faults.contains(where: FaultClass.ofPower.contains)
+        let isHurt = plan.faults.contains(where: FaultClass.dataLossFaults.contains)
+            || plan.hasRelaxed && plan.faults.contains(where: FaultClass.powerFaults.contains)
         victims = isHurt ? Array(order.prefix((plan.machines - 1) / 2)) : []
         self.random = random
         self.plan = plan
@@ -41,7 +41,7 @@ final class Nemesis {
     }
 
     /// Whether `machine` may have lost written entries, which only the others can restore.
-    func mayLack(_ machine: Machine) -> Bool { plan.hasRelaxed && victims.contains(machine.number) }
+    func mayLackEntries(_ machine: Machine) -> Bool { plan.hasRelaxed && victims.contains(machine.number) }
 
     func begin(in simulation: Simulation) {
         guard !plan.faults.isEmpty else { return }
@@ -51,7 +51,7 @@ final class Nemesis {
     private var pause: UInt64 { random.between(plan.faultInterval / 2...plan.faultInterval * 3 / 2) }
     func restartDelay() -> UInt64 { random.between(20_000...1_500_000) }
 
-    func act(in simulation: Simulation) {
+    func injectNext(in simulation: Simulation) {
         guard isActive else { return }
         inject(random.pick(plan.faults), in: simulation)
         simulation.schedule(.nemesis, after: pause)
@@ -59,9 +59,9 @@ final class Nemesis {
 
     func stop(in simulation: Simulation) {
         isActive = false
-        while let cure = cures.first {
-            cures.removeFirst()
-            cure.end()
+        while let active = activeFaults.first {
+            activeFaults.removeFirst()
+            active.end()
         }
         crashesInRecovery = []
         for machine in simulation.machines {
@@ -71,16 +71,16 @@ final class Nemesis {
     }
 
     func heal(_ number: Int, in simulation: Simulation) {
-        guard let position = cures.firstIndex(where: { $0.number == number }) else { return }
-        let cure = cures.remove(at: position)
-        cure.end()
+        guard let position = activeFaults.firstIndex(where: { $0.number == number }) else { return }
+        let active = activeFaults.remove(at: position)
+        active.end()
         // The next fault often comes while the cluster recovers from this one.
         if isActive, random.chance(perMille: 300) { inject(random.pick(plan.faults), in: simulation) }
     }
 
     /// Calls `end` after `duration` microseconds, or earlier if all faults stop.
-    func cure(after duration: UInt64, in simulation: Simulation, _ end: @escaping () -> Void) {
-        cures.append((nextNumber, end))
+    func scheduleHeal(after duration: UInt64, in simulation: Simulation, _ end: @escaping () -> Void) {
+        activeFaults.append((nextNumber, end))
         simulation.schedule(.heal(number: nextNumber), after: duration)
         nextNumber += 1
     }
@@ -95,20 +95,21 @@ final class Nemesis {
         case .crashInRecovery, .crashInSnapshot, .crashInTruncation, .crashInElection, .crashInSegmentRoll:
             armCrashPoint(fault, in: simulation)
         case .syncError, .writeError, .readError, .noSpace, .stall, .slowDisk: disturbDisk(fault, in: simulation)
-        case .damagedSidecar where random.chance(perMille: 500): harmIndexFiles(in: simulation)
+        case .damagedSidecar where random.chance(perMille: 500): damageIndexFiles(in: simulation)
         case .damagedLog, .damagedSidecar, .damagedSnapshot, .damagedVoteSlot, .staleSector, .misdirectedWrite,
             .truncatedFile:
             damage(fault, in: simulation)
         case .helix: damageEverywhere(in: simulation)
         case .oldCopy, .oldImage: copyAndRestore(fault, in: simulation)
-        case .bitRot: turnBits(in: simulation)
+        case .bitRot: flipBits(in: simulation)
         case .lostBlock: random.chance(perMille: 700) ? damage(fault, in: simulation) : loseBlock(in: simulation)
         case .forgetfulMinority:
-            random.chance(perMille: 400) ? forgetBehindLeader(in: simulation) : forgetWithKeeper(in: simulation)
-        case .crashAtAnswer: awaitedMoments.insert(random.pick(QueueMoment.allCases))
+            random.chance(perMille: 400)
+                ? loseWritesBehindLeader(in: simulation) : loseWritesWithSurvivor(in: simulation)
+        case .crashAtAnswer: armedCrashPoints.insert(random.pick(QueueCrashPoint.allCases))
         case .leaderFrozen: freezeLeader(in: simulation)
-        case .lowSpace: crowdDisks(in: simulation)
-        case .leaderRelay: relay(4 + random.below(6), after: nil, in: simulation)
+        case .lowSpace: fillDisks(in: simulation)
+        case .leaderRelay: isolateLeaders(4 + random.below(6), after: nil, in: simulation)
         case .clockJump, .clockDrift: disturbClock(fault, in: simulation)
         case .memberAdded, .memberRemoved, .leaderRemoved, .lostDisk, .lostDiskAsFounder, .twoChanges:
             simulation.clusterOperator.begin(fault)
@@ -128,12 +129,12 @@ final class Nemesis {
         }
     }
 
-    func fired(_ fault: FaultClass, in simulation: Simulation, _ detail: @autoclosure () -> String = "") {
+    func recordFault(_ fault: FaultClass, in simulation: Simulation, _ detail: @autoclosure () -> String = "") {
         simulation.coverage[fault] += 1
-        simulation.note("nemesis", fault.rawValue, detail())
+        simulation.logEvent("nemesis", fault.rawValue, detail())
     }
 
-    func note(_ loss: PowerLoss, in simulation: Simulation) {
+    func recordPowerLoss(_ loss: PowerLoss, in simulation: Simulation) {
         simulation.coverage[.lostWrite] += loss.lostWrites
         simulation.coverage[.tornWrite] += loss.tornWrites
         simulation.coverage[.lostName] += loss.lostNames
@@ -154,22 +155,22 @@ extension Nemesis {
         switch fault {
         case .isolateLeader, .isolateLeaderAndClients:
             guard let leader else { return }
-            fired(fault, in: simulation, "node \(leader + 1)")
+            recordFault(fault, in: simulation, "node \(leader + 1)")
             isolate(leader, withClients: fault == .isolateLeaderAndClients, for: duration, in: simulation)
         case .isolateFollower:
             let chosen = random.pick(all.filter { $0 != leader })
-            fired(fault, in: simulation, "node \(chosen + 1)")
+            recordFault(fault, in: simulation, "node \(chosen + 1)")
             isolate(chosen, withClients: false, for: duration, in: simulation)
         case .clientsCutOff:
-            fired(fault, in: simulation, "node \(anyone + 1)")
+            recordFault(fault, in: simulation, "node \(anyone + 1)")
             simulation.clientBlocks[anyone] += 1
-            cure(after: duration, in: simulation) { simulation.clientBlocks[anyone] -= 1 }
+            scheduleHeal(after: duration, in: simulation) { simulation.clientBlocks[anyone] -= 1 }
         case .cutLink, .cutOneWay:
-            fired(fault, in: simulation, "from \(anyone + 1) to \(other + 1)")
-            let ways = fault == .cutLink ? [(anyone, other), (other, anyone)] : [(anyone, other)]
-            block(ways, for: duration, in: simulation)
+            recordFault(fault, in: simulation, "from \(anyone + 1) to \(other + 1)")
+            let directions = fault == .cutLink ? [(anyone, other), (other, anyone)] : [(anyone, other)]
+            block(directions, for: duration, in: simulation)
         case .flapping:
-            fired(fault, in: simulation, "between \(anyone + 1) and \(other + 1)")
+            recordFault(fault, in: simulation, "between \(anyone + 1) and \(other + 1)")
             for step in 0..<(3 + random.below(10)) {
                 simulation.after(UInt64(step) * 150_000) { [unowned self] in
                     guard self.isActive else { return }
@@ -178,7 +179,7 @@ extension Nemesis {
                 }
             }
         case .clog:
-            fired(fault, in: simulation, "from \(anyone + 1) to \(other + 1)")
+            recordFault(fault, in: simulation, "from \(anyone + 1) to \(other + 1)")
             block([(anyone, other)], for: random.between(20_000...290_000), in: simulation)
         default: degrade(fault, for: duration, in: simulation)
         }
@@ -190,38 +191,40 @@ extension Nemesis {
         guard withClients else { return }
         // The clients are on the side of the isolated machine, so they cannot reach the others.
         for other in others { simulation.clientBlocks[other] += 1 }
-        cure(after: duration, in: simulation) { for other in others { simulation.clientBlocks[other] -= 1 } }
+        scheduleHeal(after: duration, in: simulation) { for other in others { simulation.clientBlocks[other] -= 1 } }
     }
 
     /// Cuts off each new leader and reconnects the one before, as in Figure 8 of the Raft paper.
-    private func relay(_ rounds: Int, after last: (machine: Int, cut: Int)?, in simulation: Simulation) {
+    private func isolateLeaders(_ rounds: Int, after last: (machine: Int, cut: Int)?, in simulation: Simulation) {
         guard isActive, rounds > 0 else { return }
         let delay = random.pick([0, random.below(3_000), random.below(20_000), random.below(200_000)])
         let leader = simulation.machines.first { $0.number != last?.machine && $0.node?.replica.isLeader == true }
         guard let leader else {
-            simulation.after(500) { [unowned self] in self.relay(rounds, after: last, in: simulation) }
+            simulation.after(500) { [unowned self] in self.isolateLeaders(rounds, after: last, in: simulation) }
             return
         }
         simulation.after(UInt64(delay)) { [unowned self] in
             guard self.isActive else { return }
-            self.fired(.leaderRelay, in: simulation, "node \(leader.id)")
+            self.recordFault(.leaderRelay, in: simulation, "node \(leader.id)")
             let others = simulation.machines.indices.filter { $0 != leader.number }
-            let ways = others.flatMap { [(leader.number, $0), ($0, leader.number)] }
+            let directions = others.flatMap { [(leader.number, $0), ($0, leader.number)] }
             let cut = self.nextNumber
-            self.block(ways, for: 3_000_000, in: simulation)
+            self.block(directions, for: 3_000_000, in: simulation)
             if let last { self.heal(last.cut, in: simulation) }
-            self.relay(rounds - 1, after: (leader.number, cut), in: simulation)
+            self.isolateLeaders(rounds - 1, after: (leader.number, cut), in: simulation)
         }
     }
 
-    func block(_ ways: [(Int, Int)], for duration: UInt64, in simulation: Simulation) {
-        for (from, to) in ways { simulation.block(from: from, to: to) }
-        cure(after: duration, in: simulation) { for (from, to) in ways { simulation.unblock(from: from, to: to) } }
+    func block(_ directions: [(Int, Int)], for duration: UInt64, in simulation: Simulation) {
+        for (from, to) in directions { simulation.block(from: from, to: to) }
+        scheduleHeal(after: duration, in: simulation) {
+            for (from, to) in directions { simulation.unblock(from: from, to: to) }
+        }
     }
 
-    /// For a while, lets all links lose, double, reorder or delay frames, depending on `fault`.
+    /// For a while, lets all links lose, duplicate, reorder or delay frames, depending on `fault`.
     private func degrade(_ fault: FaultClass, for duration: UInt64, in simulation: Simulation) {
-        simulation.note("nemesis", fault.rawValue)
+        simulation.logEvent("nemesis", fault.rawValue)
         let amount = random.below(1000)
         let longest: UInt64 = random.pick([2_000, 50_000, 500_000, 5_000_000])
         for pair in simulation.pairs.indices {
@@ -232,7 +235,7 @@ extension Nemesis {
             default: simulation.pairs[pair].extraDelay = longest
             }
         }
-        cure(after: duration, in: simulation) {
+        scheduleHeal(after: duration, in: simulation) {
             for pair in simulation.pairs.indices {
                 switch fault {
                 case .loss: simulation.pairs[pair].lossPerMille = 0
@@ -262,26 +265,26 @@ extension Nemesis {
             let lengths: [ClosedRange<UInt64>] = [100_000...1_000_000, 1_000_000...8_000_000, 8_000_000...60_000_000]
             let duration = random.between(random.pick(lengths))
             let milliseconds = duration.converted(from: .microseconds, to: .milliseconds)
-            if fault == .pause { fired(fault, in: simulation, "node \(chosen.id) for \(milliseconds) ms") }
+            if fault == .pause { recordFault(fault, in: simulation, "node \(chosen.id) for \(milliseconds) ms") }
             chosen.pause(until: simulation.now + duration)
             let incarnation = chosen.incarnation
-            cure(after: duration, in: simulation) { [unowned self] in
+            scheduleHeal(after: duration, in: simulation) { [unowned self] in
                 guard chosen.isUp, chosen.incarnation == incarnation else { return }
                 if fault == .pauseAndKill {
-                    self.fired(fault, in: simulation, "node \(chosen.id)")
+                    self.recordFault(fault, in: simulation, "node \(chosen.id)")
                     return self.stop([chosen], .killed, in: simulation)
                 }
                 if !self.isActive || chosen.pausedUntil <= simulation.now { simulation.resume(chosen) }
             }
         case .killOne, .powerOne:
-            fired(fault, in: simulation, "node \(chosen.id)")
+            recordFault(fault, in: simulation, "node \(chosen.id)")
             stop([chosen], fault == .killOne ? .killed : .power, in: simulation)
         case .killSeveral:
             guard running.count > 1 else { return }
-            fired(fault, in: simulation)
+            recordFault(fault, in: simulation)
             stop(Array(running.shuffled(using: &random).prefix(2)), .killed, in: simulation)
         default:
-            fired(fault, in: simulation)
+            recordFault(fault, in: simulation)
             for machine in running {
                 stop([machine], fault == .powerAll && mayLosePower(machine) ? .power : .killed, in: simulation)
             }
@@ -291,7 +294,7 @@ extension Nemesis {
     func stop(_ machines: [Machine], _ how: Simulation.Crash, in simulation: Simulation) {
         for machine in machines {
             simulation.crash(machine, how)
-            cure(after: restartDelay(), in: simulation) { if !machine.isUp { simulation.start(machine) } }
+            scheduleHeal(after: restartDelay(), in: simulation) { if !machine.isUp { simulation.start(machine) } }
         }
     }
 
@@ -316,7 +319,7 @@ extension Nemesis {
             else { return false }
             skip -= 1
             guard skip < 0 else { return false }
-            self.fired(fault, in: simulation, "node \(machine.id), \(operation) of \(path)")
+            self.recordFault(fault, in: simulation, "node \(machine.id), \(operation) of \(path)")
             return true
         }
     }
@@ -340,7 +343,7 @@ extension Nemesis {
             if machine.isUp { return false }
             calls += 1
             guard calls == call else { return false }
-            self.fired(.crashInRecovery, in: simulation, "node \(machine.id), \(operation) of \(path)")
+            self.recordFault(.crashInRecovery, in: simulation, "node \(machine.id), \(operation) of \(path)")
             return true
         }
     }
@@ -355,18 +358,18 @@ extension Nemesis {
         switch fault {
         case .stall:
             machine.stalledUntil = simulation.now + random.between(500_000...10_000_000)
-            fired(fault, in: simulation, "node \(machine.id)")
-            cure(after: machine.stalledUntil - simulation.now, in: simulation) { machine.stalledUntil = 0 }
+            recordFault(fault, in: simulation, "node \(machine.id)")
+            scheduleHeal(after: machine.stalledUntil - simulation.now, in: simulation) { machine.stalledUntil = 0 }
         case .slowDisk:
             machine.diskDelay = random.between(5_000...100_000)
-            fired(fault, in: simulation, "node \(machine.id), \(machine.diskDelay) µs")
-            cure(after: random.between(200_000...4_000_000), in: simulation) { machine.diskDelay = 0 }
+            recordFault(fault, in: simulation, "node \(machine.id), \(machine.diskDelay) µs")
+            scheduleHeal(after: random.between(200_000...4_000_000), in: simulation) { machine.diskDelay = 0 }
         case .noSpace:
             machine.health.mayFail = true
             let refused = disk.noSpaceErrorCount
             disk.capacity = disk.usedBytes + random.between(0...65_536)
-            simulation.note("nemesis", "no-space", "node \(machine.id)")
-            cure(after: random.between(500_000...3_000_000), in: simulation) {
+            simulation.logEvent("nemesis", "no-space", "node \(machine.id)")
+            scheduleHeal(after: random.between(500_000...3_000_000), in: simulation) {
                 simulation.coverage[.noSpace] += disk.noSpaceErrorCount - refused
                 disk.capacity = 1 << 40
             }
@@ -383,8 +386,8 @@ extension Nemesis {
             victim.health.mayFail = true
             let fired = disk.firedFaults.count
             disk.faults.append(SimulatedDisk.Fault(operation: operation, skip: random.below(20)))
-            simulation.note("nemesis", fault.rawValue, "node \(victim.id)")
-            cure(after: random.between(500_000...3_000_000), in: simulation) {
+            simulation.logEvent("nemesis", fault.rawValue, "node \(victim.id)")
+            scheduleHeal(after: random.between(500_000...3_000_000), in: simulation) {
                 simulation.coverage[fault] += disk.firedFaults.count - fired
                 disk.faults = []
             }
@@ -392,7 +395,7 @@ extension Nemesis {
     }
 
     /// Lets some disks, or only the leader's, run low on space for a while.
-    private func crowdDisks(in simulation: Simulation) {
+    private func fillDisks(in simulation: Simulation) {
         let machines = simulation.machines.filter { $0.data != .none }
         var crowded = Array(machines.shuffled(using: &random).prefix(1 + random.below(machines.count)))
         if let leader = machines.first(where: \.isLeader), random.chance(perMille: 400) { crowded = [leader] }
@@ -400,10 +403,10 @@ extension Nemesis {
         for machine in crowded {
             machine.health.mayFail = true
             machine.disk.capacity = machine.disk.usedBytes + random.between(minimum / 2...minimum - 1)
-            simulation.note("nemesis", "low-space", "node \(machine.id)")
+            simulation.logEvent("nemesis", "low-space", "node \(machine.id)")
         }
         let disks = crowded.map(\.disk)
-        cure(after: random.between(500_000...4_000_000), in: simulation) {
+        scheduleHeal(after: random.between(500_000...4_000_000), in: simulation) {
             for disk in disks { disk.capacity = 1 << 40 }
         }
     }
@@ -413,7 +416,7 @@ extension Nemesis {
     private func damage(_ fault: FaultClass, in simulation: Simulation) {
         let machine = simulation.machines[random.pick(victims)]
         guard !machine.health.isKeptDown, !machine.health.isNewlyDamaged || random.chance(perMille: 50),
-            !simulation.clusterOperator.isAbout(machine), let path = target(of: fault, on: machine.disk),
+            !simulation.clusterOperator.isChanging(machine), let path = target(of: fault, on: machine.disk),
             !machine.health.isNewlyDamaged || !path.hasSuffix("term-and-vote")
         else { return }
         simulation.crash(machine, .killed)
@@ -442,9 +445,9 @@ extension Nemesis {
             }
         }
         if machine.disk.contents(path) != before {
-            fired(fault, in: simulation, "node \(machine.id), \(path), byte \(byte), sector \(sector / 512)")
+            recordFault(fault, in: simulation, "node \(machine.id), \(path), byte \(byte), sector \(sector / 512)")
         }
-        cure(after: restartDelay(), in: simulation) { if !machine.isUp { simulation.start(machine) } }
+        scheduleHeal(after: restartDelay(), in: simulation) { if !machine.isUp { simulation.start(machine) } }
     }
 
     /// Returns bytes that the file had before they were overwritten, or zeros for one of its sectors, with the offset.
@@ -457,13 +460,13 @@ extension Nemesis {
     }
 
     /// Flips a bit in each completed log segment of a running node, if possible of the leader.
-    private func turnBits(in simulation: Simulation) {
+    private func flipBits(in simulation: Simulation) {
         let running = victims.map { simulation.machines[$0] }.filter { $0.isUp && !$0.isPaused }
         guard let machine = running.first(where: \.isLeader) ?? running.first else { return }
         for path in machine.disk.paths.filter({ $0.hasSuffix(".log") }).dropLast() {
             let byte = random.below(machine.disk.contents(path)?.count ?? 1)
             machine.noteDamage()
-            fired(.bitRot, in: simulation, "node \(machine.id), \(path), byte \(byte)")
+            recordFault(.bitRot, in: simulation, "node \(machine.id), \(path), byte \(byte)")
             machine.disk.flip(path, byte: byte, mask: UInt8(1) << UInt8(random.below(8)))
         }
     }
@@ -483,10 +486,10 @@ extension Nemesis {
         let block = random.below(machine.disk.contents(path)?.count ?? 1) / 4096
         guard machine.disk.loseBlock(block, of: path) else { return }
         machine.noteDamage()
-        fired(.lostBlock, in: simulation, "node \(machine.id), \(path), block \(block), running")
+        recordFault(.lostBlock, in: simulation, "node \(machine.id), \(path), block \(block), running")
     }
 
-    private static let single = [".snapshot", "term-and-vote", "identity"]
+    private static let singleFiles = [".snapshot", "term-and-vote", "identity"]
 
     private func target(of fault: FaultClass, on disk: SimulatedDisk) -> String? {
         let suffix =
@@ -495,8 +498,8 @@ extension Nemesis {
             case .staleSector: random.pick([".log", ".log", "term-and-vote"])
             case .damagedSnapshot: ".snapshot"
             case .damagedVoteSlot: "term-and-vote"
-            case .truncatedFile: random.pick([".log", ".log", ".idx", ".rows"] + Self.single)
-            case .lostBlock: random.pick([".log", ".log", ".log", ".idx", ".rows"] + Self.single)
+            case .truncatedFile: random.pick([".log", ".log", ".idx", ".rows"] + Self.singleFiles)
+            case .lostBlock: random.pick([".log", ".log", ".log", ".idx", ".rows"] + Self.singleFiles)
             default: ".log"
             }
         var paths = disk.paths.filter { $0.hasSuffix(suffix) && (disk.contents($0)?.count ?? 0) > 0 }
@@ -513,19 +516,19 @@ extension Nemesis {
         if fault == .clockJump {
             // Clocks jump on a minority of the voters; on just one machine if the number of voters changes.
             let most = plan.spares == 0 ? (plan.machines - 1) / 2 : 1
-            if jumping.count < most { jumping.append(random.pick(simulation.machines)) }
-            let machine = random.pick(jumping)
+            if clockJumpMachines.count < most { clockJumpMachines.append(random.pick(simulation.machines)) }
+            let machine = random.pick(clockJumpMachines)
             // Some jumps are longer than the time for which a broker remembers an idempotent producer.
             let reach = random.chance(perMille: 300) ? 360_000_000 : 3_600_000
             let jump = Int64(random.below(2 * reach) - reach)
-            fired(fault, in: simulation, "node \(machine.id) by \(jump) ms")
+            recordFault(fault, in: simulation, "node \(machine.id) by \(jump) ms")
             machine.clock.wallOffsetMilliseconds += jump
         } else {
             let machine = random.pick(simulation.machines)
             let drift = Int64(random.below(200_001)) - 100_000
-            fired(fault, in: simulation, "node \(machine.id) by \(drift) millionths")
+            recordFault(fault, in: simulation, "node \(machine.id) by \(drift) millionths")
             machine.clock.setDrift(drift)
-            cure(after: random.between(500_000...5_000_000), in: simulation) { machine.clock.setDrift(0) }
+            scheduleHeal(after: random.between(500_000...5_000_000), in: simulation) { machine.clock.setDrift(0) }
         }
     }
 
@@ -537,7 +540,7 @@ extension Nemesis {
         guard !others.isEmpty else { return }
         let target = random.pick(others)
         if replica.transferLeadership(to: NodeID(target)) == .started {
-            fired(.transferToMember, in: simulation, "from node \(leader.id) to \(target)")
+            recordFault(.transferToMember, in: simulation, "from node \(leader.id) to \(target)")
         }
         simulation.finishTurn(leader)
     }
@@ -549,19 +552,19 @@ extension Nemesis {
             guard let leader = simulation.machines.first(where: \.isLeader), !leader.isPaused else {
                 return
             }
-            fired(fault, in: simulation, "from node \(leader.id)")
+            recordFault(fault, in: simulation, "from node \(leader.id)")
             leader.node?.beginHandOver()
             simulation.finishTurn(leader)
         case .clientKilled:
-            fired(fault, in: simulation, producer.name)
+            recordFault(fault, in: simulation, producer.name)
             producer.kill()
         case .clientStalled:
-            fired(fault, in: simulation, producer.name)
+            recordFault(fault, in: simulation, producer.name)
             producer.stall(until: simulation.now + random.between(200_000...3_000_000))
         default:
-            fired(fault, in: simulation)
+            recordFault(fault, in: simulation)
             for producer in simulation.workload.producers { producer.burst = 10 }
-            cure(after: random.between(100_000...600_000), in: simulation) {
+            scheduleHeal(after: random.between(100_000...600_000), in: simulation) {
                 for producer in simulation.workload.producers { producer.burst = 1 }
             }
         }

@@ -16,10 +16,10 @@ package final class Machine {
     let clock: MachineClock
     private let entropy: SeededEntropy
     package private(set) var queue: SimulatedDiskQueue
-    /// Nil while the process is down.
+    /// Running node; nil while the process is down.
     package private(set) var node: Node?
     private(set) var transport: SimulatedTransport?
-    /// Nil if clients are not served.
+    /// Gateways of the node; nil if clients are not served.
     package private(set) var gateways: GatewayHub?
     package private(set) var kafka: KafkaGateway?
     private(set) var amqp: AMQPGateway?
@@ -40,7 +40,7 @@ package final class Machine {
     /// Events that have arrived during the pause, in order.
     private var deferred: [SimulationEvent] = []
     var isThreadBusy = [Bool](repeating: false, count: DiskThread.allCases.count)
-    /// Extra time for each piece of disk work, in microseconds.
+    /// Extra time for each disk operation, in microseconds.
     var diskDelay: UInt64 = 0
     /// No disk work runs before this time, in microseconds.
     var stalledUntil: UInt64 = 0
@@ -163,7 +163,7 @@ package final class Machine {
     }
 }
 
-/// Harm that faults have done to a machine's disk, and its consequences. A new disk starts without any.
+/// Damage that faults have done to a machine's disk, and its consequences. A new disk starts without any.
 struct MachineHealth {
     /// Whether a fault was injected that may end the process.
     var mayFail = false
@@ -190,7 +190,7 @@ enum MachineData {
     /// The disk was lost, and the new one is empty. The node cannot start, but is still a member of the cluster.
     case lost
     /// The disk was lost. The new one is wrongly formatted like that of a founding member.
-    case posing
+    case falseFounder
 }
 
 extension Advertisement {

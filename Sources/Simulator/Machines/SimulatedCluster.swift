@@ -14,7 +14,7 @@ package final class SimulatedCluster {
     /// Settings of the nodes that start from now on.
     package var settings: NodeSettings
     package private(set) var members: [Member] = []
-    /// Largest number of steps that the queues of a node have taken in one turn of `step`.
+    /// Maximum number of steps that the queues of a node have taken in one turn of `step`.
     package var longestTurn = 0
     private let entropy: SeededEntropy
     private let cluster = ClusterID(high: 1, low: 2)
@@ -62,7 +62,7 @@ package final class SimulatedCluster {
 
     package func member(_ id: UInt32) -> Member { members[Int(id) - 1] }
 
-    /// `advertisement`: the node's addresses for clients; nil for `Advertisement.simulated`.
+    /// Starts a node. `advertisement` has its addresses for clients; nil for `Advertisement.simulated`.
     package func start(_ member: Member, advertisement: Advertisement? = nil) throws(NodeFault) {
         try member.start(settings, over: network, advertisement: advertisement)
         network.attach(member)
@@ -97,7 +97,7 @@ package final class SimulatedCluster {
         while step() {}
     }
 
-    /// Runs one piece of disk work on each node, then delivers one message. Returns false if there was nothing to do.
+    /// Runs one disk operation on each node, then delivers one message. Returns false if there was nothing to do.
     @discardableResult package func step() -> Bool {
         var isBusy = false
         for member in members where member.node != nil {
@@ -109,7 +109,7 @@ package final class SimulatedCluster {
         return network.deliverNext() || isBusy
     }
 
-    /// Runs one piece of disk work, chosen at random: a real node has several disk threads.
+    /// Runs one disk operation, chosen at random: a real node has several disk threads.
     private func runSomeDiskWork(of member: Member) -> Bool {
         switch entropy.next() % 3 {
         case 0: member.queue.runNextRead() || member.queue.runNext()

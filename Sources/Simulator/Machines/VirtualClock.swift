@@ -25,18 +25,18 @@ final class MachineClock: Clock {
     private(set) var drift: Int64 = 0
     private var driftStart: UInt64 = 0
     /// Microseconds by which the clock was ahead of simulated time at `driftStart`; negative if it was behind.
-    private var gained: Int64 = 0
+    private var offset: Int64 = 0
     var wallOffsetMilliseconds: Int64 = 0
 
     init(_ time: VirtualClock) { self.time = time }
 
     private var microseconds: Int64 {
         let elapsed = Int64(time.microseconds - driftStart)
-        return Int64(time.microseconds) + gained + elapsed * drift / Self.million
+        return Int64(time.microseconds) + offset + elapsed * drift / Self.million
     }
 
     func setDrift(_ millionths: Int64) {
-        gained += Int64(time.microseconds - driftStart) * drift / Self.million
+        offset += Int64(time.microseconds - driftStart) * drift / Self.million
         driftStart = time.microseconds
         drift = millionths
     }
@@ -47,7 +47,7 @@ final class MachineClock: Clock {
     }
 
     /// Converts a duration on this clock to simulated time, both in microseconds.
-    func real(_ microseconds: UInt64) -> UInt64 {
+    func simulatedDuration(_ microseconds: UInt64) -> UInt64 {
         UInt64(Int64(microseconds) * Self.million / (Self.million + drift))
     }
 }

@@ -10,14 +10,14 @@ final class LinkPair {
     /// Number of faults that block each direction: first from `low` to `high`, then from `high` to `low`.
     var blocks = [0, 0]
     /// Number of faults that drop long frames in each direction, like a network hop that passes only small packets.
-    var narrowings = [0, 0]
-    /// Number of long frames in each direction that are delivered before `narrowings` drops the others.
+    var longFrameFilters = [0, 0]
+    /// Number of long frames in each direction that are delivered before `longFrameFilters` drops the others.
     var longFramesToPass = [0, 0]
     /// Frames that wait until their direction is no longer blocked.
     var held: [[ByteSlice]] = [[], []]
     /// Arrival time of the last frame in each direction, in microseconds. Only reordered frames may arrive earlier.
     var lastArrival: [UInt64] = [0, 0]
-    /// Largest extra delay of a frame, in microseconds.
+    /// Maximum extra delay of a frame, in microseconds.
     var extraDelay: UInt64 = 0
     var lossPerMille = 0
     var duplicationPerMille = 0

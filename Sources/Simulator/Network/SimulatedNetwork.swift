@@ -47,10 +47,10 @@ package final class SimulatedNetwork: FrameCarrier {
         frames.append((sender, receiver, frame))
     }
 
-    /// Replaces the frames that are under way by those with the numbers in `order`. The oldest one has the number 0.
+    /// Replaces the frames that are in flight by those with the numbers in `order`. The oldest one has the number 0.
     package func rearrange(_ order: [Int]) { frames = order.map { frames[$0] } }
 
-    package var framesUnderWay: Int { frames.count }
+    package var framesInFlight: Int { frames.count }
 
     /// Delivers the oldest frame. Returns false if there is none.
     package func deliverNext() -> Bool {

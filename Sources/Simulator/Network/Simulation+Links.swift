@@ -20,38 +20,39 @@ extension Simulation: FrameCarrier {
         let link = pairs[pair(from, to)]
         guard link.connection == connection else { return }
         let direction = link.direction(from: from)
-        let isGreeting = Self.greetings.contains(bytes[0])
+        let isHello = Self.helloKinds.contains(bytes[0])
         if link.blocks[direction] > 0 {
-            if isNeverLost(bytes) || isGreeting { link.held[direction].append(bytes) }
+            if isNeverLost(bytes) || isHello { link.held[direction].append(bytes) }
             return
         }
         // As on a real link, the first frame of a connection is never lost, and arrives before all others.
-        if isGreeting, !plan.isStream {
+        if isHello, !plan.hasReliableLinks {
             return queue.add(.frame(from: from, to: to, generation: connection, bytes), at: now + 1)
         }
         guard passes(bytes, link, direction) else { return coverage[.loss] += 1 }
         if !isNeverLost(bytes), networkRandom.chance(perMille: link.lossPerMille) { return coverage[.loss] += 1 }
         carry(bytes, from: from, to: to, link, connection)
-        if !plan.isStream, networkRandom.chance(perMille: link.duplicationPerMille) {
+        if !plan.hasReliableLinks, networkRandom.chance(perMille: link.duplicationPerMille) {
             coverage[.duplication] += 1
             carry(bytes, from: from, to: to, link, connection)
         }
     }
 
-    /// Kinds of the first frames on a connection: a node introduces itself, reports its starts, or refuses the peer.
-    private static let greetings: ClosedRange<UInt8> = 37...40
+    /// Kinds of the first frames on a connection: a node sends its hello, reports its boot epochs, or refuses the peer.
+    private static let helloKinds: ClosedRange<UInt8> = 37...40
 
-    /// Kind of the relay's frames. The relay sends nothing again, so it leaves losses to TCP.
+    /// Kind of the relay's frames. The relay never retransmits: it relies on TCP.
     private static let relay: UInt8 = 42
 
     /// Whether the frame arrives, unless its connection breaks.
-    private func isNeverLost(_ frame: ByteSlice) -> Bool { plan.isStream || frame[0] == Self.relay }
+    private func isNeverLost(_ frame: ByteSlice) -> Bool { plan.hasReliableLinks || frame[0] == Self.relay }
 
-    /// Size in bytes of the longest frame that `LinkPair.narrowings` does not drop: heartbeats pass, records do not.
-    private static let longestNarrowed = 160
+    /// Size in bytes of the longest frame that `LinkPair.longFrameFilters` does not drop: heartbeats pass, records do
+    /// not.
+    private static let maximumShortFrame = 160
 
     private func passes(_ bytes: ByteSlice, _ link: LinkPair, _ direction: Int) -> Bool {
-        guard link.narrowings[direction] > 0, bytes.count > Self.longestNarrowed, bytes[0] != Self.relay else {
+        guard link.longFrameFilters[direction] > 0, bytes.count > Self.maximumShortFrame, bytes[0] != Self.relay else {
             return true
         }
         guard link.longFramesToPass[direction] > 0 else { return false }
@@ -67,7 +68,7 @@ extension Simulation: FrameCarrier {
             coverage[.delay] += 1
             arrival += networkRandom.between(0...link.extraDelay)
         }
-        if plan.isStream {
+        if plan.hasReliableLinks {
             arrival = max(arrival, latest)
         } else if networkRandom.chance(perMille: link.reorderingPerMille) {
             arrival += networkRandom.between(0...50_000)
@@ -134,7 +135,7 @@ extension Simulation: FrameCarrier {
         schedule(.connect(pair: number), after: noticedWithin.upperBound + networkRandom.between(10_000...200_000))
     }
 
-    func linksOfProcessBroke(_ machine: Machine, isSilent: Bool) {
+    func breakLinks(_ machine: Machine, isSilent: Bool) {
         for number in pairs.indices where pairs[number].low == machine.number || pairs[number].high == machine.number {
             breakLink(number, noticedWithin: isSilent ? 200_000...2_000_000 : 100...5_000)
         }
@@ -144,8 +145,8 @@ extension Simulation: FrameCarrier {
     func block(from: Int, to: Int) {
         let number = pair(from, to)
         pairs[number].blocks[pairs[number].direction(from: from)] += 1
-        guard plan.givesUpLinks, let connection = pairs[number].connection else { return }
-        schedule(.giveUp(pair: number, generation: connection), after: networkRandom.between(300_000...2_500_000))
+        guard plan.timesOutLinks, let connection = pairs[number].connection else { return }
+        schedule(.linkTimeout(pair: number, generation: connection), after: networkRandom.between(300_000...2_500_000))
     }
 
     func unblock(from: Int, to: Int) {
@@ -158,7 +159,7 @@ extension Simulation: FrameCarrier {
         for bytes in held { send(bytes, from: from, to: to, over: connection) }
     }
 
-    func giveUp(_ number: Int, _ connection: Int) {
+    func linkTimeout(_ number: Int, _ connection: Int) {
         guard pairs[number].connection == connection, pairs[number].isBlocked else { return }
         breakLink(number, noticedWithin: 100...50_000)
     }

@@ -12,7 +12,7 @@ package struct CompactionPlan: Sendable {
     package var tombstonesPerMille: Int
     package var transactionalPerMille: Int
     package var codec: CompressionCodec
-    /// Mean times in microseconds: between two batches of a writer, and between two readings of the topic.
+    /// Mean times in microseconds: between two batches of a writer, and between two scans of the topic.
     package var writeInterval: UInt64
     package var readInterval: UInt64
     /// Whether a client sometimes deletes the first records of a partition (DeleteRecords, KIP-107).

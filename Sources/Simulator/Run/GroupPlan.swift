@@ -8,7 +8,7 @@ package struct GroupPlan: Sendable {
     package var groups: Int
     package var partitions: Int
     /// Number of members of a group. When the process of a member ends, another one can replace it.
-    package var places: Int
+    package var memberCount: Int
     /// Share of members that are static (KIP-345).
     package var staticPerMille: Int
     /// Protocol of the first members: true for the classic one, false for that of KIP-848.
@@ -30,7 +30,7 @@ package struct GroupPlan: Sendable {
     package var slowRevocationPerMille: Int
     /// Share of transactions that stay open for a while before they end.
     package var lingeringPerMille: Int
-    package var hasKeepers: Bool
+    package var hasStandaloneCommitters: Bool
     /// Whether existing members keep the old protocol when new members use the other one.
     package var mixesProtocols: Bool
 
@@ -41,7 +41,7 @@ package struct GroupPlan: Sendable {
         self.seed = random.next()
         groups = random.chance(perMille: 700) ? 1 : 2
         partitions = 1 + random.below(6)
-        places = 2 + random.below(3)
+        memberCount = 2 + random.below(3)
         staticPerMille = random.pick([0, 300, 700])
         beginsClassic = random.chance(perMille: 500)
         sessionMilliseconds = 600 + random.below(1400)
@@ -59,7 +59,7 @@ package struct GroupPlan: Sendable {
         // New parameters are drawn last, so that each seed keeps its values of the older ones.
         slowRevocationPerMille = random.pick([0, 700])
         lingeringPerMille = random.pick([0, 300])
-        hasKeepers = random.chance(perMille: 700)
+        hasStandaloneCommitters = random.chance(perMille: 700)
         mixesProtocols = random.chance(perMille: 500)
     }
 

@@ -4,18 +4,18 @@ import HoldfastNode
 /// node as the first leader. Such partial partitions often break consensus (Alquraan et al., OSDI 2018).
 package struct LinkGraphRun: Sendable {
     package static let count = 64 * 3
-    private static let ways = [(0, 1), (1, 0), (0, 2), (2, 0), (1, 2), (2, 1)]
-    /// Time in microseconds for which a run goes on before it checks that the cluster still works.
-    private static let hold: UInt64 = 3_000_000
+    private static let directions = [(0, 1), (1, 0), (0, 2), (2, 0), (1, 2), (2, 1)]
+    /// Time in microseconds for which a run continues before it checks that the cluster still works.
+    private static let observationTime: UInt64 = 3_000_000
     /// Time limit for the cluster to begin to serve, in microseconds.
-    private static let bound: UInt64 = 15_000_000
+    private static let timeLimit: UInt64 = 15_000_000
 
     package let number: Int
 
     package init(number: Int) { self.number = number }
 
     private var leader: Int { number / 64 }
-    private func isOpen(_ way: Int) -> Bool { ((number % 64) >> way) & 1 == 1 }
+    private func isOpen(_ direction: Int) -> Bool { ((number % 64) >> direction) & 1 == 1 }
 
     /// Whether two of the nodes are connected in both directions. They are a majority that can elect and commit.
     private var canServe: Bool { [0, 2, 4].contains { isOpen($0) && isOpen($0 + 1) } }
@@ -24,12 +24,12 @@ package struct LinkGraphRun: Sendable {
         var plan = SimulationPlan(seed: UInt64(number))
         plan.machines = 3
         plan.faults = []
-        plan.isStream = false
-        plan.givesUpLinks = false
+        plan.hasReliableLinks = false
+        plan.timesOutLinks = false
         plan.latency = 100...500
         plan.diskLatency = 100...1000
         plan.producers = 1
-        plan.transactors = 0
+        plan.transactionalProducers = 0
         plan.consumers = 1
         plan.produceInterval = 80_000
         plan.settings.followerReachEntries = 10_000
@@ -40,23 +40,23 @@ package struct LinkGraphRun: Sendable {
     package func run(trace: ((UInt64, String, String, String) -> Void)? = nil) -> String? {
         let simulation = Simulation(plan: plan, trace: trace)
         simulation.boot()
-        func serves(since start: UInt64, within bound: UInt64 = Self.bound) -> Bool {
-            simulation.run(until: start + bound) { simulation.workload.acknowledgements(since: start) }
+        func serves(since start: UInt64, within timeLimit: UInt64 = Self.timeLimit) -> Bool {
+            simulation.run(until: start + timeLimit) { simulation.workload.acknowledgements(since: start) }
         }
         guard serves(since: 0), becomesLeader(simulation) else {
             return simulation.violation ?? "the healthy cluster does not serve under node \(leader + 1)"
         }
-        let closed = Self.ways.indices.filter { !isOpen($0) }.map { Self.ways[$0] }
+        let closed = Self.directions.indices.filter { !isOpen($0) }.map { Self.directions[$0] }
         for (from, to) in closed { simulation.block(from: from, to: to) }
         let entered = simulation.now
-        simulation.note("phase", "cut", description)
+        simulation.logEvent("phase", "cut", description)
         if canServe, !serves(since: entered) {
             return simulation.violation ?? "a connected majority does not serve: \(description)"
         }
-        _ = simulation.run(until: simulation.now + Self.hold) { false }
+        _ = simulation.run(until: simulation.now + Self.observationTime) { false }
         let settled = simulation.now
         // The cluster must also continue to serve: a badly connected node must not interrupt the others again.
-        if canServe, !serves(since: settled, within: Self.hold) {
+        if canServe, !serves(since: settled, within: Self.observationTime) {
             return simulation.violation ?? "a connected majority does not go on serving: \(description)"
         }
         let before = simulation.machines.first(where: \.isLeader)?.node?.replica.view.term
@@ -71,14 +71,14 @@ package struct LinkGraphRun: Sendable {
 
     /// Checks that a returning node does not depose a working leader (Ongaro's thesis, §9.6).
     private func isDisturbed(_ simulation: Simulation, since term: UInt64) -> String? {
-        _ = simulation.run(until: simulation.now + Self.hold) { false }
+        _ = simulation.run(until: simulation.now + Self.observationTime) { false }
         let now = simulation.machines.compactMap { $0.node?.replica.view.term }.max() ?? term
         guard simulation.violation == nil, now > term else { return simulation.violation }
         return "after healing, a working leader was deposed (term \(term) to \(now)): \(description)"
     }
 
     private func becomesLeader(_ simulation: Simulation) -> Bool {
-        simulation.run(until: simulation.now + Self.bound) {
+        simulation.run(until: simulation.now + Self.timeLimit) {
             if simulation.machines[leader].isLeader { return true }
             simulation.handOver(to: leader)
             return false
@@ -86,7 +86,9 @@ package struct LinkGraphRun: Sendable {
     }
 
     private var description: String {
-        let open = Self.ways.indices.filter(isOpen).map { "\(Self.ways[$0].0 + 1)→\(Self.ways[$0].1 + 1)" }
+        let open = Self.directions.indices.filter(isOpen).map {
+            "\(Self.directions[$0].0 + 1)→\(Self.directions[$0].1 + 1)"
+        }
         return "leader \(leader + 1), links \(open.joined(separator: " "))"
     }
 }

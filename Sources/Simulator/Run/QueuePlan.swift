@@ -24,7 +24,7 @@ struct QueueRules: Sendable {
     var hasPriorities = false
     var hasSingleActiveConsumer = false
     /// False if messages may vanish: the queue is deleted now and then, and its consumers do not ack.
-    var keepsAll = true
+    var isLossless = true
     /// An exclusive queue is not in the log. It delivers messages before their other copies are committed.
     var isExclusive = false
 
@@ -63,7 +63,7 @@ struct QueuePlan: Sendable {
     /// Time to live that no message reaches in a run.
     static let longLifetimeMilliseconds = 600_000
 
-    private static let moreReceivers: [(QueueReceiver.Style, String)] = [
+    private static let moreReceivers: [(QueueConsumer.Style, String)] = [
         (.worker, "work"), (.getter, "work"), (.mover, "work"), (.holder, "work"), (.worker, "more"), (.getter, "more"),
         (.alone, "line"), (.listener, "passing"), (.listener, "own"), (.renewer, deadQueue),
     ]
@@ -71,11 +71,11 @@ struct QueuePlan: Sendable {
     let seed: UInt64
     var queues: [QueueRules] = []
     var publishers: [QueuePublisher.Style] = [.confirming]
-    var receivers: [(style: QueueReceiver.Style, queue: String)] = [(.worker, "work")]
+    var receivers: [(style: QueueConsumer.Style, queue: String)] = [(.worker, "work")]
     /// Mean times: between two bursts of a publisher, and for which a channel stays open.
     var publishInterval: UInt64
     var channelLifetime: UInt64
-    /// Longest time in which a consumer processes a message.
+    /// Maximum time in which a consumer processes a message.
     var processingTime: UInt64
     var maximumBodyBytes: Int
     /// Share of deliveries that consumers return or reject.
@@ -106,12 +106,13 @@ struct QueuePlan: Sendable {
         fault = random.pick([nil, nil, .crashAtAnswer, .crashAtAnswer, .leaderFrozen])
         let refuses = random.chance(perMille: 300)
         queues = [
-            Self.competed("work", &random), Self.competed("more", &random),
+            Self.sharedQueue("work", &random), Self.sharedQueue("more", &random),
             QueueRules(name: "line", maximumLength: refuses ? 1 + random.below(5) : nil, refusesPublishes: refuses),
             QueueRules(
                 name: "wait", deadLetters: random.pick([.routed, .routed, .unrouted]),
                 lifetimeMilliseconds: random.pick([nil, nil, 100, 1_500])),
-            QueueRules(name: "passing", keepsAll: false), QueueRules(name: "own", keepsAll: false, isExclusive: true),
+            QueueRules(name: "passing", isLossless: false),
+            QueueRules(name: "own", isLossless: false, isExclusive: true),
         ]
         queues[Queue.more.rawValue].hasSingleActiveConsumer = random.chance(perMille: 300)
         hasHostileClients = random.chance(perMille: 350)
@@ -120,11 +121,11 @@ struct QueuePlan: Sendable {
         queues[Queue.line.rawValue].hasPriorities = random.chance(perMille: 500)
     }
 
-    private static func competed(_ name: String, _ random: inout SimulationRandom) -> QueueRules {
+    private static func sharedQueue(_ name: String, _ random: inout SimulationRandom) -> QueueRules {
         var rules = QueueRules(name: name, deadLetters: random.pick([.dropped, .routed, .routed, .unrouted]))
         if random.chance(perMille: 500) { rules.deliveryLimit = 1 + random.below(3) }
         rules.hasPriorities = random.chance(perMille: 200)
-        // Messages that are dropped for their age or the queue's length could not be told from lost ones.
+        // Without dead letters, messages that are dropped by a TTL or a length limit would look like lost ones.
         guard rules.deadLetters != .dropped else { return rules }
         rules.lifetimeMilliseconds = random.pick([nil, nil, 50, 500, longLifetimeMilliseconds])
         if random.chance(perMille: 250) { rules.maximumLength = 1 + random.below(10) }

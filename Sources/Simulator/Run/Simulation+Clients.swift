@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastKafkaGateway
 import HoldfastSimulatedIO
 
-/// Connections between clients and machines. Bytes may be late, or stop for good, but none is lost in between.
+/// Connections between clients and machines. Bytes may be late or stop arriving, but the stream never has a gap.
 extension Simulation {
     func open(_ client: String, to machine: Int) -> ClientSocket {
         let socket = ClientSocket(number: sockets.count, machine: machines[machine], client: client, simulation: self)
@@ -11,29 +11,29 @@ extension Simulation {
         return socket
     }
 
-    func carryRequest(_ bytes: ByteSlice, over socket: ClientSocket) {
-        guard isThrough(socket) else { return }
+    func transmitRequest(_ bytes: ByteSlice, over socket: ClientSocket) {
+        guard isConnected(socket) else { return }
         let arrival = max(now + networkRandom.between(plan.latency), socket.lastRequestArrival)
         socket.lastRequestArrival = arrival
         queue.add(.request(connection: socket.number, bytes), at: arrival)
     }
 
-    /// Whether the connection still carries bytes. It stops for good when a fault has dropped some.
-    private func isThrough(_ socket: ClientSocket) -> Bool {
-        if clientBlocks[socket.machine] > 0 { socket.isSevered = true }
-        return !socket.isSevered
+    /// Whether the connection still carries bytes. It stops permanently when a fault has dropped some.
+    private func isConnected(_ socket: ClientSocket) -> Bool {
+        if clientBlocks[socket.machine] > 0 { socket.isBroken = true }
+        return !socket.isBroken
     }
 
     func requestArrived(_ number: Int, _ bytes: ByteSlice, _ event: SimulationEvent) {
         let socket = sockets[number]
-        guard !socket.isRefused, let machine = process(socket.machine, socket.incarnation, event) else { return }
+        guard !socket.hasSessionEnded, let machine = process(socket.machine, socket.incarnation, event) else { return }
         trace.event(now, 10, number, bytes)
         socket.arrived(bytes, at: machine)
         finishTurn(machine)
     }
 
-    func carryResponse(_ bytes: ByteSlice, over socket: ClientSocket) {
-        guard isThrough(socket) else { return }
+    func transmitResponse(_ bytes: ByteSlice, over socket: ClientSocket) {
+        guard isConnected(socket) else { return }
         let arrival = max(now + networkRandom.between(plan.latency), socket.lastResponseArrival)
         socket.lastResponseArrival = arrival
         queue.add(.response(connection: socket.number, bytes), at: arrival)
@@ -54,16 +54,16 @@ extension Simulation {
         let arrival = max(now + 500, socket.lastResponseArrival)
         queue.add(.closed(connection: socket.number), at: arrival)
         guard socket.receiver != nil else { return socket.endSession() }
-        atBroker(of: socket, after: 0) { socket.endSession() }
+        runOnBroker(of: socket, after: 0) { socket.endSession() }
     }
 
     /// Calls `body` in a turn of the socket's node after `delay` microseconds, unless the session has ended by then.
-    func atBroker(of socket: ClientSocket, after delay: UInt64, _ body: @escaping () -> Void) {
+    func runOnBroker(of socket: ClientSocket, after delay: UInt64, _ body: @escaping () -> Void) {
         let machine = machines[socket.machine]
         after(delay) { [unowned self] in
-            guard machine.isUp, machine.incarnation == socket.incarnation, !socket.isRefused else { return }
+            guard machine.isUp, machine.incarnation == socket.incarnation, !socket.hasSessionEnded else { return }
             // The end of a session makes a leader send messages, which a paused process cannot do.
-            if machine.isPaused, socket.receiver != nil { return self.atBroker(of: socket, after: 100_000, body) }
+            if machine.isPaused, socket.receiver != nil { return self.runOnBroker(of: socket, after: 100_000, body) }
             body()
             self.finishTurn(machine)
         }
@@ -72,9 +72,9 @@ extension Simulation {
     func clientCloses(_ socket: ClientSocket) {
         socket.closeClientEnd()
         let machine = machines[socket.machine]
-        // The machine notices later that the client has closed, so it still serves requests that are on their way.
+        // The machine notices later that the client has closed, so it still serves requests that are in flight.
         guard machine.isUp, machine.incarnation == socket.incarnation else { return }
-        atBroker(of: socket, after: networkRandom.between(plan.latency) + 1000) { socket.endSession() }
+        runOnBroker(of: socket, after: networkRandom.between(plan.latency) + 1000) { socket.endSession() }
     }
 
     func socketClosed(_ number: Int) {
@@ -84,7 +84,7 @@ extension Simulation {
         socket.closeClientEnd()
     }
 
-    func socketsOfProcessBroke(_ machine: Machine, isSilent: Bool) {
+    func breakSockets(_ machine: Machine, isSilent: Bool) {
         for socket in sockets where socket.machine == machine.number && socket.incarnation == machine.incarnation {
             socket.endSession(isNoticed: false)
             if !isSilent, !socket.isClosed { schedule(.closed(connection: socket.number), after: 500) }

@@ -18,19 +18,19 @@ extension Simulation {
 
     func loseDisk(of machine: Machine, _ how: Crash) {
         crash(machine, how)
-        note("node \(machine.id)", "disk lost")
+        logEvent("node \(machine.id)", "disk lost")
         replaceDisk(of: machine, .lost)
         start(machine)
     }
 
-    /// Formats a new disk, and starts the node to join. `isPosing`: wrongly formats it like that of a founding member.
-    func formatAnew(_ machine: Machine, isPosing: Bool = false) {
+    /// Formats a new disk, and starts the node to join. With `asFounder`, wrongly formats it as a founding member.
+    func reformat(_ machine: Machine, asFounder: Bool = false) {
         crash(machine, .killed)
         let isFirst = machine.data == .none
-        replaceDisk(of: machine, isPosing ? .posing : .own)
+        replaceDisk(of: machine, asFounder ? .falseFounder : .own)
         let founders = Membership(voters: machines.prefix(plan.machines).map(\.id.rawValue))
-        format(machine, founders: isPosing ? founders : Membership(voters: []))
-        note("node \(machine.id)", "formatted", isPosing ? "as a founder" : "to join")
+        format(machine, founders: asFounder ? founders : Membership(voters: []))
+        logEvent("node \(machine.id)", "formatted", asFounder ? "as a founder" : "to join")
         start(machine)
         guard isFirst else { return }
         for other in machines where other !== machine && other.data != .none {
@@ -43,7 +43,7 @@ extension Simulation {
         observer.diskReplaced(machine)
     }
 
-    /// Notes that a process has refused to run because its data is lost. This is the correct behaviour.
+    /// Records that a process has refused to run because its data is lost. This is the correct behaviour.
     func refused(_ machine: Machine, _ fault: FaultClass) {
         machine.disk.killProcess()
         if !machine.health.hasRefused { coverage[fault] += 1 }
@@ -56,13 +56,14 @@ extension Simulation {
         guard clusterOperator.mayLeave(machine) else { return fail("node \(machine.id) has stopped, but is a member") }
         machine.isLeaving = true
         let incarnation = machine.incarnation
-        note("node \(machine.id)", "leaves")
+        logEvent("node \(machine.id)", "leaves")
         after(networkRandom.between(1_000...50_000)) { [unowned self] in
             if machine.incarnation == incarnation { self.crash(machine, .killed) }
         }
     }
 
-    /// Whether all removed nodes have stopped. A node may go on if it was removed before it learned that it was added.
+    /// Whether all removed nodes have stopped. A node may continue if it was removed before it learned that it was
+    /// added.
     var haveRemovedEnded: Bool {
         machines.allSatisfy { machine in
             !machine.isUp || machine.data != .own || !clusterOperator.hasRemoved(machine)

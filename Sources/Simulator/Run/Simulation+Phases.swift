@@ -32,18 +32,18 @@ extension Simulation {
     /// Time limit, in simulated microseconds, for each check after the faults, such as that a majority serves again.
     static let livenessBound: UInt64 = 20_000_000
 
-    /// Plays the whole run: faults under load, then a healthy majority alone, then all nodes that can run.
+    /// Executes the whole run: faults under load, then a healthy majority alone, then all nodes that can run.
     package func run() -> SimulationResult {
         var recovery: UInt64 = 0
         boot()
-        guest?.prepare()
+        blockingClient?.prepare()
         if violation == nil {
             nemesis.begin(in: self)
-            guest?.work(until: plan.safetyPhase)
+            blockingClient?.work(until: plan.safetyPhase)
             _ = run(until: plan.safetyPhase) { false }
         }
         if violation == nil { recovery = converge() }
-        if violation == nil { guest?.finish() }
+        if violation == nil { blockingClient?.finish() }
         if violation == nil { finish() }
         coverage[.committedUnflushed] += observer.unflushedCommits
         coverage[.leaderAckLost] += history.lostLeaderAcks
@@ -58,7 +58,7 @@ extension Simulation {
 
     /// Checks I17: after the faults, a healthy majority must serve without the other nodes.
     private func converge() -> UInt64 {
-        note("phase", "liveness", "faults end")
+        logEvent("phase", "liveness", "faults end")
         nemesis.stop(in: self)
         guard endChanges() else { return 0 }
         let voters = machines.filter { clusterOperator.membership.voters.contains($0.id.rawValue) }
@@ -69,7 +69,7 @@ extension Simulation {
             return 0
         }
         // Machines that may have lost entries stay down if the others are a majority, which must serve without them.
-        let sure = core.filter { !nemesis.mayLack($0) }
+        let sure = core.filter { !nemesis.mayLackEntries($0) }
         let isFew = networkRandom.chance(perMille: 500)
         if sure.count >= majority {
             core = isFew ? Array(sure.shuffled(using: &networkRandom).prefix(majority)) : sure
@@ -78,7 +78,7 @@ extension Simulation {
         for machine in core where !machine.isUp { start(machine) }
         let start = now
         let names = core.map { "\($0.id)" }.joined(separator: ", ")
-        note("phase", "core", "nodes \(names)")
+        logEvent("phase", "core", "nodes \(names)")
         guard run(until: now + Self.livenessBound, { self.workload.acknowledgements(since: start) }) else {
             fail("I17: nodes \(names) are connected and healthy, but do not serve")
             return 0
@@ -90,11 +90,11 @@ extension Simulation {
     /// member can catch up. Returns false if this does not help.
     private func endChanges() -> Bool {
         if clusterOperator.isIdle { return true }
-        note("phase", "members", "all nodes start")
+        logEvent("phase", "members", "all nodes start")
         for machine in machines where !machine.isUp { start(machine) }
         if run(until: now + Self.livenessBound / 2, { self.clusterOperator.isIdle }) { return true }
-        note("operator", "slows writers", "\(clusterOperator.undone) takes long")
-        // On a slow network, a tenth of the load can still be more than a new member takes.
+        logEvent("operator", "slows writers", "\(clusterOperator.jobDescription) takes long")
+        // On a slow network, a tenth of the load can still be more than a new member can replicate.
         for factor in [10, 30] as [UInt64] {
             slowdown = factor
             var missing = UInt64.max
@@ -103,13 +103,13 @@ extension Simulation {
                 if run(until: now + Self.livenessBound / 2, { self.clusterOperator.isIdle }) { return true }
             }
         }
-        fail("I17: \(clusterOperator.undone) does not finish")
+        fail("I17: \(clusterOperator.jobDescription) does not finish")
         return false
     }
 
     /// Last phase: starts all nodes, and compares the answers that clients got with the stored data.
     func finish() {
-        note("phase", "convergence", "all nodes start")
+        logEvent("phase", "convergence", "all nodes start")
         for machine in machines where !machine.isUp { start(machine) }
         workload.close()
         guard run(until: now + Self.livenessBound, { self.workload.isDrained }) else {
@@ -119,19 +119,19 @@ extension Simulation {
         guard violation == nil else { return }
         workload.beginFinalAudit()
         guard run(until: now + Self.livenessBound, { self.workload.isAudited }) else {
-            return fail("I17: \(workload.unrest ?? "the topics cannot be read to their end")")
+            return fail("I17: \(workload.instabilityReason ?? "the topics cannot be read to their end")")
         }
-        guard isEqual() else {
+        guard awaitConvergence() else {
             let difference = observer.difference(members)
             return fail("I18: \(difference ?? "a node does not start, or a removed node does not stop")")
         }
         compareMembers()
-        if violation == nil { lookAtDisks() }
+        if violation == nil { checkDisks() }
     }
 
     /// Waits until all nodes have the same state. A node that is thousands of entries behind may need longer than
-    /// `livenessBound` if it gets one entry at a time, so the wait goes on while the slowest node makes progress.
-    private func isEqual() -> Bool {
+    /// `livenessBound` if it gets one entry at a time, so the wait continues while the slowest node makes progress.
+    private func awaitConvergence() -> Bool {
         let members = members
         var applied: UInt64 = 0
         for _ in 0..<5 {

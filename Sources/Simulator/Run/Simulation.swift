@@ -37,7 +37,7 @@ package final class Simulation {
     private var timers: [(() -> Void)?] = []
     private var freeTimers: [Int] = []
     package private(set) var violation: String?
-    package weak var guest: (any Guest)?
+    package weak var blockingClient: (any BlockingClient)?
     let cluster = ClusterID(high: 0x486f_6c64, low: 0x6661_7374)
 
     package init(plan: SimulationPlan, trace sink: ((UInt64, String, String, String) -> Void)? = nil) {
@@ -71,11 +71,11 @@ package final class Simulation {
     package func fail(_ reason: String) {
         guard violation == nil else { return }
         violation = reason
-        note("checker", "VIOLATION", reason)
+        logEvent("checker", "VIOLATION", reason)
     }
 
-    package func note(_ who: @autoclosure () -> String, _ what: String, _ detail: @autoclosure () -> String = "") {
-        trace.note(now, who(), what, detail())
+    package func logEvent(_ who: @autoclosure () -> String, _ what: String, _ detail: @autoclosure () -> String = "") {
+        trace.logEvent(now, who(), what, detail())
     }
 
     // MARK: Events
@@ -120,13 +120,13 @@ package final class Simulation {
         case .link(let end, let peer, let connection, let isUp):
             linkChanged(end, peer, connection, isUp: isUp, event)
         case .connect(let pair): connect(pair)
-        case .giveUp(let pair, let connection): giveUp(pair, connection)
+        case .linkTimeout(let pair, let connection): linkTimeout(pair, connection)
         case .request(let socket, let bytes): requestArrived(socket, bytes, event)
         case .response(let socket, let bytes): responseArrived(socket, bytes)
         case .closed(let socket): socketClosed(socket)
         case .timer(let token): timerEnded(token)
         case .start(let machine): if !machines[machine].isUp { start(machines[machine]) }
-        case .nemesis: nemesis.act(in: self)
+        case .nemesis: nemesis.injectNext(in: self)
         case .heal(let number): nemesis.heal(number, in: self)
         }
     }
@@ -162,7 +162,7 @@ package final class Simulation {
     private func scheduleTick(_ machine: Machine) {
         guard machine.isUp else { return }
         let tick = UInt64(plan.settings.tickMilliseconds).converted(from: .milliseconds, to: .microseconds)
-        let interval = machine.clock.real(tick)
+        let interval = machine.clock.simulatedDuration(tick)
         schedule(.tick(machine: machine.number, incarnation: machine.incarnation), after: interval)
     }
 
@@ -175,7 +175,7 @@ package final class Simulation {
         if machine.disk.isWithoutPower { return crash(machine, .power) }
         if let fault = machine.node?.replica.fault { return processEnded(machine, fault) }
         if machine.node?.replica.membership.removedAt != nil { leave(machine) }
-        if let reason = observer.look(at: machine) { fail(reason) }
+        if let reason = observer.check(at: machine) { fail(reason) }
     }
 
     private func takeAnotherTurn(_ machine: Machine) {
@@ -211,7 +211,7 @@ package final class Simulation {
             let (node, findings) = try machine.start(plan.settings, over: self) { [unowned self, unowned machine] in
                 self.scheduleDisk(machine, $0)
             }
-            for finding in findings { note("node \(machine.id)", "found", "\(finding)") }
+            for finding in findings { logEvent("node \(machine.id)", "found", "\(finding)") }
             install(node, on: machine)
             if machine.data == .lost { return fail("node \(machine.id) started although its data is lost") }
             // After damage, a node may lack durable entries if it has noticed the loss (`lossCount` has risen). Its
@@ -227,24 +227,24 @@ package final class Simulation {
                 if machine.health.isNewlyDamaged, let lost = observer.lostEntries(machine) {
                     return keepDown(machine, lost)
                 }
-                if let lost = observer.lostDurable(machine) { return fail(lost) }
+                if let lost = observer.checkDurability(machine) { return fail(lost) }
             }
             machine.health.isNewlyDamaged = false
         } catch {
             return startFailed(machine, error)
         }
-        note("node \(machine.id)", "started", "incarnation \(machine.incarnation)")
+        logEvent("node \(machine.id)", "started", "incarnation \(machine.incarnation)")
         scheduleTick(machine)
         finishTurn(machine)
     }
 
     private func install(_ node: Node, on machine: Machine) {
         machine.serve(kafka: plan.kafka)
-        if plan.queues != nil || guest != nil { machine.serveQueues() }
+        if plan.queues != nil || blockingClient != nil { machine.serveQueues() }
         node.replica.callbacks.onRoleChange = { [unowned self, unowned machine] change in
             machine.gateways?.onRoleChange()
             self.trace.mix(change.term)
-            self.note("node \(machine.id)", "\(change.role)", "term \(change.term)")
+            self.logEvent("node \(machine.id)", "\(change.role)", "term \(change.term)")
             if change.role == .leader { self.observer.becameLeader(machine, term: change.term) }
         }
         node.replica.callbacks.onEvent = { [unowned self, unowned machine] event in
@@ -257,10 +257,10 @@ package final class Simulation {
             case .snapshotReceived(let index, _): self.observer.received(snapshot: index, machine)
             default: break
             }
-            self.note("node \(machine.id)", "event", "\(event)")
+            self.logEvent("node \(machine.id)", "event", "\(event)")
         }
         node.replica.queueEnvironment.onNotice = { [unowned self, unowned machine] notice in
-            self.note("node \(machine.id)", "event", "queues(\(notice))")
+            self.logEvent("node \(machine.id)", "event", "queues(\(notice))")
         }
         observer.started(machine)
     }
@@ -268,16 +268,16 @@ package final class Simulation {
     /// Stops a node for the rest of the run. It has lost its newest entries without noticing it, because the damage
     /// looks like an interrupted write. See "What is not covered" in `Simulator.md`.
     private func keepDown(_ machine: Machine, _ lost: String) {
-        note("node \(machine.id)", "kept down", lost)
+        logEvent("node \(machine.id)", "kept down", lost)
         crash(machine, .killed)
         machine.health.isKeptDown = true
     }
 
     private func startFailed(_ machine: Machine, _ error: NodeFault) {
-        note("node \(machine.id)", "no start", "\(error)")
+        logEvent("node \(machine.id)", "no start", "\(error)")
         if machine.data == .lost, case .notFormatted = error { return refused(machine, .lostDisk) }
         if machine.disk.isWithoutPower {
-            nemesis.note(machine.disk.losePower(), in: self)
+            nemesis.recordPowerLoss(machine.disk.losePower(), in: self)
             return schedule(.start(machine: machine.number), after: 100_000)
         }
         machine.disk.killProcess()
@@ -291,9 +291,9 @@ package final class Simulation {
     }
 
     private func processEnded(_ machine: Machine, _ fault: NodeFault) {
-        note("node \(machine.id)", "stopped", "\(fault)")
+        logEvent("node \(machine.id)", "stopped", "\(fault)")
         crash(machine, .killed)
-        if machine.data == .posing, case .foreignData = fault { return refused(machine, .lostDiskAsFounder) }
+        if machine.data == .falseFounder, case .foreignData = fault { return refused(machine, .lostDiskAsFounder) }
         // A removed node may find that all members it knew have new data directories. It stops, as it should.
         if case .foreignData = fault, clusterOperator.hasRemoved(machine) { return }
         if case .stateFetched = fault {
@@ -319,17 +319,17 @@ package final class Simulation {
     func crash(_ machine: Machine, _ how: Crash) {
         guard machine.isUp else { return }
         trace.event(now, 3, machine.number, how == .power ? 1 : 0)
-        note("node \(machine.id)", how == .power ? "power lost" : "killed")
+        logEvent("node \(machine.id)", how == .power ? "power lost" : "killed")
         let wasWithoutPower = machine.disk.isWithoutPower
-        nemesis.note(machine.crash(losesPower: how == .power), in: self)
-        linksOfProcessBroke(machine, isSilent: how == .power)
-        socketsOfProcessBroke(machine, isSilent: how == .power)
+        nemesis.recordPowerLoss(machine.crash(losesPower: how == .power), in: self)
+        breakLinks(machine, isSilent: how == .power)
+        breakSockets(machine, isSilent: how == .power)
         if wasWithoutPower { schedule(.start(machine: machine.number), after: nemesis.restartDelay()) }
     }
 
     func resume(_ machine: Machine) {
         guard machine.isUp, machine.isPaused else { return }
-        note("node \(machine.id)", "resumed")
+        logEvent("node \(machine.id)", "resumed")
         // Events that arrived during the pause are handled before all later ones.
         queue.addFirst(machine.resume(), at: now)
     }

@@ -13,7 +13,7 @@ enum SimulationEvent {
     /// Two machines without a link try to connect.
     case connect(pair: Int)
     /// A blocked link breaks, unless it is open again.
-    case giveUp(pair: Int, generation: Int)
+    case linkTimeout(pair: Int, generation: Int)
     case request(connection: Int, ByteSlice)
     case response(connection: Int, ByteSlice)
     /// A client notices that its connection is closed.

@@ -18,14 +18,14 @@ package struct SimulationPlan: Sendable {
     package var kafka = KafkaSettings()
     package var latency: ClosedRange<UInt64>
     /// Whether links between nodes behave like TCP: messages may be late, but none is lost or overtakes another.
-    package var isStream: Bool
+    package var hasReliableLinks: Bool
     /// Whether a connection between nodes breaks when it is blocked for long.
-    package var givesUpLinks = true
+    package var timesOutLinks = true
     package var diskLatency: ClosedRange<UInt64>
     package var producers: Int
     package var consumers: Int
     /// Number of transactional ids.
-    package var transactors = 0
+    package var transactionalProducers = 0
     package var groups: GroupPlan?
     package var compaction: CompactionPlan?
     var queues: QueuePlan?
@@ -39,10 +39,11 @@ package struct SimulationPlan: Sendable {
     /// Topics whose number is a multiple of this have `holdfast.acks.leader=allow`; 0: none.
     package var leaderAcksEvery = 0
 
-    /// Lower seeds run at the cluster level before queues. Of the others, the odd ones have queues.
+    /// First seed that can have queues; from it on, the odd seeds do. Lower seeds run at a cluster level without
+    /// queues.
     package static let firstSeedWithQueues: UInt64 = 1_000_000
 
-    /// `withQueues`: whether the run has queues even if its seed does not ask for them.
+    /// Creates the plan of a seed. With `withQueues`, the run has queues even if its seed does not ask for them.
     package init(seed: UInt64, withQueues: Bool = false) {
         self.init(drawing: seed)
         if seed >= Self.firstSeedWithQueues, seed % 3 == 0 { settings.maximumFences = 4 }
@@ -53,13 +54,13 @@ package struct SimulationPlan: Sendable {
         }
     }
 
-    /// Queues take the place of most other clients, so that the run does not get longer.
+    /// Adds queues. They replace most other clients, so that the run does not get longer.
     private mutating func addQueues() {
         let queues = QueuePlan(seed: seed)
         self.queues = queues
         (settings.stepsPerTurn, settings.maximumRoutingSteps) = (queues.stepsPerTurn, queues.routingSteps)
         if let fault = queues.fault { faults += Array(repeating: fault, count: 1 + faults.count / 2) }
-        (groups, compaction, transactors) = (nil, nil, 0)
+        (groups, compaction, transactionalProducers) = (nil, nil, 0)
         (producers, consumers, maximumValueBytes) = (1, 0, 16)
         produceInterval = max(produceInterval, 100_000)
     }
@@ -72,7 +73,7 @@ package struct SimulationPlan: Sendable {
         safetyPhase = random.between(4_000_000...12_000_000)
         let least = random.between(20...500)
         latency = least...(least + random.between(50...2000))
-        isStream = random.chance(perMille: 600)
+        hasReliableLinks = random.chance(perMille: 600)
         let fastest = random.between(50...500)
         diskLatency = fastest...(fastest + random.between(100...5000))
         producers = 1 + random.below(4)
@@ -83,13 +84,13 @@ package struct SimulationPlan: Sendable {
         topicLifetime = random.between(1_500_000...6_000_000)
         let changesMembers = random.chance(perMille: 400)
         for fault in FaultClass.allCases where FaultClass.injected.contains(fault) && random.chance(perMille: 300) {
-            if changesMembers || !FaultClass.ofMembers.contains(fault) { faults.append(fault) }
+            if changesMembers || !FaultClass.membershipFaults.contains(fault) { faults.append(fault) }
         }
         drawSettings(&random)
         // New parameters are drawn last, so that each seed keeps its values of the older ones.
         for fault in FaultClass.added where random.chance(perMille: 300) { faults.append(fault) }
-        if random.chance(perMille: 500) { transactors = 1 + random.below(2) }
-        if random.chance(perMille: 300) { watchSpace() }
+        if random.chance(perMille: 500) { transactionalProducers = 1 + random.below(2) }
+        if random.chance(perMille: 300) { enableSpaceChecks() }
         groups = GroupPlan(seed: seed)
         if let groups {
             groups.configure(&kafka.groups)
@@ -107,7 +108,7 @@ package struct SimulationPlan: Sendable {
             faults += Array(repeating: .forgetfulMinority, count: faults.count)
             produceInterval /= 4
             // Some cases of `forgetfulMinority` drop single messages, which cannot happen on links like TCP.
-            if random.chance(perMille: 600) { isStream = false }
+            if random.chance(perMille: 600) { hasReliableLinks = false }
             // With small messages, a fault can drop only some of the entries that the leader sends.
             if random.chance(perMille: 500) {
                 settings.raft.maximumAppendBytes = 512
@@ -120,7 +121,7 @@ package struct SimulationPlan: Sendable {
         if random.chance(perMille: 200) { faults.append(.truncatedFile) }
         if random.chance(perMille: 100), !hasRelaxed, spares == 0 {
             // `helix` damages every log, so other damage could destroy the last good copy of an entry.
-            faults.removeAll(where: FaultClass.ofVictims.contains)
+            faults.removeAll(where: FaultClass.dataLossFaults.contains)
             faults.append(.helix)
         }
         settings.scrubMilliseconds = 50 << random.below(5)
@@ -135,18 +136,18 @@ package struct SimulationPlan: Sendable {
     /// Whether some topics have `holdfast.flush=async`. Not in runs with both power failures and membership changes:
     /// the machines that lose power could become a majority of the members.
     var hasRelaxed: Bool {
-        relaxedEvery > 0 && (spares == 0 || !faults.contains(where: FaultClass.ofPower.contains))
+        relaxedEvery > 0 && (spares == 0 || !faults.contains(where: FaultClass.powerFaults.contains))
     }
 
-    func allowsLeaderAcks(stream number: Int) -> Bool { leaderAcksEvery > 0 && number % leaderAcksEvery == 0 }
+    func allowsLeaderAcks(topic number: Int) -> Bool { leaderAcksEvery > 0 && number % leaderAcksEvery == 0 }
 
-    func isRelaxed(stream number: Int) -> Bool { hasRelaxed && number % relaxedEvery == 0 }
+    func isRelaxed(topic number: Int) -> Bool { hasRelaxed && number % relaxedEvery == 0 }
 
     /// Number of extra machines, for members that join later.
-    package var spares: Int { faults.contains(where: FaultClass.ofMembers.contains) ? 2 : 0 }
+    package var spares: Int { faults.contains(where: FaultClass.membershipFaults.contains) ? 2 : 0 }
 
     /// Lets nodes refuse new records before their disks are full.
-    private mutating func watchSpace() {
+    private mutating func enableSpaceChecks() {
         faults.append(.lowSpace)
         settings.spaceMilliseconds = 100
         settings.minimumFreeBytes = 2 * settings.log.segmentBytes
@@ -185,41 +186,41 @@ extension FaultClass {
 
     private static let consequences: [FaultClass] = [
         .lostWrite, .tornWrite, .reorderedWrites, .lostName, .memberReturned, .stateFetched,
-    ] + ofGroups + ofRewriting + ofRelaxed + ofLeaderAcks + ofQueues
+    ] + groupEvents + rewriteEvents + asyncFlushEvents + leaderAckEvents + queueEvents
 
     /// Events that the simulated consumer groups cause themselves.
-    static let ofGroups: [FaultClass] = [
+    static let groupEvents: [FaultClass] = [
         .groupMemberCrashed, .groupMemberPaused, .groupMemberLeft, .staticMemberReplaced, .groupProtocolChanged,
         .sharedWithClassic, .classicRebalance, .consumerRebalance, .staleCommitRefused, .groupTransactionCommitted,
         .groupTransactionAborted, .slowRevocation, .unstableOffsets, .formerCoordinatorAsked,
     ]
 
-    static let ofRewriting: [FaultClass] = [.partitionCleaned, .segmentsRewritten, .replacementRefused]
+    static let rewriteEvents: [FaultClass] = [.partitionCleaned, .segmentsRewritten, .replacementRefused]
 
-    static let ofRelaxed: [FaultClass] = [.committedUnflushed, .rejoined]
+    static let asyncFlushEvents: [FaultClass] = [.committedUnflushed, .rejoined]
 
-    static let ofLeaderAcks: [FaultClass] = [.acknowledgedByLeader, .leaderAckLost]
+    static let leaderAckEvents: [FaultClass] = [.acknowledgedByLeader, .leaderAckLost]
 
-    package static let ofQueues: [FaultClass] = [
+    package static let queueEvents: [FaultClass] = [
         .redelivered, .publishRefused, .publishReturned, .queueTransaction, .queueReadByKafka, .queueWrittenByKafka,
         .deadRejected, .deadExpired, .deadMaxlen, .deadDeliveryLimit, .crashAtAnswer, .leaderFrozen, .deadDiverted,
         .budgetSpent,
     ]
 
     /// Changes of the members. A run with one of these has extra machines.
-    static let ofMembers: [FaultClass] = [
+    static let membershipFaults: [FaultClass] = [
         .memberAdded, .memberRemoved, .leaderRemoved, .lostDisk, .lostDiskAsFounder, .twoChanges,
     ]
 
     /// Faults that can destroy stored data. They hit only a fixed minority of the machines.
-    static let ofVictims: [FaultClass] = [
+    static let dataLossFaults: [FaultClass] = [
         .syncError, .writeError, .readError, .damagedLog, .damagedSidecar, .damagedSnapshot, .damagedVoteSlot,
         .staleSector, .misdirectedWrite, .lostDisk, .lostDiskAsFounder, .lostBlock, .truncatedFile, .bitRot, .oldCopy,
         .oldImage,
     ]
 
     /// Power failures. In runs with `holdfast.flush=async`, they can destroy data, and so hit only a fixed minority.
-    static let ofPower: [FaultClass] = [
+    static let powerFaults: [FaultClass] = [
         .powerOne, .powerAll, .crashInRecovery, .crashInSnapshot, .crashInTruncation, .crashInElection,
         .crashInSegmentRoll, .forgetfulMinority,
     ]

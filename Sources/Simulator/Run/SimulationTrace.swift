@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// Record of a run: a hash over all events, and a readable line for each notable event if `sink` is set.
 struct SimulationTrace {
-    /// Receives each line: time in microseconds, who, what, details.
+    /// Receives each line: time in microseconds, source, event, details.
     var sink: ((UInt64, String, String, String) -> Void)?
     /// Hash over every event, in order, similar to FNV-1a. Two runs with the same hash are the same run.
     private(set) var hash: UInt64 = 0xcbf2_9ce4_8422_2325
@@ -25,7 +25,8 @@ struct SimulationTrace {
         mix(kind << 48 ^ UInt64(truncatingIfNeeded: one) << 24 ^ UInt64(truncatingIfNeeded: other))
     }
 
-    func note(_ time: UInt64, _ who: @autoclosure () -> String, _ what: String, _ detail: @autoclosure () -> String) {
+    func logEvent(_ time: UInt64, _ who: @autoclosure () -> String, _ what: String, _ detail: @autoclosure () -> String)
+    {
         sink?(time, who(), what, detail())
     }
 }

@@ -6,15 +6,15 @@ import HoldfastRecords
 /// Blocking AMQP 0-9-1 client with one channel. Releasing it closes the connection.
 final class AMQPConnection {
     /// The cluster has closed the channel, and has dropped its open transaction. `channel.open` opens it again.
-    struct ChannelClosed: Error {
+    struct ChannelClosedError: Error {
         let code: UInt16
         let text: String
     }
 
     private static let frameBytes = 128 << 10
-    /// Size of the largest properties that fit into a frame, in bytes.
-    static let largestProperties = frameBytes - 20
-    /// The cluster ends a silent connection after twice this time. Only then can the next one take over.
+    /// Maximum size of a message's properties, in bytes. They must fit into one frame.
+    static let maximumPropertyBytes = frameBytes - 20
+    /// Heartbeat interval. The cluster closes a silent connection after twice this time; then a new one can take over.
     private static let heartbeatSeconds: UInt16 = 5
 
     private let host: any ForwarderHost
@@ -24,8 +24,8 @@ final class AMQPConnection {
     private var input = FrameSplitter(maximumFrame: frameBytes)
     private var output = FrameWriter(maximumFrame: frameBytes)
     private var returns: [QueueMessage] = []
-    /// Reason why the cluster takes no messages; nil while it does.
-    private var blockage: ByteString?
+    /// Reason why the cluster has blocked the connection; nil if it accepts messages.
+    private var blockedReason: ByteString?
 
     /// Connects, logs in and opens the channel. Throws if the address does not belong to the cluster with this id.
     init(
@@ -36,14 +36,14 @@ final class AMQPConnection {
         socket = try host.connect(to: address)
         output.protocolHeader()
         let greeting: AMQPMethod
-        do { greeting = try answer() } catch { throw SpoolProblem("\(error); it may be no AMQP port") }
+        do { greeting = try receiveMethod() } catch { throw SpoolError("\(error); it may be no AMQP port") }
         guard case .connectionStart(let server, let mechanisms, _) = greeting,
             server["cluster_name"]?.text == ByteString(cluster)
-        else { throw SpoolProblem("\(address) is no node of cluster \(cluster), or an older build", isOutage: false) }
+        else { throw SpoolError("\(address) is no node of cluster \(cluster), or an older build", isOutage: false) }
         let usesCertificate = settings.login == nil && mechanisms.description.hasSuffix("EXTERNAL")
         let secret = "\0\(settings.login?.user ?? "guest")\0\(settings.login?.password ?? "guest")"
         let capabilities: FieldTable = ["connection.blocked": .bool(true), "authentication_failure_close": .bool(true)]
-        try ask(
+        try call(
             .connectionStartOk(
                 properties: ["product": .text(ByteString(settings.clientID)), "capabilities": .table(capabilities)],
                 mechanism: usesCertificate ? "EXTERNAL" : "PLAIN", response: usesCertificate ? "" : ByteString(secret),
@@ -51,27 +51,28 @@ final class AMQPConnection {
         output.method(
             .connectionTuneOk(channelMax: 1, frameMax: UInt32(Self.frameBytes), heartbeat: Self.heartbeatSeconds),
             channel: 0)
-        try ask(.connectionOpen(host: virtualHost), on: 0)
-        try ask(.channelOpen)
+        try call(.connectionOpen(host: virtualHost), on: 0)
+        try call(.channelOpen)
     }
 
-    /// Adds a message to the output. The next `ask` sends it.
+    /// Adds a message to the output. The next `call` sends it.
     func publish(_ message: QueueMessage, isMandatory: Bool) {
         let method = AMQPMethod.publish(exchange: message.exchange, key: message.routingKey, isMandatory: isMandatory)
         output.method(method, channel: 1)
         output.content(properties: message.properties, body: message.body, channel: 1)
     }
 
-    /// Sends a method and returns the answer. Throws `ChannelClosed` if the cluster refuses it or an earlier publish.
-    @discardableResult func ask(_ method: AMQPMethod, on channel: UInt16 = 1) throws -> AMQPMethod {
+    /// Sends a method and returns the answer. Throws `ChannelClosedError` if the cluster refuses it or an earlier
+    /// publish.
+    @discardableResult func call(_ method: AMQPMethod, on channel: UInt16 = 1) throws -> AMQPMethod {
         output.method(method, channel: channel)
-        return try answer()
+        return try receiveMethod()
     }
 
     /// Drops the open transaction. Returns the error that a refusal of the cluster would have caused.
-    func closeChannel(because reason: String) throws -> ChannelClosed {
-        try ask(.channelClose(CloseReply()))
-        return ChannelClosed(code: 0, text: reason)
+    func closeChannel(because reason: String) throws -> ChannelClosedError {
+        try call(.channelClose(CloseReply()))
+        return ChannelClosedError(code: 0, text: reason)
     }
 
     /// Messages that the cluster has returned since the last call, in their order.
@@ -88,20 +89,20 @@ final class AMQPConnection {
         return (header.properties, body.finish())
     }
 
-    private func answer() throws -> AMQPMethod {
+    private func receiveMethod() throws -> AMQPMethod {
         try socket.send(output.finish())
         while true {
             switch try AMQPMethod(try frame().payload) {
-            case .connectionBlocked(let reason): blockage = reason
-            case .connectionUnblocked: blockage = nil
+            case .connectionBlocked(let reason): blockedReason = reason
+            case .connectionUnblocked: blockedReason = nil
             case .returned(_, _, let exchange, let key):
                 let (properties, body) = try content()
                 returns.append(QueueMessage(exchange: exchange, routingKey: key, properties: properties, body: body))
             case .channelClose(let reply):
                 output.method(.channelCloseOk, channel: 1)
-                throw ChannelClosed(code: reply.code, text: reply.text.description)
+                throw ChannelClosedError(code: reply.code, text: reply.text.description)
             case .connectionClose(let reply):
-                throw SpoolProblem(reply.text.description, isOutage: reply.code == ReplyCode.connectionForced.rawValue)
+                throw SpoolError(reply.text.description, isOutage: reply.code == ReplyCode.connectionForced.rawValue)
             case let method: return method
             }
         }
@@ -116,10 +117,10 @@ final class AMQPConnection {
                 continue
             }
             let chunk = try socket.receive()
-            if chunk.isEmpty { throw SpoolProblem("\(address) has closed the connection") }
+            if chunk.isEmpty { throw SpoolError("\(address) has closed the connection") }
             input.append(chunk)
         }
-        if let blockage { throw SpoolProblem("the cluster takes no messages: \(blockage)", isOutage: false) }
-        throw SpoolProblem("\(address) has not answered within \(timeoutMilliseconds) ms")
+        if let blockedReason { throw SpoolError("the cluster takes no messages: \(blockedReason)", isOutage: false) }
+        throw SpoolError("\(address) has not answered within \(timeoutMilliseconds) ms")
     }
 }

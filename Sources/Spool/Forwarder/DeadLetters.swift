@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastRecords
 
 /// Refused records, as batches for the spool's topic of dead letters. Each keeps its key, value, headers and time, and
-/// gets headers that say where it was to go and why it was refused.
+/// gets headers that name its destination and the reason for the refusal.
 struct DeadLetters: Sendable {
     private static let batchBytes = 1 << 20
 
@@ -11,27 +11,30 @@ struct DeadLetters: Sendable {
     private(set) var count = 0
     private(set) var lastReason: String?
 
-    /// Adds the records of `piece` from the lane's start on. A batch that does not decode becomes the value of one.
-    mutating func add(_ piece: Piece, of lane: Lane, reason: String) throws {
+    /// Adds the undelivered records of `chunk`. A batch that cannot be decoded becomes the value of a single record.
+    mutating func add(_ chunk: Chunk, of source: SpoolPartition, reason: String) throws {
         let (records, codec): ([Record], CompressionCodec?)
         do {
-            (records, codec) = (try piece.records(), try RecordBatchHeader(piece.bytes).codec)
+            (records, codec) = (try chunk.records(), try RecordBatchHeader(chunk.bytes).codec)
         } catch {
-            let offset = piece.offsets.lowerBound
-            let whole = Record(offset: offset, timestamp: -1, key: nil, value: piece.bytes, headers: [])
-            return try add([whole], of: lane, reason: "\(reason); the value is a batch that does not decode: \(error)")
+            let offset = chunk.offsets.lowerBound
+            let whole = Record(offset: offset, timestamp: -1, key: nil, value: chunk.bytes, headers: [])
+            return try add(
+                [whole], of: source, reason: "\(reason); the value is a batch that does not decode: \(error)")
         }
         let kept = codec.flatMap { $0 == .none ? nil : $0 } ?? .gzip
-        try add(records.filter { $0.offset >= lane.start }, of: lane, reason: reason, kept)
+        try add(records.filter { $0.offset >= source.start }, of: source, reason: reason, kept)
     }
 
-    /// The batches are compressed, so that dead letters take no more space than their records did.
-    mutating func add(_ records: [Record], of lane: Lane, reason: String, _ codec: CompressionCodec = .gzip) throws {
+    /// Adds records. The batches are compressed, so that dead letters take no more space than their records did.
+    mutating func add(_ records: [Record], of source: SpoolPartition, reason: String, _ codec: CompressionCodec = .gzip)
+        throws
+    {
         func header(_ name: String, _ value: String) -> RecordHeader {
             RecordHeader(name: "hf.spool." + name, value: ByteSlice(utf8: value))
         }
         let shared = [
-            header("reason", reason), header("topic", lane.topic), header("partition", "\(lane.key.partition)"),
+            header("reason", reason), header("topic", source.topic), header("partition", "\(source.key.partition)"),
         ]
         var builder = RecordBatchBuilder()
         for (position, record) in records.enumerated() {
@@ -42,6 +45,6 @@ struct DeadLetters: Sendable {
             builder = RecordBatchBuilder()
         }
         count += records.count
-        lastReason = "\(lane.topic): \(reason)"
+        lastReason = "\(source.topic): \(reason)"
     }
 }

@@ -4,10 +4,10 @@ import HoldfastClient
 import HoldfastKafkaWire
 import Synchronization
 
-/// A forwarder's way to the spool's own node. It reads records as a Kafka consumer does, and makes changes by calls on
-/// the event loop. Every call blocks.
+/// A forwarder's access to the spool's own node. It reads records as a Kafka consumer does, and makes changes by calls
+/// on the event loop. Every call blocks.
 final class LocalStore {
-    private final class Answer<Value: Sendable>: Sendable {
+    private final class Reply<Value: Sendable>: Sendable {
         let value = Mutex<Value?>(nil)
     }
 
@@ -21,7 +21,7 @@ final class LocalStore {
     func call<Value: Sendable>(
         _ body: @escaping @Sendable (Backlog, @escaping (Value) -> Void) -> Void
     ) throws -> Value {
-        let answer = Answer<Value>()
+        let answer = Reply<Value>()
         try host.call { backlog, done in
             body(backlog) { value in
                 answer.value.withLock { $0 = .some(value) }
@@ -32,35 +32,35 @@ final class LocalStore {
         return value
     }
 
-    func report(_ problem: SpoolProblem?) { host.post { [route] in $0.report(problem, of: route) } }
+    func report(_ problem: SpoolError?) { host.post { [route] in $0.report(problem, of: route) } }
 
-    func report(holdUp: String?) { host.post { [route] in $0.report(holdUp: holdUp, of: route) } }
+    func report(delayReason: String?) { host.post { [route] in $0.report(delayReason: delayReason, of: route) } }
 
     func awaitWork(after last: PartitionKey?) throws -> Work {
         try call { [route] in $0.awaitWork(of: route, after: last, $1) }
     }
 
-    func settle(_ settlements: [Settlement]) throws {
-        if let problem: SpoolProblem = try call({ $0.settle(settlements, $1) }) { throw problem }
+    func settle(_ results: [DeliveryResult]) throws {
+        if let problem: SpoolError = try call({ $0.settle(results, $1) }) { throw problem }
     }
 
     /// Reads committed records of several partitions, each from `offset` on and about `bytes` at most. Together they
     /// have about `total` bytes at most, so the later partitions may get none.
-    func read(_ places: [(lane: Lane, offset: Int64, bytes: Int)], total: Int) throws -> [StoredBatches] {
+    func read(_ ranges: [(source: SpoolPartition, offset: Int64, bytes: Int)], total: Int) throws -> [StoredBatches] {
         var request = FetchRequest(
             maxWaitMs: 0, minBytes: 0, maxBytes: Int32(total), isolationLevel: 1, rackId: SpoolSettings.rack)
-        for (lane, offset, bytes) in places {
+        for (source, offset, bytes) in ranges {
             request.append(
-                topic: .empty, id: KafkaUUID(high: lane.topicID.high, low: lane.topicID.low),
-                partitions: [.init(index: Int32(lane.key.partition), fetchOffset: offset, maxBytes: Int32(bytes))])
+                topic: .empty, id: KafkaUUID(high: source.topicID.high, low: source.topicID.low),
+                partitions: [.init(index: Int32(source.key.partition), fetchOffset: offset, maxBytes: Int32(bytes))])
         }
         let response = try fetch(request)
-        guard response.partitions.count == places.count else { throw SpoolProblem("reading the spool has failed") }
-        return try zip(places, response.partitions).map { place, partition in
+        guard response.partitions.count == ranges.count else { throw SpoolError("reading the spool has failed") }
+        return try zip(ranges, response.partitions).map { range, partition in
             // An operator may have deleted the topic or its records meanwhile.
             if [.unknownTopicId, .offsetOutOfRange].contains(partition.errorCode) { return StoredBatches() }
-            try partition.errorCode.require("reading topic '\(place.lane.topic)' of the spool")
-            return try StoredBatches(partition, from: place.offset)
+            try partition.errorCode.require("reading topic '\(range.source.topic)' of the spool")
+            return try StoredBatches(partition, from: range.offset)
         }
     }
 
@@ -68,14 +68,15 @@ final class LocalStore {
         if let connection {
             self.connection = nil
             // The node closes a connection that was idle for long. That is no problem, so the fetch is repeated.
-            if case .success(let response) = Result(catching: { try connection.ask(request, FetchResponse.self) }) {
+            if case .success(let response) = Result(catching: { try connection.exchange(request, FetchResponse.self) })
+            {
                 self.connection = connection
                 return response
             }
         }
         let opened = try host.localConnection()
         try opened.open()
-        let response = try opened.ask(request, FetchResponse.self)
+        let response = try opened.exchange(request, FetchResponse.self)
         connection = opened
         return response
     }
@@ -88,7 +89,7 @@ extension KafkaErrorCode {
         let needsOperator = [
             .topicAuthorizationFailed, .transactionalIdAuthorizationFailed, .kafkaStorageError, .notEnoughReplicas,
         ].contains(self)
-        throw SpoolProblem("\(operation()): \(explained(message))", isOutage: !needsOperator)
+        throw SpoolError("\(operation()): \(explained(message))", isOutage: !needsOperator)
     }
 
     func explained(_ message: String?) -> String { message.map { "\($0) (\(self))" } ?? "\(self)" }

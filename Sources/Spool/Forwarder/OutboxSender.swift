@@ -9,7 +9,7 @@ import HoldfastRecords
 /// one entry of the cluster's log. It has the messages, and their progress as a message in a queue of the spool's own.
 /// The cluster adds to that message which of the others have reached no queue (`Outbox.outcomeHeader`).
 final class OutboxSender: Sender {
-    /// No further piece joins a transaction that has this many messages or bytes. The cluster takes 10,000 and 32 MiB.
+    /// Limit at which a transaction accepts no further chunk. The cluster allows 10,000 messages and 32 MiB.
     private static let limit = (messages: 3_000, bytes: 4 << 20)
     private static let checkInterval = Duration.seconds(1)
     private static let maximumKnownMethods = 1_000
@@ -31,62 +31,64 @@ final class OutboxSender: Sender {
         (self.virtualHost, self.host, self.settings, self.file) = (virtualHost, host, settings, file)
     }
 
-    /// An exclusive queue is the fence: the cluster grants it only when the last session's connection has ended.
+    /// Opens a session. An exclusive queue fences the last session: the cluster grants it only after that has ended.
     func open(as name: String) throws -> Progress {
         (connection, self.name, knownMethods) = (nil, ByteString(name), [])
         guard !settings.amqpCluster.isEmpty else {
-            throw SpoolProblem("messages of AMQP clients wait; start the spool with --to-amqp", isOutage: false)
+            throw SpoolError("messages of AMQP clients wait; start the spool with --to-amqp", isOutage: false)
         }
         attempts += 1
         let address = settings.amqpCluster[attempts % settings.amqpCluster.count]
-        guard let cluster = file.cluster else { throw SpoolProblem("the spool has not reached --to yet") }
+        guard let cluster = file.cluster else { throw SpoolError("the spool has not reached --to yet") }
         let opened = try AMQPConnection(to: address, of: cluster, host, settings.client, virtualHost: virtualHost)
         do {
-            try opened.ask(.queueDeclare(name: ByteString(name + ".lock"), options: .exclusive))
+            try opened.call(.queueDeclare(name: ByteString(name + ".lock"), options: .exclusive))
             let arguments: FieldTable = ["x-max-length": .int32(1), "x-delivery-limit": .int32(-1)]
-            try opened.ask(.queueDeclare(name: self.name, options: .durable, arguments: arguments))
-            // The queue drops an old record a moment after it has got the next one. So there may be several.
+            try opened.call(.queueDeclare(name: self.name, options: .durable, arguments: arguments))
+            // The queue may have several records: it drops an old one shortly after it has received the next one.
             var progress = Progress()
-            while case .getOk = try opened.ask(.get(queue: self.name, noAck: false)) {
+            while case .getOk = try opened.call(.get(queue: self.name, noAck: false)) {
                 let (properties, body) = try opened.content()
-                progress = Progress(marks: body, isUnrouted: Outbox.outcome(in: try MessageProperties(properties)))
+                progress = Progress(
+                    checkpoints: body, isUnrouted: Outbox.outcome(in: try MessageProperties(properties)))
             }
-            try opened.ask(.recover(requeue: true))
-            try opened.ask(.txSelect)
+            try opened.call(.recover(requeue: true))
+            try opened.call(.txSelect)
             connection = opened
             return progress
-        } catch let closed as AMQPConnection.ChannelClosed {
+        } catch let closed as AMQPConnection.ChannelClosedError {
             let isLocked = closed.code == ReplyCode.resourceLocked.rawValue
-            throw SpoolProblem("opening the queue with the spool's progress: \(closed.text)", isOutage: isLocked)
+            throw SpoolError("opening the queue with the spool's progress: \(closed.text)", isOutage: isLocked)
         }
     }
 
     private func current() throws -> AMQPConnection {
-        guard let connection else { throw SpoolProblem("the connection is not open") }
+        guard let connection else { throw SpoolError("the connection is not open") }
         return connection
     }
 
     func prepare(for work: Work) throws {
         let now = host.now
-        guard work.lanes.isEmpty, now >= nextCheck else { return }
+        guard work.partitions.isEmpty, now >= nextCheck else { return }
         nextCheck = now + Self.checkInterval
-        try current().ask(.txCommit)
+        try current().call(.txCommit)
     }
 
-    func send(_ parcels: inout [Parcel]) throws {
-        guard var parcel = parcels.first, !parcel.pieces.isEmpty else { return }
+    func send(_ batches: inout [DeliveryBatch]) throws {
+        guard var batch = batches.first, !batch.chunks.isEmpty else { return }
         let connection = try current()
         var (messages, bytes, count) = (0, 0, 0)
         do {
             var mandatory: [(record: Record, message: QueueMessage)] = []
-            while count < parcel.pieces.count, messages < Self.limit.messages, bytes < Self.limit.bytes {
-                let piece = parcel.pieces[count]
+            while count < batch.chunks.count, messages < Self.limit.messages, bytes < Self.limit.bytes {
+                let chunk = batch.chunks[count]
                 count += 1
-                let records = try records(of: piece)
-                // The cluster routes at the commit. So a new declaration must wait until earlier messages have it.
+                let records = try records(of: chunk)
+                // The cluster routes messages at the commit, so a new declaration must wait until earlier ones are
+                // committed.
                 if records.count > 1, records.contains(where: isNewMethod) {
                     count -= 1
-                    parcel.pieces.replaceSubrange(count...count, with: try piece.singles(from: 0, limit: .max))
+                    batch.chunks.replaceSubrange(count...count, with: try chunk.split(from: 0, limit: .max))
                     continue
                 }
                 if messages > 0, records.contains(where: isNewMethod) {
@@ -99,31 +101,31 @@ final class OutboxSender: Sender {
                     if kind == .mandatory { mandatory.append((record, message)) }
                 }
             }
-            parcel.taken = count
+            batch.acceptedCount = count
             var properties = MessageProperties()
             properties.headers = [Outbox.outcomeHeader: .void]
             let progress = QueueMessage(
-                exchange: "", routingKey: name, properties: properties.encode(), body: Mark.encode([parcel]))
+                exchange: "", routingKey: name, properties: properties.encode(), body: Checkpoint.encode([batch]))
             connection.publish(progress, isMandatory: false)
-            try connection.ask(.txCommit)
+            try connection.call(.txCommit)
             var candidates = mandatory[...]
             for returned in connection.takeReturns() {
                 candidates = candidates.drop { $0.message != returned }
                 // The next session finds the message by the stored outcome.
-                guard let found = candidates.popFirst() else { throw SpoolProblem("a returned message is unknown") }
-                parcel.returned.append(found.record)
+                guard let found = candidates.popFirst() else { throw SpoolError("a returned message is unknown") }
+                batch.returned.append(found.record)
             }
-        } catch let closed as AMQPConnection.ChannelClosed {
-            (parcel.taken, parcel.refusal) = (0, .one(among: count, reason: closed.text))
-            try connection.ask(.channelOpen)
-            try connection.ask(.txSelect)
+        } catch let closed as AMQPConnection.ChannelClosedError {
+            (batch.acceptedCount, batch.refusal) = (0, .one(among: count, reason: closed.text))
+            try connection.call(.channelOpen)
+            try connection.call(.txSelect)
         }
-        parcels[0] = parcel
+        batches[0] = batch
     }
 
-    /// Only a Kafka client can have written a batch to the outbox that does not decode.
-    private func records(of piece: Piece) throws -> [Record] {
-        do { return try piece.records() } catch { throw try current().closeChannel(because: "\(error)") }
+    /// Decodes a chunk. Only a Kafka client can have written a batch to the outbox that cannot be decoded.
+    private func records(of chunk: Chunk) throws -> [Record] {
+        do { return try chunk.records() } catch { throw try current().closeChannel(because: "\(error)") }
     }
 
     private func isNewMethod(_ record: Record) -> Bool {
@@ -135,14 +137,14 @@ final class OutboxSender: Sender {
         let message = QueueMessage.read(record, of: Outbox.name(of: virtualHost).name).0
         let kind = record.kind
         // Only a Kafka client can have written larger properties. The cluster would end each connection with them.
-        if let kind, kind != .method, message.properties.count <= AMQPConnection.largestProperties {
+        if let kind, kind != .method, message.properties.count <= AMQPConnection.maximumPropertyBytes {
             connection.publish(message, isMandatory: kind == .mandatory)
             return (message, kind)
         }
         guard kind == .method, case .success(let method) = Result(catching: { try AMQPMethod(message.body) }),
             Outbox.keeps(method)
         else { throw try connection.closeChannel(because: "the record was not written by an AMQP client") }
-        try connection.ask(method)
+        try connection.call(method)
         if knownMethods.count == Self.maximumKnownMethods { knownMethods = [] }
         knownMethods.insert(ByteString(message.body))
         return nil

@@ -4,7 +4,7 @@ import HoldfastKafkaWire
 import HoldfastRecords
 
 /// A record batch to deliver: a stored one, or one that was made of a single record of a stored one.
-package struct Piece {
+package struct Chunk {
     let bytes: ByteSlice
     /// Offsets of the records in the spool.
     let offsets: Range<Int64>
@@ -21,14 +21,14 @@ package struct Piece {
         return records
     }
 
-    /// One piece for each of the first `limit` records from `offset` on, compressed like this piece.
-    func singles(from offset: Int64, limit: Int) throws -> [Piece] {
+    /// One chunk for each of the first `limit` records from `offset` on, compressed like this chunk.
+    func split(from offset: Int64, limit: Int) throws -> [Chunk] {
         let codec = try RecordBatch.framedHeader(bytes).codec ?? .none
         return try records().drop { $0.offset < offset }.prefix(limit).map { record in
             var builder = RecordBatchBuilder(capacity: 128)
             builder.append(key: record.key, value: record.value, headers: record.headers, timestamp: record.timestamp)
             let batch = try RecordBatch.compress(builder.finish(), codec)
-            return Piece(bytes: batch, offsets: record.offset..<record.offset + 1, checksum: checksum)
+            return Chunk(bytes: batch, offsets: record.offset..<record.offset + 1, checksum: checksum)
         }
     }
 }
@@ -44,8 +44,8 @@ extension RecordBatch {
 
 /// Committed batches in the answer to a fetch, without markers and without the batches of aborted transactions.
 package struct StoredBatches {
-    /// The first one may begin before the offset of the fetch.
-    package private(set) var pieces: [Piece] = []
+    /// Chunks in order. The first one may begin before the offset of the fetch.
+    package private(set) var chunks: [Chunk] = []
     /// Offset after the last batch in the answer, also if that batch is left out; nil if the answer has none.
     package private(set) var end: Int64?
 
@@ -59,7 +59,7 @@ package struct StoredBatches {
             let header = try RecordBatch.framedHeader(rest)
             let batch = rest.slice(0, header.totalLength)
             rest = rest.dropFirst(header.totalLength)
-            // The batch gets a new checksum before it is sent. That must not hide damage.
+            // Validate now: the batch gets a new checksum before it is sent, which would hide damage.
             try RecordBatch.validateStored(batch)
             while let next = upcoming.first, next.firstOffset <= header.lastOffset {
                 aborting.insert(upcoming.removeFirst().producerId)
@@ -69,7 +69,7 @@ package struct StoredBatches {
             end = header.lastOffset + 1
             let isAborted = header.isTransactional && aborting.contains(header.producerId)
             if header.isControl || isAborted || header.recordCount == 0 { continue }
-            pieces.append(Piece(bytes: batch, offsets: header.baseOffset..<header.lastOffset + 1, checksum: header.crc))
+            chunks.append(Chunk(bytes: batch, offsets: header.baseOffset..<header.lastOffset + 1, checksum: header.crc))
         }
     }
 }

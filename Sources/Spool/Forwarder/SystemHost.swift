@@ -10,7 +10,7 @@ final class SystemHost: ForwarderHost {
     private let calls: Mailbox<Call>
     /// Kafka address of the spool's own node.
     private let address: BrokerAddress
-    private let gate = Gate()
+    private let semaphore = BinarySemaphore()
     private var tls: TLSContext?
 
     init(_ settings: SpoolSettings, _ calls: Mailbox<Call>, _ address: BrokerAddress) {
@@ -47,8 +47,8 @@ final class SystemHost: ForwarderHost {
     func post(_ body: @escaping Call) { calls.post(body) }
 
     func call(_ body: @escaping @Sendable (Backlog, @escaping () -> Void) -> Void) {
-        calls.post { [gate] in body($0, gate.open) }
-        gate.pass()
+        calls.post { [semaphore] in body($0, semaphore.signal) }
+        semaphore.wait()
     }
 }
 

@@ -4,10 +4,10 @@ import HoldfastClient
 import HoldfastKafkaWire
 import HoldfastRecords
 
-/// Delivers Kafka topics as a transactional producer (KIP-98). Batches go as they are stored, with a new producer id
-/// and sequence. The progress is a record in a compacted topic that has the name of the transactional id.
+/// Delivers Kafka topics as a transactional producer (KIP-98). Batches are sent as they are stored, with a new producer
+/// id and sequence. The progress is a record in a compacted topic that has the name of the transactional id.
 final class TopicSender: Sender {
-    struct Place: Hashable {
+    struct Destination: Hashable {
         let topic: String
         let partition: Int32
     }
@@ -15,9 +15,9 @@ final class TopicSender: Sender {
     /// Time after which the cluster aborts the transaction of a spool that has died. Consumers wait that long.
     private static let transactionMilliseconds: Int32 = 30_000
     static let requestMilliseconds: Int32 = 8_000
-    /// Largest number of unanswered requests. A node stops reading if too many of its answers are unread.
+    /// Maximum number of unanswered requests. A node stops reading if too many of its answers are unread.
     private static let window = 2_000
-    /// Errors that say that a batch will never be taken.
+    /// Errors which mean that a batch will never be accepted.
     private static let finalErrors: [KafkaErrorCode] = [
         .messageTooLarge, .invalidRecord, .invalidTimestamp, .corruptMessage, .invalidTopicException,
         .topicAuthorizationFailed, .unsupportedCompressionType,
@@ -31,12 +31,12 @@ final class TopicSender: Sender {
     private(set) var name = ""
     private var producer: (id: Int64, epoch: Int16) = (-1, -1)
     /// Size of the largest batch that fits into a request, in bytes.
-    private var largestBatch = Int.max
-    private var sequences: [Place: Int32] = [:]
+    private var maximumBatchBytes = Int.max
+    private var sequences: [Destination: Int32] = [:]
     /// Number of partitions of the cluster's topics, as far as this session has asked.
     var partitionCounts: [String: Int] = [:]
     /// Topics that have fewer partitions in the cluster than here, and for which a warning was logged.
-    var narrowTopics: Set<String> = []
+    var topicsWithFewerPartitions: Set<String> = []
     /// Times of the next check of the connection and of the next copy of all topics.
     var due: (check: Instant, copy: Instant) = (.zero, .zero)
 
@@ -45,19 +45,19 @@ final class TopicSender: Sender {
         (self.host, self.file, self.store, self.logger) = (host, file, store, logger)
     }
 
-    private var progressPlace: Place { Place(topic: name, partition: 0) }
+    private var progressDestination: Destination { Destination(topic: name, partition: 0) }
 
     func open(as name: String) throws -> Progress {
         (self.name, sequences, partitionCounts) = (name, [:], [:])
         try cluster.open()
-        let metadata = try cluster.ask(MetadataRequest(topics: []), MetadataResponse.self)
+        let metadata = try cluster.exchange(MetadataRequest(topics: []), MetadataResponse.self)
         if metadata.brokers.contains(where: { $0.rack == SpoolSettings.rack }) {
-            throw SpoolProblem("--to is the address of a spool, not of a cluster", isOutage: false)
+            throw SpoolError("--to is the address of a spool, not of a cluster", isOutage: false)
         }
         try file.require(cluster: metadata.clusterId ?? "")
-        largestBatch = try largestRequest(of: metadata.controllerId).map { $0 - 2_048 } ?? .max
+        maximumBatchBytes = try maximumRequestBytes(of: metadata.controllerId).map { $0 - 2_048 } ?? .max
         // The new epoch aborts an open transaction of the last session, and fences its late requests.
-        let granted = try cluster.ask(
+        let granted = try cluster.exchange(
             InitProducerIdRequest(transactionalId: name, transactionTimeoutMs: Self.transactionMilliseconds),
             InitProducerIdResponse.self)
         try granted.errorCode.require("using the transactional id '\(name)'")
@@ -67,17 +67,17 @@ final class TopicSender: Sender {
             ConfigEntry(name: "message.timestamp.type", value: "LogAppendTime"),
         ]
         if let reason = try findOrCreate(name, partitions: 1, settings) {
-            throw SpoolProblem("topic '\(name)', which has the spool's progress: \(reason)", isOutage: false)
+            throw SpoolError("topic '\(name)', which has the spool's progress: \(reason)", isOutage: false)
         }
-        return Progress(marks: try lastProgress())
+        return Progress(checkpoints: try lastProgress())
     }
 
     /// Size in bytes above which the node closes the connection instead of answering; nil if the spool may not ask.
-    private func largestRequest(of broker: Int32) throws -> Int? {
+    private func maximumRequestBytes(of broker: Int32) throws -> Int? {
         let request = DescribeConfigsRequest(resources: [
             .init(resourceType: 4, resourceName: "\(broker)", configurationKeys: ["socket.request.max.bytes"])
         ])
-        let response = try cluster.ask(request, DescribeConfigsResponse.self)
+        let response = try cluster.exchange(request, DescribeConfigsResponse.self)
         return response.results.first?.configs.first?.value.flatMap { Int($0) }
     }
 
@@ -86,84 +86,85 @@ final class TopicSender: Sender {
         let lookup = ListOffsetsRequest(replicaId: -1, topics: [
             .init(name: name, partitions: [.init(partitionIndex: 0, timestamp: -1)])
         ])
-        guard let latest = try cluster.ask(lookup, ListOffsetsResponse.self).topics.first?.partitions.first else {
-            throw SpoolProblem("the cluster has not answered for topic '\(name)'")
+        guard let latest = try cluster.exchange(lookup, ListOffsetsResponse.self).topics.first?.partitions.first else {
+            throw SpoolError("the cluster has not answered for topic '\(name)'")
         }
         try latest.errorCode.require("reading topic '\(name)'")
         var (end, step) = (latest.offset, Int64(16))
         while end > 0 {
             let start = max(end - step, 0)
-            if let piece = try lastPiece(in: start..<end) { return try piece.records().last?.value ?? .empty }
+            if let chunk = try lastChunk(in: start..<end) { return try chunk.records().last?.value ?? .empty }
             (end, step) = (start, step * 8)
         }
         return .empty
     }
 
-    private func lastPiece(in offsets: Range<Int64>) throws -> Piece? {
-        var (offset, found) = (offsets.lowerBound, Piece?.none)
+    private func lastChunk(in offsets: Range<Int64>) throws -> Chunk? {
+        var (offset, found) = (offsets.lowerBound, Chunk?.none)
         while offset < offsets.upperBound {
             var request = FetchRequest(maxWaitMs: 0, minBytes: 0, isolationLevel: 1)
             request.append(
                 topic: ByteSlice(utf8: name), partitions: [.init(index: 0, fetchOffset: offset, maxBytes: 1 << 20)])
-            let partition = try cluster.ask(request, FetchResponse.self).partitions.first ?? .init()
+            let partition = try cluster.exchange(request, FetchResponse.self).partitions.first ?? .init()
             if partition.errorCode == .offsetOutOfRange, offset < partition.logStartOffset {
                 offset = partition.logStartOffset
                 continue
             }
             try partition.errorCode.require("reading topic '\(name)'")
             let stored = try StoredBatches(partition, from: offset)
-            guard let end = stored.end else { throw SpoolProblem("topic '\(name)' cannot be read at offset \(offset)") }
-            (offset, found) = (end, stored.pieces.last ?? found)
+            guard let end = stored.end else { throw SpoolError("topic '\(name)' cannot be read at offset \(offset)") }
+            (offset, found) = (end, stored.chunks.last ?? found)
         }
         return found
     }
 
     // MARK: One transaction
 
-    func send(_ parcels: inout [Parcel]) throws {
-        var places = try places(of: &parcels)
-        while !places.isEmpty, let forbidden = try begin(places.map(\.place)) {
-            for (parcel, place) in places where forbidden.contains(place.topic) {
-                parcels[parcel].refusal = .all(reason: KafkaErrorCode.topicAuthorizationFailed.explained(nil))
+    func send(_ batches: inout [DeliveryBatch]) throws {
+        var destinations = try destinations(of: &batches)
+        while !destinations.isEmpty, let forbidden = try begin(destinations.map(\.destination)) {
+            for (batch, destination) in destinations where forbidden.contains(destination.topic) {
+                batches[batch].refusal = .all(reason: KafkaErrorCode.topicAuthorizationFailed.explained(nil))
             }
-            places.removeAll { forbidden.contains($0.place.topic) }
+            destinations.removeAll { forbidden.contains($0.destination.topic) }
         }
-        guard !places.isEmpty else { return }
-        var unanswered: [(parcel: Int, place: Place)] = []
-        for (parcel, place) in places {
-            for piece in parcels[parcel].pieces where parcels[parcel].refusal == nil {
-                guard piece.bytes.count <= largestBatch else {
-                    try takeAnswers(&unanswered, &parcels)
-                    let reason = "\(piece.bytes.count) bytes do not fit into the cluster's max-request-bytes"
-                    parcels[parcel].refusal = parcels[parcel].refusal ?? .one(among: 1, reason: reason)
+        guard !destinations.isEmpty else { return }
+        var unanswered: [(batch: Int, destination: Destination)] = []
+        for (batch, destination) in destinations {
+            for chunk in batches[batch].chunks where batches[batch].refusal == nil {
+                guard chunk.bytes.count <= maximumBatchBytes else {
+                    try receiveResponses(&unanswered, &batches)
+                    let reason = "\(chunk.bytes.count) bytes do not fit into the cluster's max-request-bytes"
+                    batches[batch].refusal = batches[batch].refusal ?? .one(among: 1, reason: reason)
                     break
                 }
-                try produce(piece.bytes, count: piece.offsets.count, to: place)
-                unanswered.append((parcel, place))
-                if unanswered.count == Self.window { try takeAnswers(&unanswered, &parcels) }
+                try produce(chunk.bytes, count: chunk.offsets.count, to: destination)
+                unanswered.append((batch, destination))
+                if unanswered.count == Self.window { try receiveResponses(&unanswered, &batches) }
             }
         }
-        try takeAnswers(&unanswered, &parcels)
+        try receiveResponses(&unanswered, &batches)
         var progress = RecordBatchBuilder()
-        progress.append(key: ByteSlice(utf8: "progress"), value: Mark.encode(parcels), timestamp: -1)
-        try produce(progress.finish(), count: 1, to: progressPlace)
-        try answer().errorCode.require("writing to topic '\(name)'")
+        progress.append(key: ByteSlice(utf8: "progress"), value: Checkpoint.encode(batches), timestamp: -1)
+        try produce(progress.finish(), count: 1, to: progressDestination)
+        try receiveResponse().errorCode.require("writing to topic '\(name)'")
         let commit = EndTxnRequest(
             transactionalId: name, producerId: producer.id, producerEpoch: producer.epoch, committed: true)
-        try cluster.ask(commit, EndTxnResponse.self).errorCode.require("committing a transaction")
+        try cluster.exchange(commit, EndTxnResponse.self).errorCode.require("committing a transaction")
     }
 
     /// Adds the partitions to a new transaction. If the spool may not write to some of their topics, it adds none and
     /// returns the names of these topics.
-    private func begin(_ places: [Place]) throws -> Set<String>? {
-        let topics = Dictionary(grouping: places + [progressPlace], by: \.topic).sorted { $0.key < $1.key }.map {
-            KafkaTopicIndexes(name: $0.key, partitions: $0.value.map(\.partition))
-        }
+    private func begin(_ destinations: [Destination]) throws -> Set<String>? {
+        let topics = Dictionary(grouping: destinations + [progressDestination], by: \.topic).sorted { $0.key < $1.key }
+            .map {
+                KafkaTopicIndexes(name: $0.key, partitions: $0.value.map(\.partition))
+            }
         let request = AddPartitionsToTxnRequest(
             transactionalId: name, producerId: producer.id, producerEpoch: producer.epoch, topics: topics)
         var forbidden: Set<String> = []
         var skipped = KafkaErrorCode.none
-        for topic in try cluster.ask(request, AddPartitionsToTxnResponse.self).topics {
+        for topic in try cluster.exchange(request, AddPartitionsToTxnResponse.self).topics {
             for code in topic.partitions.map(\.errorCode) {
                 switch code {
                 case .topicAuthorizationFailed where topic.name != name: forbidden.insert(topic.name)
@@ -176,43 +177,47 @@ final class TopicSender: Sender {
         return forbidden.isEmpty ? nil : forbidden
     }
 
-    private func produce(_ batch: ByteSlice, count: Int, to place: Place) throws {
-        let sequence = sequences[place, default: 0]
+    private func produce(_ batch: ByteSlice, count: Int, to destination: Destination) throws {
+        let sequence = sequences[destination, default: 0]
         RecordBatch.stamp(
             producer: producer.id, epoch: producer.epoch, baseSequence: sequence, isTransactional: true, in: batch)
-        sequences[place] = (sequence &+ Int32(count)) & Int32.max
+        sequences[destination] = (sequence &+ Int32(count)) & Int32.max
         var request = ProduceRequest(transactionalId: name, acks: -1, timeoutMs: Self.requestMilliseconds)
-        request.append(topic: ByteSlice(utf8: place.topic), partitions: [.init(index: place.partition, records: batch)])
+        request.append(
+            topic: ByteSlice(utf8: destination.topic), partitions: [.init(index: destination.partition, records: batch)]
+        )
         try cluster.send(request)
     }
 
-    private func answer() throws -> ProduceResponse.Partition {
+    private func receiveResponse() throws -> ProduceResponse.Partition {
         let response = try cluster.receive(ProduceResponse.self)
         cluster.throttleMilliseconds = Int(min(max(response.throttleTimeMs, 0), Self.transactionMilliseconds))
         guard let result = response.partitions.first else {
-            throw SpoolProblem("the cluster's answer to a produce request is empty")
+            throw SpoolError("the cluster's answer to a produce request is empty")
         }
         return result
     }
 
-    /// A refused batch leaves a gap in the sequence. So the cluster refuses the partition's later batches, too, and the
-    /// transaction can commit with the earlier ones.
-    private func takeAnswers(_ unanswered: inout [(parcel: Int, place: Place)], _ parcels: inout [Parcel]) throws {
-        for (parcel, place) in unanswered {
-            let result = try answer()
-            if parcels[parcel].refusal != nil {
+    /// Reads the responses. A refused batch leaves a gap in the sequence numbers, so the cluster also refuses the
+    /// partition's later batches. The transaction can commit with the earlier ones.
+    private func receiveResponses(
+        _ unanswered: inout [(batch: Int, destination: Destination)], _ batches: inout [DeliveryBatch]
+    ) throws {
+        for (batch, destination) in unanswered {
+            let result = try receiveResponse()
+            if batches[batch].refusal != nil {
                 if result.errorCode.isError { continue }
-                throw SpoolProblem("topic '\(place.topic)' has taken a batch after a refused one")
+                throw SpoolError("topic '\(destination.topic)' has taken a batch after a refused one")
             }
             let isFinal = Self.finalErrors.contains(result.errorCode)
             if isFinal || result.errorCode == .notEnoughReplicas {
                 let reason = result.errorCode.explained(result.errorMessage)
-                parcels[parcel].refusal = isFinal ? .one(among: 1, reason: reason) : .forNow(reason: reason)
-                let refused = parcels[parcel].pieces[parcels[parcel].taken]
-                sequences[place] = try RecordBatchHeader(refused.bytes).baseSequence
+                batches[batch].refusal = isFinal ? .one(among: 1, reason: reason) : .temporary(reason: reason)
+                let refused = batches[batch].chunks[batches[batch].acceptedCount]
+                sequences[destination] = try RecordBatchHeader(refused.bytes).baseSequence
             } else {
-                try result.errorCode.require("writing to topic '\(place.topic)'", result.errorMessage)
-                parcels[parcel].taken += 1
+                try result.errorCode.require("writing to topic '\(destination.topic)'", result.errorMessage)
+                batches[batch].acceptedCount += 1
             }
         }
         unanswered = []

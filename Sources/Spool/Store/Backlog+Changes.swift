@@ -5,8 +5,8 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastSystemIO
 
-/// Result of a round for one partition of the spool.
-struct Settlement: Sendable {
+/// Result of a cycle for one partition of the spool.
+struct DeliveryResult: Sendable {
     let key: PartitionKey
     /// All records before this offset are delivered, or are among `deadLetters`.
     var end: Int64
@@ -17,41 +17,41 @@ struct Settlement: Sendable {
 
 /// Changes that the forwarders make to the spool's own log. Each answers when the change is on disk.
 extension Backlog {
-    /// Topics are copied from the cluster without a client's request only while the spool has fewer than this.
+    /// Maximum number of topics up to which the spool copies topics that no client has asked for.
     private static let maximumCopiedTopics = 10_000
-    /// Most waits of 100 ms for room for dead letters.
+    /// Maximum number of waits, of 100 ms each, for disk space for dead letters.
     private static let maximumWaits = 60
 
-    /// Stores the dead letters, then deletes the records that have left. The answer is nil unless that has failed.
-    func settle(_ settlements: [Settlement], waits: Int = 0, _ answer: @escaping (SpoolProblem?) -> Void) {
-        let letters = settlements.flatMap(\.deadLetters.batches)
-        // Earlier deletions free their files with a delay. Waiting for ever could stop a spool that is really full.
+    /// Stores the dead letters, then deletes the delivered records. `answer` gets the error, or nil on success.
+    func settle(_ results: [DeliveryResult], waits: Int = 0, _ answer: @escaping (SpoolError?) -> Void) {
+        let letters = results.flatMap(\.deadLetters.batches)
+        // Earlier deletions free their files with a delay. The wait is limited, or a full spool could stop forever.
         if !letters.isEmpty, waits < Self.maximumWaits,
             replica.diskSpace.lastReading?.space.free ?? .max < settings.segmentBytes
         {
             loop.after(.milliseconds(100)) { [unowned self] in
-                settle(settlements, waits: waits + 1, answer)
+                settle(results, waits: waits + 1, answer)
             }
             return
         }
         let deadTopic = broker.topicNumber(named: Self.deadLetterTopic)
         if !letters.isEmpty, deadTopic == nil {
             return hub.propose([deadLetterTopicCreation], deadline: .distantFuture) { [unowned self] outcomes in
-                if broker.topicNumber(named: Self.deadLetterTopic) != nil { return settle(settlements, answer) }
-                answer(SpoolProblem("the topic for dead letters cannot be created: \(outcomes[0])", isOutage: false))
+                if broker.topicNumber(named: Self.deadLetterTopic) != nil { return settle(results, answer) }
+                answer(SpoolError("the topic for dead letters cannot be created: \(outcomes[0])", isOutage: false))
             }
         }
-        // Dead letters are taken even if the spool is full: the deletion that follows makes room for them.
+        // Dead letters are accepted even if the spool is full: the deletion that follows frees space for them.
         for batch in letters {
             let outcome = replica.leader?.admit(batch, to: PartitionKey(topic: deadTopic ?? 0, partition: 0))
             if case .accepted = outcome { continue }
             let reason = outcome.map { "\($0)" } ?? "the node does not lead"
-            return answer(SpoolProblem("a dead letter cannot be stored: \(reason)", isOutage: false))
+            return answer(SpoolError("a dead letter cannot be stored: \(reason)", isOutage: false))
         }
-        let deletions = settlements.map { Command.records(.delete($0.key, before: $0.end)) }
+        let deletions = results.map { Command.records(.delete($0.key, before: $0.end)) }
         hub.propose(deletions, deadline: .distantFuture) { [unowned self] outcomes in
-            for case .notLeading in outcomes { return answer(SpoolProblem("the spool's node does not lead")) }
-            for settlement in settlements { count(settlement) }
+            for case .notLeading in outcomes { return answer(SpoolError("the spool's node does not lead")) }
+            for result in results { count(result) }
             answer(nil)
         }
     }
@@ -65,7 +65,7 @@ extension Backlog {
     }
 
     /// Gives topics as many partitions as they have in the cluster, so that producers choose the same partition for a
-    /// key in both places. Then lets the oldest `requests` waiting requests of clients go on.
+    /// key in both places. Then lets the oldest `requests` waiting requests of clients continue.
     func copy(_ topics: [(name: String, partitions: Int)], for requests: Int, _ answer: @escaping (()) -> Void) {
         var commands: [Command] = []
         for (name, partitions) in topics where !name.hasPrefix("holdfast.spool.") && TopicName.fault(of: name) == nil {

@@ -5,9 +5,9 @@ import HoldfastNode
 import HoldfastServer
 import HoldfastSystemIO
 
-/// Figures of a spool that its log does not have.
-struct SpoolMeter {
-    /// Rates are averages over this many samples, which is five seconds.
+/// Metrics of a spool that cannot be derived from its log.
+struct SpoolMetrics {
+    /// Number of samples over which rates are averaged: five seconds.
     fileprivate static let sampleCount = 21
 
     /// Counts since the process began.
@@ -16,43 +16,43 @@ struct SpoolMeter {
     fileprivate var refusedRecords: UInt64 = 0
     fileprivate var lastRefusal: String?
     fileprivate var refusals = RefusalFilter()
-    /// `delivered` and `waiting` count records.
+    /// Recent samples. `delivered` and `waiting` are numbers of records.
     fileprivate var samples: [(time: Instant, delivered: UInt64, waiting: Int64)] = []
     /// Oldest log entry with waiting records, and its time in milliseconds since 1970; nil while that is being read.
     fileprivate var oldest: (index: UInt64, time: Int64?) = (0, nil)
 }
 
 extension Backlog: SpoolReporter {
-    private struct Figures {
+    private struct Statistics {
         var records: Int64 = 0
         var bytes: Int64 = 0
         var oldestMilliseconds: Int64 = 0
         var recordsPerSecond: Int64 = 0
-        /// Nil if the number of waiting records does not fall.
+        /// Estimated time until the spool is empty; nil if the number of waiting records does not fall.
         var secondsUntilEmpty: Int64?
         var deadLetters: Int64 = 0
     }
 
-    func count(_ settlement: Settlement) {
-        meter.deliveredRecords += UInt64(settlement.deliveredRecords)
-        meter.deliveredBytes += UInt64(settlement.deliveredBytes)
-        guard let reason = settlement.deadLetters.lastReason else { return }
-        meter.refusedRecords += UInt64(settlement.deadLetters.count)
-        if meter.refusals.shouldLog(reason, now: hub.now) {
+    func count(_ result: DeliveryResult) {
+        metrics.deliveredRecords += UInt64(result.deliveredRecords)
+        metrics.deliveredBytes += UInt64(result.deliveredBytes)
+        guard let reason = result.deadLetters.lastReason else { return }
+        metrics.refusedRecords += UInt64(result.deadLetters.count)
+        if metrics.refusals.shouldLog(reason, now: hub.now) {
             logger.warning("the cluster refuses records", ["reason": reason, "kept-in": Self.deadLetterTopic])
         }
-        meter.lastRefusal = reason
+        metrics.lastRefusal = reason
     }
 
-    /// Called in each tick.
+    /// Takes a sample. Called in each tick.
     func measure() {
-        if meter.samples.count == SpoolMeter.sampleCount { meter.samples.removeFirst() }
-        meter.samples.append((hub.now, meter.deliveredRecords, size(of: routes.values.flatMap(\.waiting)).records))
-        guard let index = oldestEntries.map(\.index).min() else { return meter.oldest = (0, nil) }
-        guard index != meter.oldest.index else { return }
-        meter.oldest.index = index
+        if metrics.samples.count == SpoolMetrics.sampleCount { metrics.samples.removeFirst() }
+        metrics.samples.append((hub.now, metrics.deliveredRecords, size(of: routes.values.flatMap(\.waiting)).records))
+        guard let index = oldestEntries.map(\.index).min() else { return metrics.oldest = (0, nil) }
+        guard index != metrics.oldest.index else { return }
+        metrics.oldest.index = index
         replica.reader.readTime(ofEntry: index) { [unowned self] in
-            if meter.oldest.index == index { meter.oldest.time = $0 }
+            if metrics.oldest.index == index { metrics.oldest.time = $0 }
         }
     }
 
@@ -62,44 +62,44 @@ extension Backlog: SpoolReporter {
         }
     }
 
-    private var figures: Figures {
-        var figures = Figures()
-        (figures.records, figures.bytes) = size(of: routes.values.flatMap(\.waiting))
-        figures.deadLetters = size(of: broker.topicNumber(named: Self.deadLetterTopic).map(partitions) ?? []).records
-        if figures.records == 0 {
-            figures.secondsUntilEmpty = 0
-        } else if let time = meter.oldest.time {
-            figures.oldestMilliseconds = max(SystemClock.wallMilliseconds - time, 0)
+    private var statistics: Statistics {
+        var statistics = Statistics()
+        (statistics.records, statistics.bytes) = size(of: routes.values.flatMap(\.waiting))
+        statistics.deadLetters = size(of: broker.topicNumber(named: Self.deadLetterTopic).map(partitions) ?? []).records
+        if statistics.records == 0 {
+            statistics.secondsUntilEmpty = 0
+        } else if let time = metrics.oldest.time {
+            statistics.oldestMilliseconds = max(SystemClock.wallMilliseconds - time, 0)
         }
-        guard let first = meter.samples.first, hub.now > first.time else { return figures }
+        guard let first = metrics.samples.first, hub.now > first.time else { return statistics }
         let seconds = (hub.now - first.time).fractional(.seconds)
-        figures.recordsPerSecond = Int64((Double(meter.deliveredRecords - first.delivered) / seconds).rounded())
-        if first.waiting > figures.records {
-            let fall = Double(first.waiting - figures.records) / seconds
-            figures.secondsUntilEmpty = Int64((Double(figures.records) / fall).rounded(.up))
+        statistics.recordsPerSecond = Int64((Double(metrics.deliveredRecords - first.delivered) / seconds).rounded())
+        if first.waiting > statistics.records {
+            let fall = Double(first.waiting - statistics.records) / seconds
+            statistics.secondsUntilEmpty = Int64((Double(statistics.records) / fall).rounded(.up))
         }
-        return figures
+        return statistics
     }
 
-    /// Reasons why records cannot leave: one for each route that has a problem.
-    private var problems: [(route: Route, problem: SpoolProblem)] {
-        if routes.isEmpty { return [(.topics, SpoolProblem("the spool is starting"))] }
+    /// Reasons why records cannot be delivered: one for each route that has a problem.
+    private var problems: [(route: Route, problem: SpoolError)] {
+        if routes.isEmpty { return [(.topics, SpoolError("the spool is starting"))] }
         return routes.sorted { "\($0.key)" > "\($1.key)" }.compactMap { route, state in
-            (state.problem ?? state.holdUp.map { SpoolProblem($0, isOutage: false) }).map { (route, $0) }
+            (state.problem ?? state.delayReason.map { SpoolError($0, isOutage: false) }).map { (route, $0) }
         }
     }
 
     private var isReachable: Bool { routes[.topics].map { $0.problem?.isOutage != true } ?? false }
 
     package var document: JSONValue {
-        let (figures, problems) = (figures, problems)
+        let (statistics, problems) = (statistics, problems)
         let waiting: [(String, JSONValue)] = [
-            ("records", .integer(figures.records)), ("bytes", .integer(figures.bytes)),
-            ("oldestMs", .integer(figures.oldestMilliseconds)),
+            ("records", .integer(statistics.records)), ("bytes", .integer(statistics.bytes)),
+            ("oldestMs", .integer(statistics.oldestMilliseconds)),
         ]
         let refused: [(String, JSONValue)] = [
-            ("records", .integer(figures.deadLetters)), ("topic", .string(Self.deadLetterTopic)),
-            ("lastReason", meter.lastRefusal.flatMap { figures.deadLetters > 0 ? .string($0) : nil } ?? .null),
+            ("records", .integer(statistics.deadLetters)), ("topic", .string(Self.deadLetterTopic)),
+            ("lastReason", metrics.lastRefusal.flatMap { statistics.deadLetters > 0 ? .string($0) : nil } ?? .null),
         ]
         var members: [(String, JSONValue)] = [
             ("cluster", file.cluster.map { .string($0) } ?? .null),
@@ -111,9 +111,9 @@ extension Backlog: SpoolReporter {
         ]
         members += [
             ("names", .array(file.names.map { .string($0) })), ("listen", .string("\(address)")),
-            ("deliveredRecords", .integer(Int64(clamping: meter.deliveredRecords))),
-            ("recordsPerSecond", .integer(figures.recordsPerSecond)),
-            ("secondsUntilEmpty", figures.secondsUntilEmpty.map { .integer($0) } ?? .null),
+            ("deliveredRecords", .integer(Int64(clamping: metrics.deliveredRecords))),
+            ("recordsPerSecond", .integer(statistics.recordsPerSecond)),
+            ("secondsUntilEmpty", statistics.secondsUntilEmpty.map { .integer($0) } ?? .null),
             ("logBytes", .integer(Int64(clamping: replica.diskSpace.logBytes))),
             ("maxBytes", .integer(Int64(settings.maximumBytes))), ("full", .bool(replica.diskSpace.isIntakeStopped)),
         ]
@@ -122,25 +122,26 @@ extension Backlog: SpoolReporter {
 
     package func addMetrics(to page: inout MetricsPage) {
         if routes.isEmpty { return }
-        let (figures, problems) = (figures, problems)
+        let (statistics, problems) = (statistics, problems)
         func gauge(_ name: String, _ help: String, _ value: Int64) { page.gauge("holdfast_spool_" + name, help, value) }
         gauge("cluster_reachable", "1 while the cluster answers", isReachable ? 1 : 0)
         gauge("delivering", "1 while the cluster takes records from this spool", problems.isEmpty ? 1 : 0)
         gauge(
             "acknowledges_locally", "1 while an acknowledgement means only: fsynced on this machine's disk",
             hub.holdsAcknowledgements ? 0 : 1)
-        gauge("waiting_records", "records that are only on this machine's disk", figures.records)
-        gauge("waiting_bytes", "approximate size of the waiting records", figures.bytes)
-        let age = figures.oldestMilliseconds.converted(from: .milliseconds, to: .seconds)
+        gauge("waiting_records", "records that are only on this machine's disk", statistics.records)
+        gauge("waiting_bytes", "approximate size of the waiting records", statistics.bytes)
+        let age = statistics.oldestMilliseconds.converted(from: .milliseconds, to: .seconds)
         gauge("oldest_seconds", "time since the oldest waiting record was stored", age)
-        gauge("records_per_second", "records delivered, as an average over five seconds", figures.recordsPerSecond)
-        gauge("seconds_until_empty", "estimate; -1 if the backlog does not shrink", figures.secondsUntilEmpty ?? -1)
-        gauge("dead_letters", "refused records that are kept in \(Self.deadLetterTopic)", figures.deadLetters)
+        gauge("records_per_second", "records delivered, as an average over five seconds", statistics.recordsPerSecond)
+        gauge("seconds_until_empty", "estimate; -1 if the backlog does not shrink", statistics.secondsUntilEmpty ?? -1)
+        gauge("dead_letters", "refused records that are kept in \(Self.deadLetterTopic)", statistics.deadLetters)
         gauge("log_bytes", "size of the log's files", Int64(clamping: replica.diskSpace.logBytes))
         gauge("max_bytes", "bound for the size of the log's files", Int64(settings.maximumBytes))
         gauge("full", "1 while producers are refused for lack of space", replica.diskSpace.isIntakeStopped ? 1 : 0)
-        page.counter("holdfast_spool_delivered_records_total", "records delivered", meter.deliveredRecords)
-        page.counter("holdfast_spool_delivered_bytes_total", "bytes of record batches delivered", meter.deliveredBytes)
-        page.counter("holdfast_spool_refused_records_total", "records that the cluster refused", meter.refusedRecords)
+        page.counter("holdfast_spool_delivered_records_total", "records delivered", metrics.deliveredRecords)
+        page.counter(
+            "holdfast_spool_delivered_bytes_total", "bytes of record batches delivered", metrics.deliveredBytes)
+        page.counter("holdfast_spool_refused_records_total", "records that the cluster refused", metrics.refusedRecords)
     }
 }

@@ -9,7 +9,7 @@ import HoldfastRecords
 import HoldfastSystemIO
 
 /// Partition of the spool with records to deliver.
-struct Lane: Sendable {
+struct SpoolPartition: Sendable {
     let key: PartitionKey
     let topic: String
     let topicID: TopicID
@@ -22,9 +22,9 @@ struct Lane: Sendable {
 
 /// Next task of a forwarder. Both lists may be empty.
 struct Work: Sendable {
-    var lanes: [Lane] = []
+    var partitions: [SpoolPartition] = []
     /// Topics that clients ask for, and that the spool does not have yet. One element for each request.
-    var wanted: [[String]] = []
+    var requestedTopics: [[String]] = []
 }
 
 /// The event loop's side of a spool: knows which partitions have records to deliver, hands them to the forwarders, and
@@ -32,21 +32,21 @@ struct Work: Sendable {
 package final class Backlog {
     package static let deadLetterTopic = "holdfast.spool.dead"
     private static let tickInterval = Duration.milliseconds(250)
-    /// Largest number of partitions in one transaction.
-    private static let maximumLanes = 256
+    /// Maximum number of partitions in one transaction.
+    private static let maximumPartitions = 256
 
     struct RouteState {
         /// Partitions with undelivered records, including those of open transactions.
         var waiting: Set<PartitionKey> = []
         /// Partition that was delivered last. The next work begins after it, so that all get their turn.
         var last: PartitionKey?
-        /// Gets the next work; nil while the forwarder is busy.
+        /// Callback that receives the next work; nil while the forwarder is busy.
         var idle: ((Work) -> Void)?
-        var problem: SpoolProblem? = SpoolProblem("the first connection is being opened")
+        var problem: SpoolError? = SpoolError("the first connection is being opened")
         /// Time when the problems began; nil until the first attempt has ended.
         var problemSince: Instant?
         /// Reason why some partitions wait, while the others are delivered.
-        var holdUp: String?
+        var delayReason: String?
     }
 
     let settings: SpoolSettings
@@ -56,14 +56,14 @@ package final class Backlog {
     /// Address for Kafka clients.
     let address: Address
     let loop: any SpoolLoop
-    /// Empty until the node has applied its log.
+    /// State of each route; empty until the node has applied its log.
     private(set) var routes: [Route: RouteState] = [:]
-    var meter = SpoolMeter()
+    var metrics = SpoolMetrics()
     private var refusals = RefusalFilter()
     private var creations: [(names: [String], proceed: () -> Void)] = []
     /// Applied index at the last tick. The spool has caught up if it has delivered everything up to there.
     private var tickIndex: UInt64 = 0
-    /// Number of delivered records when the cluster went away; nil if the spool has caught up since.
+    /// Number of delivered records when the cluster became unavailable; nil if the spool has caught up since.
     private var deliveredAtOutage: UInt64?
 
     package init(
@@ -74,12 +74,12 @@ package final class Backlog {
         (hub, self.logger, self.loop) = (kafka.hub, logger, loop)
         if settings.isThrough { hub.hold = AcknowledgementHold() }
         kafka.beforeCreating = { [unowned self] names, proceed in
-            if isAway(.topics) { return proceed() }
+            if isUnavailable(.topics) { return proceed() }
             creations.append((names, proceed))
             offerWork(.topics)
         }
         kafka.mayFetch = { [unowned self] topic, rack in
-            // A consumer would get only the records that happen to wait, and no sign that it misses all others.
+            // Refuse consumers: they would get only the waiting records, and not notice that they miss all others.
             if rack == SpoolSettings.rack || route(ofTopic: topic) == nil { return true }
             if refusals.shouldLog("fetch", now: hub.now) {
                 logger.warning("refused a consumer: this is a spool, and consumers must connect to the cluster")
@@ -89,7 +89,7 @@ package final class Backlog {
         let before = replica.callbacks.onApplied
         replica.callbacks.onApplied = { [unowned self] changes in
             before?(changes)
-            note(changes.parts.contains(.topics) ? nil : changes.changedPartitions)
+            refresh(changes.parts.contains(.topics) ? nil : changes.changedPartitions)
         }
         loop.onTurnEnd { [unowned self] in
             if hub.hold?.oldestSince != nil, !routes.isEmpty { hub.hold?.release(through: deliveredIndex) }
@@ -111,9 +111,9 @@ package final class Backlog {
             let outboxes = broker.topicNumbers.compactMap(route(ofTopic:)).filter { $0 != .topics }
             for route in [.topics] + outboxes {
                 routes[route] = RouteState()
-                do throws(SystemError) { try launch(route) } catch { report(SpoolProblem(error), of: route) }
+                do throws(SystemError) { try launch(route) } catch { report(SpoolError(error), of: route) }
             }
-            note(nil)
+            refresh(nil)
             tick()
         }
     }
@@ -133,7 +133,7 @@ package final class Backlog {
 
     // MARK: Waiting partitions
 
-    /// Nil for the topic of the dead letters, which stays here.
+    /// Route of a topic; nil for the dead-letter topic, which is not forwarded.
     private func route(ofTopic number: UInt32) -> Route? {
         if let name = broker.queue(ofTopic: number)?.declaration.name, name == Outbox.name(of: name.host) {
             return .outbox(name.host)
@@ -141,8 +141,8 @@ package final class Backlog {
         return number == broker.topicNumber(named: Self.deadLetterTopic) ? nil : .topics
     }
 
-    /// Looks at the partitions `keys` again; nil stands for all.
-    private func note(_ keys: [PartitionKey]?) {
+    /// Updates the waiting state of the partitions `keys`; nil updates all.
+    private func refresh(_ keys: [PartitionKey]?) {
         if routes.isEmpty { return }
         if keys == nil { for route in routes.keys { routes[route]?.waiting = [] } }
         for key in keys ?? broker.topicNumbers.flatMap(partitions) {
@@ -179,10 +179,10 @@ package final class Backlog {
         broker.partition(key).map { $0.logStartOffset < $0.lastStableOffset } ?? false
     }
 
-    /// Nil if there is no such partition.
-    func lane(_ key: PartitionKey) -> Lane? {
+    /// Describes a partition; nil if it does not exist.
+    func source(_ key: PartitionKey) -> SpoolPartition? {
         guard let topic = broker.topic(number: key.topic), let partition = broker.partition(key) else { return nil }
-        return Lane(
+        return SpoolPartition(
             key: key, topic: topic.name, topicID: topic.id, partitionCount: topic.partitions.count,
             settings: topic.overrides, start: partition.logStartOffset)
     }
@@ -196,11 +196,12 @@ package final class Backlog {
 
     private func offerWork(_ route: Route, evenIfEmpty: Bool = false) {
         guard let state = routes[route], let answer = state.idle else { return }
-        var work = Work(wanted: route == .topics ? creations.map(\.names) : [])
+        var work = Work(requestedTopics: route == .topics ? creations.map(\.names) : [])
         let keys = state.waiting.sorted()
         let turn = keys.firstIndex { key in state.last.map { $0 < key } ?? true } ?? 0
-        work.lanes = (keys[turn...] + keys[..<turn]).filter(isReady).prefix(Self.maximumLanes).compactMap(lane)
-        guard evenIfEmpty || !work.lanes.isEmpty || !work.wanted.isEmpty else { return }
+        work.partitions = (keys[turn...] + keys[..<turn]).filter(isReady).prefix(Self.maximumPartitions).compactMap(
+            source)
+        guard evenIfEmpty || !work.partitions.isEmpty || !work.requestedTopics.isEmpty else { return }
         routes[route]?.idle = nil
         answer(work)
     }
@@ -212,16 +213,16 @@ package final class Backlog {
         for creation in due { creation.proceed() }
     }
 
-    // MARK: The cluster is there or away
+    // MARK: Outages
 
     /// Called by a forwarder after a failure, and with nil when the cluster answers again.
-    func report(_ problem: SpoolProblem?, of route: Route) {
+    func report(_ problem: SpoolError?, of route: Route) {
         guard var state = routes[route] else { return }
         if let problem {
             if state.problemSince == nil || state.problem == nil || state.problem?.isOutage != problem.isOutage {
                 logger.log(problem.isOutage ? .warning : .error, "records wait", ["to": route, "reason": problem])
             }
-            // A cluster that was never reached counts as away at once.
+            // A cluster that was never reached counts as unavailable at once.
             state.problemSince = state.problem == nil ? hub.now : state.problemSince ?? .zero
         } else {
             logger.info("delivering", ["to": route, "cluster": file.cluster ?? "unknown"])
@@ -231,47 +232,47 @@ package final class Backlog {
         routes[route] = state
     }
 
-    func report(holdUp: String?, of route: Route) {
-        if let holdUp { logger.warning("some records wait", ["to": route, "reason": holdUp]) }
-        routes[route]?.holdUp = holdUp
+    func report(delayReason: String?, of route: Route) {
+        if let delayReason { logger.warning("some records wait", ["to": route, "reason": delayReason]) }
+        routes[route]?.delayReason = delayReason
     }
 
     private func isOverdue(_ since: Instant?) -> Bool {
         since.map { $0 == .zero || hub.now - $0 >= .milliseconds(settings.awayMilliseconds) } ?? false
     }
 
-    private func isAway(_ route: Route) -> Bool {
+    private func isUnavailable(_ route: Route) -> Bool {
         routes[route]?.problem != nil && isOverdue(routes[route]?.problemSince)
     }
 
     private func tick() {
         for route in routes.keys { offerWork(route, evenIfEmpty: true) }
-        if isAway(.topics) { proceedWithCreations(creations.count) }
+        if isUnavailable(.topics) { proceedWithCreations(creations.count) }
         logOutage()
-        if let hold = hub.hold { steer(hold) }
+        if let hold = hub.hold { updateAcknowledgementMode(hold) }
         measure()
         tickIndex = replica.appliedIndex
         loop.after(Self.tickInterval) { [unowned self] in tick() }
     }
 
-    /// Logs when the cluster begins to count as away, and when the spool has caught up after that.
+    /// Logs when the cluster begins to count as unavailable, and when the spool has caught up after that.
     private func logOutage() {
-        if deliveredAtOutage == nil, isAway(.topics), let problem = routes[.topics]?.problem, problem.isOutage {
+        if deliveredAtOutage == nil, isUnavailable(.topics), let problem = routes[.topics]?.problem, problem.isOutage {
             logger.warning("the cluster is away; records stay on this disk", ["reason": problem])
-            deliveredAtOutage = meter.deliveredRecords
+            deliveredAtOutage = metrics.deliveredRecords
         } else if let before = deliveredAtOutage, hasCaughtUp {
-            logger.info("the spool has caught up", ["records": meter.deliveredRecords - before])
+            logger.info("the spool has caught up", ["records": metrics.deliveredRecords - before])
             deliveredAtOutage = nil
         }
     }
 
     private var hasCaughtUp: Bool { routes.values.allSatisfy { $0.problem == nil } && deliveredIndex >= tickIndex }
 
-    /// Acknowledges by the local disk from when the cluster is away until the spool has caught up. New records must
-    /// wait behind the old ones, and their producers would time out meanwhile.
-    private func steer(_ hold: AcknowledgementHold) {
+    /// Switches to acknowledgements from the local disk during an outage, and back when the spool has caught up. New
+    /// records must wait behind the old ones, and their producers would otherwise time out.
+    private func updateAcknowledgementMode(_ hold: AcknowledgementHold) {
         if hold.isOn {
-            guard isOverdue(hold.oldestSince) || routes.keys.contains(where: isAway) else { return }
+            guard isOverdue(hold.oldestSince) || routes.keys.contains(where: isUnavailable) else { return }
             logger.warning("acknowledgements now come from the local disk")
         } else {
             guard hasCaughtUp else { return }

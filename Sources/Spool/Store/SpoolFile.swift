@@ -24,7 +24,7 @@ package final class SpoolFile: Sendable {
         let names = try disk.list("").map(\.name)
         let isFormatted = names.contains { NodeIdentity.fileNames.contains($0) || $0 == Node.groupDirectory }
         if !names.contains(fileName) {
-            if isFormatted { throw SpoolProblem("\(path) belongs to a node of a cluster; choose another directory") }
+            if isFormatted { throw SpoolError("\(path) belongs to a node of a cluster; choose another directory") }
             try create(on: disk)
         }
         if isFormatted { return }
@@ -39,7 +39,7 @@ package final class SpoolFile: Sendable {
         try disk.replace(fileName, with: [ByteSlice(utf8: "{}\n")], directory: "")
     }
 
-    /// `accepted` is a cluster that may take the place of the one in the file.
+    /// Reads the file. `accepted` is a cluster that may replace the one in the file.
     package init(_ disk: any Disk, _ accepted: ClusterID?) throws {
         (self.disk, self.accepted) = (disk, accepted)
         let file = try disk.open(Self.fileName, .readOnly)
@@ -47,10 +47,10 @@ package final class SpoolFile: Sendable {
         let text = try disk.read(file, offset: 0, count: Int(try disk.size(file))).text
         var found: [String: String] = [:]
         do {
-            guard case .object(let members) = try JSONValue(parsing: text) else { throw SpoolProblem("no object") }
+            guard case .object(let members) = try JSONValue(parsing: text) else { throw SpoolError("no object") }
             for (name, value) in members { found[name] = value.text }
         } catch {
-            throw SpoolProblem(
+            throw SpoolError(
                 "\(Self.fileName) in the data directory is damaged: \(error). Replace its content by {}; the records "
                     + "of the last transaction may then arrive twice")
         }
@@ -65,7 +65,7 @@ package final class SpoolFile: Sendable {
         let known = cluster
         if known == id { return }
         if let known, id != accepted.map({ "\($0)" }) {
-            throw SpoolProblem(
+            throw SpoolError(
                 "the cluster has the id \(id), but this spool has delivered to \(known). If the new cluster "
                     + "replaces the old one, start the spool with --accept-cluster \(id)", isOutage: false)
         }

@@ -8,7 +8,7 @@ final class WorkQueue<Work: Sendable>: Sendable {
     }
 
     private let state = Mutex(State())
-    private let gate = Gate()
+    private let semaphore = BinarySemaphore()
 
     /// Adds work, from any thread. Work added after `close` is dropped.
     func push(_ work: Work) {
@@ -23,12 +23,12 @@ final class WorkQueue<Work: Sendable>: Sendable {
         }
     }
 
-    func wake() { gate.open() }
+    func wake() { semaphore.signal() }
 
     /// Closes the queue, from any thread. The worker finishes the queued work and then gets nil.
     func close() {
         state.withLock { $0.isClosed = true }
-        gate.open()
+        semaphore.signal()
     }
 
     /// Waits for work and takes all of it, on the worker thread. Nil if the queue is closed and empty.
@@ -41,7 +41,7 @@ final class WorkQueue<Work: Sendable>: Sendable {
             }
             if !items.isEmpty { return items }
             if isClosed { return nil }
-            gate.pass()
+            semaphore.wait()
         }
     }
 }

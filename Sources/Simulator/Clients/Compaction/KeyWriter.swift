@@ -4,7 +4,7 @@ import HoldfastKafkaWire
 import HoldfastRecords
 import HoldfastSimulatedIO
 
-/// Client that writes records and delete markers to the compacted topic, with or without transactions.
+/// Client that writes records and tombstones to the compacted topic, with or without transactions.
 final class KeyWriter: KafkaClient {
     private unowned let compaction: SimulatedCompaction
     private let transactionalId: String?
@@ -15,10 +15,10 @@ final class KeyWriter: KafkaClient {
     private var batchesLeft = 0
     private(set) var isIdle = false
 
-    /// Name of the record header with the record's number. The value cannot hold it: a delete marker has no value.
+    /// Name of the record header with the record's number. The value cannot hold it: a tombstone has no value.
     static let numberHeader = "n"
 
-    static let codesOfTheFenced: [KafkaErrorCode] = [
+    static let fencingErrors: [KafkaErrorCode] = [
         .producerFenced, .invalidProducerEpoch, .invalidProducerIdMapping, .invalidTxnState,
     ]
 
@@ -36,7 +36,7 @@ final class KeyWriter: KafkaClient {
         let request = InitProducerIdRequest(
             transactionalId: transactionalId,
             transactionTimeoutMs: transactionalId == nil ? 0 : Int32(random.between(1000...4000)))
-        askLeader(request, as: InitProducerIdResponse.self, code: { $0.errorCode }, then: {
+        callLeader(request, as: InitProducerIdResponse.self, code: { $0.errorCode }, then: {
             [unowned self] response, code in
             if self.isFenced(code, "InitProducerId") { return }
             self.identity = (response.producerId, response.producerEpoch)
@@ -45,10 +45,10 @@ final class KeyWriter: KafkaClient {
         })
     }
 
-    /// Returns true if the transaction cannot go on, because the broker has aborted it after a timeout.
+    /// Returns true if the transaction cannot continue, because the broker has aborted it after a timeout.
     private func isFenced(_ code: KafkaErrorCode, _ what: String) -> Bool {
         if [.none, .duplicateSequenceNumber].contains(code) { return false }
-        guard let transaction, Self.codesOfTheFenced.contains(code) else {
+        guard let transaction, Self.fencingErrors.contains(code) else {
             simulation.fail("\(name): \(what) was refused with \(code.name)")
             return true
         }
@@ -58,7 +58,7 @@ final class KeyWriter: KafkaClient {
         return true
     }
 
-    // MARK: Batch after batch
+    // MARK: Producing
 
     private func next() {
         if compaction.isClosing, transaction == nil {
@@ -84,7 +84,7 @@ final class KeyWriter: KafkaClient {
         let code = { (response: AddPartitionsToTxnResponse) in
             response.topics.first?.partitions.first?.errorCode ?? .unknownServerError
         }
-        askLeader(request, as: AddPartitionsToTxnResponse.self, code: code) { [unowned self] _, code in
+        callLeader(request, as: AddPartitionsToTxnResponse.self, code: code) { [unowned self] _, code in
             if self.isFenced(code, "AddPartitionsToTxn") { return }
             self.produce(to: partition)
         }
@@ -106,7 +106,7 @@ final class KeyWriter: KafkaClient {
             let code = response.partitions.first?.errorCode ?? .unknownServerError
             return code == .outOfOrderSequenceNumber ? .notLeaderOrFollower : code
         }
-        askLeader(request, as: ProduceResponse.self, code: code) { [unowned self] response, code in
+        callLeader(request, as: ProduceResponse.self, code: code) { [unowned self] response, code in
             if self.isFenced(code, "Produce") { return }
             self.sequences[partition] += Int32(numbers.count)
             let offset = code == .none ? response.partitions.first?.baseOffset : nil
@@ -114,7 +114,7 @@ final class KeyWriter: KafkaClient {
                 let wrong = self.compaction.history.acknowledged(number, at: offset.map { $0 + Int64(place) })
                 if let wrong { return self.simulation.fail("\(self.name): \(wrong)") }
             }
-            self.goOn()
+            self.proceed()
         }
     }
 
@@ -147,16 +147,16 @@ final class KeyWriter: KafkaClient {
         }
     }
 
-    private func goOn() {
+    private func proceed() {
         guard let transaction else { return next() }
         batchesLeft -= 1
         if batchesLeft > 0 { return next() }
         let commits = random.chance(perMille: 600)
-        if commits { compaction.history.asked(transaction) }
+        if commits { compaction.history.willCommit(transaction) }
         let request = EndTxnRequest(
             transactionalId: transactionalId ?? "", producerId: identity.id, producerEpoch: identity.epoch,
             committed: commits)
-        askLeader(request, as: EndTxnResponse.self, code: { $0.errorCode }, then: { [unowned self] _, code in
+        callLeader(request, as: EndTxnResponse.self, code: { $0.errorCode }, then: { [unowned self] _, code in
             if self.isFenced(code, "EndTxn") { return }
             self.compaction.history.ended(transaction, commits: commits)
             self.transaction = nil

@@ -11,12 +11,12 @@ final class ClassicMemberClient: GroupMemberClient {
     override func join() {
         isSynced = false
         releaseAll()
-        turn { [unowned self] in self.sendJoin() }
+        beginStep { [unowned self] in self.sendJoin() }
     }
 
-    private func joinAgain(forgetting: Bool = false) {
+    private func rejoin(forgetting: Bool = false) {
         if forgetting { forgetCoordinator() }
-        turn(after: shortly) { [unowned self] in self.join() }
+        beginStep(after: retryBackoff) { [unowned self] in self.join() }
     }
 
     private func sendJoin() {
@@ -26,29 +26,29 @@ final class ClassicMemberClient: GroupMemberClient {
             rebalanceTimeoutMs: Int32(plan.rebalanceMilliseconds), memberId: memberId, groupInstanceId: instance,
             protocolType: "consumer",
             protocols: [.init(name: "range", metadata: ConsumerAssignment.subscription(to: group.topic))])
-        let asked = history.stamp()
-        let patience = UInt64(2 * plan.rebalanceMilliseconds + 4 * plan.initialDelayMilliseconds)
+        let requestedAt = history.nextTimestamp()
+        let waitTime = UInt64(2 * plan.rebalanceMilliseconds + 4 * plan.initialDelayMilliseconds)
             .converted(from: .milliseconds, to: .microseconds)
-        ask(request, extraTime: patience, as: JoinGroupResponse.self) { [unowned self] response in
+        sendRequest(request, extraTime: waitTime, as: JoinGroupResponse.self) { [unowned self] response in
             let code = response?.errorCode ?? .networkException
             switch code {
-            case .none: if let response { self.joined(response, asked: asked) }
+            case .none: if let response { self.joined(response, requestedAt: requestedAt) }
             case .memberIdRequired:
                 self.memberId = response?.memberId ?? ""
                 self.sendJoin()
             case .unknownMemberId:
                 self.memberId = ""
-                self.joinAgain()
+                self.rejoin()
             case .fencedInstanceId: self.end()
             // Another process has this instance id, or the rebalance has to start again.
-            case .unreleasedInstanceId, .rebalanceInProgress: self.joinAgain()
-            case _ where code.isRetriable: self.joinAgain(forgetting: true)
+            case .unreleasedInstanceId, .rebalanceInProgress: self.rejoin()
+            case _ where code.isRetriable: self.rejoin(forgetting: true)
             default: self.simulation.fail("\(self.name): JoinGroup was refused with \(code.name)")
             }
         }
     }
 
-    private func joined(_ joined: JoinGroupResponse, asked: Int) {
+    private func joined(_ joined: JoinGroupResponse, requestedAt: Int) {
         memberId = joined.memberId
         generation = joined.generationId
         var assignments: [SyncGroupRequest.Assignment] = []
@@ -56,18 +56,20 @@ final class ClassicMemberClient: GroupMemberClient {
         let request = SyncGroupRequest(
             groupId: group.name, generationId: generation, memberId: memberId, groupInstanceId: instance,
             protocolType: joined.protocolType, protocolName: joined.protocolName, assignments: assignments)
-        let patience = UInt64(2 * group.plan.rebalanceMilliseconds).converted(from: .milliseconds, to: .microseconds)
-        ask(request, extraTime: patience, as: SyncGroupResponse.self) { [unowned self] response in
+        let waitTime = UInt64(2 * group.plan.rebalanceMilliseconds).converted(from: .milliseconds, to: .microseconds)
+        sendRequest(request, extraTime: waitTime, as: SyncGroupResponse.self) { [unowned self] response in
             let code = response?.errorCode ?? .networkException
             switch code {
             case .none:
-                if let response { self.synced(response, isGiven: joined.leader.isEmpty, asked: asked) }
-            case .rebalanceInProgress, .illegalGeneration: self.joinAgain()
+                if let response {
+                    self.synced(response, isServerAssigned: joined.leader.isEmpty, requestedAt: requestedAt)
+                }
+            case .rebalanceInProgress, .illegalGeneration: self.rejoin()
             case .unknownMemberId:
                 self.memberId = ""
-                self.joinAgain()
+                self.rejoin()
             case .fencedInstanceId: self.end()
-            case _ where code.isRetriable: self.joinAgain(forgetting: true)
+            case _ where code.isRetriable: self.rejoin(forgetting: true)
             default: self.simulation.fail("\(self.name): SyncGroup was refused with \(code.name)")
             }
         }
@@ -84,63 +86,66 @@ final class ClassicMemberClient: GroupMemberClient {
         for partition in 0..<group.plan.partitions where !members.isEmpty {
             shares[(first + partition) % members.count].append(partition)
         }
-        let holders = members.map {
-            GroupHistory.Claim(
+        let owners = members.map {
+            GroupHistory.MemberIdentity(
                 group: group.number, isClassic: true, member: $0.memberId, instance: $0.groupInstanceId,
                 generation: generation)
         }
-        history.proposes(claim, zip(holders, shares).map { ($0, $1) })
+        history.recordProposal(identity, zip(owners, shares).map { ($0, $1) })
         return zip(members, shares).map {
             .init(memberId: $0.memberId, assignment: ConsumerAssignment.encode($1, of: group.topic))
         }
     }
 
-    /// `isGiven`: the coordinator made the assignment, because the group also has KIP-848 members. Else a member did.
-    private func synced(_ response: SyncGroupResponse, isGiven: Bool, asked: Int) {
+    /// Handles a SyncGroup response. The coordinator makes the assignment if the group also has KIP-848 members.
+    private func synced(_ response: SyncGroupResponse, isServerAssigned: Bool, requestedAt: Int) {
         do {
             let partitions = try ConsumerAssignment.decode(response.assignment, topic: group.topic)
-            guard partitions.allSatisfy(holdings.indices.contains) else {
-                throw ClientFault("\(partitions) are not partitions of \(group.topic)")
+            guard partitions.allSatisfy(partitionStates.indices.contains) else {
+                throw ViolationError("\(partitions) are not partitions of \(group.topic)")
             }
             let before = history.newest(group.number)
-            let wrong = isGiven
-                ? history.told(claim, sent: 0, asked: asked) : history.assigned(claim, partitions, asked: asked)
-            if let wrong { throw ClientFault(wrong) }
-            if isGiven { simulation.coverage[.sharedWithClassic] += 1 }
+            let wrong =
+                isServerAssigned
+                ? history.checkResponse(identity, sent: 0, requestedAt: requestedAt)
+                : history.assigned(identity, partitions, requestedAt: requestedAt)
+            if let wrong { throw ViolationError(wrong) }
+            if isServerAssigned { simulation.coverage[.sharedWithClassic] += 1 }
             if before > 0, generation > before { simulation.coverage[.classicRebalance] += 1 }
-            simulation.note(name, "reads", "\(partitions) in generation \(generation)")
+            simulation.logEvent(name, "reads", "\(partitions) in generation \(generation)")
             take(partitions)
         } catch {
             return fail("\(error)")
         }
         isSynced = true
-        group.established(self)
-        commitLate()
-        turn(after: group.plan.heartbeatInterval) { [unowned self] in self.beat() }
+        group.onJoined(self)
+        sendStaleCommit()
+        beginStep(after: group.plan.heartbeatInterval) { [unowned self] in self.sendHeartbeat() }
     }
 
-    private func beat() {
+    private func sendHeartbeat() {
         let request = HeartbeatRequest(
             groupId: group.name, generationId: generation, memberId: memberId, groupInstanceId: instance)
-        ask(request, as: HeartbeatResponse.self) { [unowned self] response in
+        sendRequest(request, as: HeartbeatResponse.self) { [unowned self] response in
             let code = response?.errorCode ?? .networkException
             switch code {
-            case .none: self.turn(after: self.group.plan.heartbeatInterval) { [unowned self] in self.beat() }
+            case .none:
+                self.beginStep(after: self.group.plan.heartbeatInterval) { [unowned self] in self.sendHeartbeat() }
             case .rebalanceInProgress:
                 self.isSynced = false
                 // Most consumers commit before they give up their partitions.
                 guard self.random.chance(perMille: 700) else { return self.join() }
-                self.commitAndTurn { [unowned self] in self.join() }
-            case .illegalGeneration, .unknownMemberId, .fencedInstanceId: self.isOut(code)
+                self.commitAndBeginStep { [unowned self] in self.join() }
+            case .illegalGeneration, .unknownMemberId, .fencedInstanceId: self.onFenced(code)
             case _ where code.isRetriable:
                 self.forgetCoordinator()
-                self.turn(after: self.shortly) { [unowned self] in self.beat() }
+                self.beginStep(after: self.retryBackoff) { [unowned self] in self.sendHeartbeat() }
             default: self.simulation.fail("\(self.name): Heartbeat was refused with \(code.name)")
             }
         }
     }
 
-    override func isOut(_ code: KafkaErrorCode) {
+    override func onFenced(_ code: KafkaErrorCode) {
         if code == .fencedInstanceId { return end() }
         if code == .unknownMemberId { memberId = "" }
         join()
@@ -151,8 +156,8 @@ final class ClassicMemberClient: GroupMemberClient {
         isSynced = false
         guard instance == nil, !memberId.isEmpty else { return end() }
         let request = LeaveGroupRequest(groupId: group.name, members: [.init(memberId: memberId)])
-        turn { [unowned self] in
-            self.ask(request, as: LeaveGroupResponse.self) { [unowned self] response in
+        beginStep { [unowned self] in
+            self.sendRequest(request, as: LeaveGroupResponse.self) { [unowned self] response in
                 let code = response?.members.first?.errorCode ?? response?.errorCode
                 if code == KafkaErrorCode.none { self.simulation.coverage[.groupMemberLeft] += 1 }
                 self.end()

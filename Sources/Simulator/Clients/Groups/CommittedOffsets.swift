@@ -9,11 +9,11 @@ struct CommittedOffsets {
     let partitions: Int
 
     /// Lets `client` request and check the offsets. `then` gets one answer per partition; none if there is no response.
-    func ask(
+    func sendRequest(
         by client: KafkaClient, at machine: Int, then: @escaping ([OffsetFetchResponse.Partition]) -> Void
     ) {
         let history = client.simulation.groupHistory
-        let asked = history.stamp()
+        let requestedAt = history.nextTimestamp()
         let floors = (0..<partitions).map { history.floor(number, $0) }
         let topic = OffsetFetchRequest.Topic(name: topic, partitions: (0..<partitions).map(Int32.init))
         let request = OffsetFetchRequest(groups: [.init(groupId: group, topics: [topic])], requireStable: true)
@@ -24,7 +24,7 @@ struct CommittedOffsets {
                 if answer.errorCode == .unstableOffsetCommit { client.simulation.coverage[.unstableOffsets] += 1 }
                 guard answer.errorCode == .none, floors.indices.contains(partition) else { continue }
                 let wrong = history.fetched(
-                    self.number, partition, answer.committedOffset, floor: floors[partition], asked: asked)
+                    self.number, partition, answer.committedOffset, floor: floors[partition], requestedAt: requestedAt)
                 if let wrong { return client.simulation.fail("\(client.name), of \(self.group): \(wrong)") }
             }
             then(answers)

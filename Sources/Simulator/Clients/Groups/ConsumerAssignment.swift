@@ -15,7 +15,7 @@ enum ConsumerAssignment {
     static func decode(_ bytes: ByteSlice, topic: String) throws -> [Int] {
         let assignment = try ConsumerProtocolAssignment(from: bytes)
         if let other = assignment.partitions.first(where: { $0.topic != topic }) {
-            throw ClientFault("an assignment of \(other.topic)")
+            throw ViolationError("an assignment of \(other.topic)")
         }
         return assignment.partitions.flatMap(\.partitions).map(Int.init)
     }

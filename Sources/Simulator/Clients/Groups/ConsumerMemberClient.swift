@@ -6,15 +6,15 @@ import HoldfastSimulatedIO
 final class ConsumerMemberClient: GroupMemberClient {
     private var topicId: KafkaUUID?
     /// Whether the next heartbeat has all fields. The coordinator then answers with the full assignment.
-    private var saysAll = true
+    private var sendsAllFields = true
     /// True if the member's partitions have changed, and the coordinator does not know it yet.
-    private var hasMoved = false
+    private var hasAssignmentChanged = false
     private var isJoined = false
     private let hasPattern: Bool
     /// Assignment that the member has not applied yet; nil if there is none.
     private var target: [Int]?
     /// Time until which the member delays giving up partitions, in microseconds.
-    private var keepsUntil: UInt64 = 0
+    private var revocationTime: UInt64 = 0
 
     override init(name: String, random: SimulationRandom, group: SimulatedGroup, instance: String?) {
         var random = random
@@ -25,28 +25,28 @@ final class ConsumerMemberClient: GroupMemberClient {
     }
 
     override var isClassic: Bool { false }
-    override var isStable: Bool { isJoined && !saysAll && !hasMoved && target == nil }
+    override var isStable: Bool { isJoined && !sendsAllFields && !hasAssignmentChanged && target == nil }
 
     override func join() {
         releaseAll()
         generation = 0
         isJoined = false
-        saysAll = true
+        sendsAllFields = true
         target = nil
-        turn { [unowned self] in self.beat() }
+        beginStep { [unowned self] in self.sendHeartbeat() }
     }
 
-    private func joinAgain() { turn(after: shortly) { [unowned self] in self.join() } }
+    private func rejoin() { beginStep(after: retryBackoff) { [unowned self] in self.join() } }
 
     private var owned: [KafkaTopicPartitions] {
-        guard let topicId, !held.isEmpty else { return [] }
-        return [.init(topicId: topicId, partitions: held.map(Int32.init))]
+        guard let topicId, !ownedPartitions.isEmpty else { return [] }
+        return [.init(topicId: topicId, partitions: ownedPartitions.map(Int32.init))]
     }
 
-    private func beat() {
+    private func sendHeartbeat() {
         var request = ConsumerGroupHeartbeatRequest(
             groupId: group.name, memberId: memberId, memberEpoch: generation, instanceId: instance)
-        if saysAll {
+        if sendsAllFields {
             request.rebalanceTimeoutMs = Int32(group.plan.rebalanceMilliseconds)
             if hasPattern {
                 request.subscribedTopicRegex = "^\(group.topic)|none-.+"
@@ -54,91 +54,91 @@ final class ConsumerMemberClient: GroupMemberClient {
                 request.subscribedTopicNames = [group.topic]
             }
         }
-        if saysAll || hasMoved { request.topicPartitions = owned }
+        if sendsAllFields || hasAssignmentChanged { request.topicPartitions = owned }
         let sent = generation
-        let asked = history.stamp()
-        ask(request, as: ConsumerGroupHeartbeatResponse.self) { [unowned self] response in
+        let requestedAt = history.nextTimestamp()
+        sendRequest(request, as: ConsumerGroupHeartbeatResponse.self) { [unowned self] response in
             let code = response?.errorCode ?? .networkException
             switch code {
-            case .none: if let response { self.attended(response, sent: sent, asked: asked) }
-            case .unknownMemberId, .fencedMemberEpoch: self.isOut(code)
+            case .none: if let response { self.handleHeartbeat(response, sent: sent, requestedAt: requestedAt) }
+            case .unknownMemberId, .fencedMemberEpoch: self.onFenced(code)
             case .fencedInstanceId: self.end()
             // Another process has this instance id, or the group uses the classic protocol now.
-            case .unreleasedInstanceId, .groupIdNotFound: self.joinAgain()
+            case .unreleasedInstanceId, .groupIdNotFound: self.rejoin()
             case _ where code.isRetriable:
                 self.forgetCoordinator()
-                self.saysAll = true
-                self.turn(after: self.shortly) { [unowned self] in self.beat() }
+                self.sendsAllFields = true
+                self.beginStep(after: self.retryBackoff) { [unowned self] in self.sendHeartbeat() }
             default: self.simulation.fail("\(self.name): ConsumerGroupHeartbeat was refused with \(code.name)")
             }
         }
     }
 
-    private func attended(_ response: ConsumerGroupHeartbeatResponse, sent: Int32, asked: Int) {
+    private func handleHeartbeat(_ response: ConsumerGroupHeartbeatResponse, sent: Int32, requestedAt: Int) {
         let before = history.newest(group.number)
         generation = response.memberEpoch
-        if let wrong = history.told(claim, sent: sent, asked: asked) {
+        if let wrong = history.checkResponse(identity, sent: sent, requestedAt: requestedAt) {
             return fail(wrong)
         }
         if before > 0, generation > before { simulation.coverage[.consumerRebalance] += 1 }
         isJoined = true
-        saysAll = false
-        hasMoved = false
-        group.established(self)
-        commitLate()
-        if let assignment = response.assignment { heard(assignment) }
-        turnToTarget()
+        sendsAllFields = false
+        hasAssignmentChanged = false
+        group.onJoined(self)
+        sendStaleCommit()
+        if let assignment = response.assignment { handleAssignment(assignment) }
+        reconcile()
     }
 
-    private func heard(_ assignment: [KafkaTopicPartitions]) {
+    private func handleAssignment(_ assignment: [KafkaTopicPartitions]) {
         if let topic = assignment.first { topicId = topic.topicId }
         let told = assignment.flatMap(\.partitions).map(Int.init)
-        guard told.allSatisfy(holdings.indices.contains) else {
+        guard told.allSatisfy(partitionStates.indices.contains) else {
             return simulation.fail("\(name): \(told) are not partitions of \(group.topic)")
         }
-        simulation.note(name, "reads", "\(told) in epoch \(generation)")
-        history.revoked(claim, held.filter { !told.contains($0) })
-        if target == nil, held.contains(where: { !told.contains($0) }) { maybeKeep() }
+        simulation.logEvent(name, "reads", "\(told) in epoch \(generation)")
+        history.revoked(identity, ownedPartitions.filter { !told.contains($0) })
+        if target == nil, ownedPartitions.contains(where: { !told.contains($0) }) { maybeDelayRevocation() }
         target = told
     }
 
     /// Lets some members give up partitions late. The coordinator must wait for them, up to the rebalance timeout.
-    private func maybeKeep() {
+    private func maybeDelayRevocation() {
         guard group.plan.slowRevocationPerMille > 0, !group.isClosing,
             random.chance(perMille: group.plan.slowRevocationPerMille)
         else { return }
         simulation.coverage[.slowRevocation] += 1
-        let patience = UInt64(group.plan.rebalanceMilliseconds).converted(from: .milliseconds, to: .microseconds)
-        keepsUntil = simulation.now + random.between(patience * 3 / 10...patience * 12 / 10)
+        let waitTime = UInt64(group.plan.rebalanceMilliseconds).converted(from: .milliseconds, to: .microseconds)
+        revocationTime = simulation.now + random.between(waitTime * 3 / 10...waitTime * 12 / 10)
     }
 
-    private func turnToTarget() {
-        guard let target, simulation.now >= keepsUntil else { return beatLater() }
+    private func reconcile() {
+        guard let target, simulation.now >= revocationTime else { return scheduleHeartbeat() }
         self.target = nil
-        let excess = held.filter { !target.contains($0) }
+        let excess = ownedPartitions.filter { !target.contains($0) }
         if excess.isEmpty { return move(to: target) }
         guard random.chance(perMille: 700) else { return move(to: target) }
-        commitAndTurn { [unowned self] in self.move(to: target) }
+        commitAndBeginStep { [unowned self] in self.move(to: target) }
     }
 
     private func move(to target: [Int]) {
-        let before = held
+        let before = ownedPartitions
         release(before.filter { !target.contains($0) })
         take(target)
-        if held == before { return beatLater() }
-        hasMoved = true
-        turn { [unowned self] in self.beat() }
+        if ownedPartitions == before { return scheduleHeartbeat() }
+        hasAssignmentChanged = true
+        beginStep { [unowned self] in self.sendHeartbeat() }
     }
 
-    private func beatLater() {
-        turn(after: group.plan.heartbeatInterval) { [unowned self] in self.beat() }
+    private func scheduleHeartbeat() {
+        beginStep(after: group.plan.heartbeatInterval) { [unowned self] in self.sendHeartbeat() }
     }
 
-    override func isOut(_ code: KafkaErrorCode) {
+    override func onFenced(_ code: KafkaErrorCode) {
         if code != .staleMemberEpoch { return join() }
-        // The answer with the member's new epoch is under way, or was lost. Ask again.
-        saysAll = true
-        turn(after: shortly) { [unowned self] in self.beat() }
+        // The answer with the member's new epoch is in flight, or was lost. Ask again.
+        sendsAllFields = true
+        beginStep(after: retryBackoff) { [unowned self] in self.sendHeartbeat() }
     }
 
     /// Sends the request to leave. With it, a static member announces that it will return (epoch -2).
@@ -146,8 +146,8 @@ final class ConsumerMemberClient: GroupMemberClient {
         isJoined = false
         let request = ConsumerGroupHeartbeatRequest(
             groupId: group.name, memberId: memberId, memberEpoch: instance == nil ? -1 : -2, instanceId: instance)
-        turn { [unowned self] in
-            self.ask(request, as: ConsumerGroupHeartbeatResponse.self) { [unowned self] response in
+        beginStep { [unowned self] in
+            self.sendRequest(request, as: ConsumerGroupHeartbeatResponse.self) { [unowned self] response in
                 if response?.errorCode == KafkaErrorCode.none { self.simulation.coverage[.groupMemberLeft] += 1 }
                 self.end()
             }

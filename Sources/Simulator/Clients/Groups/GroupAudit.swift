@@ -11,8 +11,8 @@ final class GroupAudit: KafkaClient {
     /// First generation or epoch that began during the audit; nil if none has. Later ones are counted as rebalances.
     private var generationAtStart: Int32?
     /// Time since which the group is stable and the cluster has elected no leader, in microseconds.
-    private var restStart: UInt64 = 0
-    private var resting: (generation: Int32, elections: Int) = (-1, -1)
+    private var stableSince: UInt64 = 0
+    private var lastObserved: (generation: Int32, elections: Int) = (-1, -1)
 
     init(group: SimulatedGroup, random: SimulationRandom) {
         self.group = group
@@ -23,34 +23,34 @@ final class GroupAudit: KafkaClient {
 
     func begin() {
         generationBefore = generation
-        awaitRest { [unowned self] in self.compareOffsets() }
+        awaitStability { [unowned self] in self.compareOffsets() }
     }
 
-    /// Largest number of rebalances until the group is stable, after changes of its members and of the coordinator.
-    private var maximumRebalances: Int32 { Int32(4 * group.plan.places + 4) }
+    /// Maximum number of rebalances until the group is stable, after changes of its members and of the coordinator.
+    private var maximumRebalances: Int32 { Int32(4 * group.plan.memberCount + 4) }
 
-    private func awaitRest(_ then: @escaping () -> Void) {
+    private func awaitStability(_ then: @escaping () -> Void) {
         group.keepAlive()
         if generationAtStart == nil, generation != generationBefore { generationAtStart = generation }
         if let generationAtStart, generation - generationAtStart > maximumRebalances {
             return simulation.fail(
                 "I17: \(group.name) went from generation \(generationAtStart) to \(generation) and is not stable: "
-                    + (group.unrest ?? ""))
+                    + (group.instabilityReason ?? ""))
         }
         let now = (generation: generation, elections: simulation.observer.elections)
-        if group.unrest != nil || now != resting { restStart = simulation.now }
-        resting = now
-        if simulation.now - restStart > patience { return then() }
-        simulation.after(50_000) { [unowned self] in self.awaitRest(then) }
+        if group.instabilityReason != nil || now != lastObserved { stableSince = simulation.now }
+        lastObserved = now
+        if simulation.now - stableSince > stablePeriod { return then() }
+        simulation.after(50_000) { [unowned self] in self.awaitStability(then) }
     }
 
     /// Time for which the group must stay stable, in microseconds. It is longer than a session, so the coordinator has
     /// removed all processes that are gone.
-    private var patience: UInt64 { UInt64(group.plan.sessionMilliseconds) * 1200 + 300_000 }
+    private var stablePeriod: UInt64 { UInt64(group.plan.sessionMilliseconds) * 1200 + 300_000 }
 
     private func compareOffsets() {
         findLeader { [unowned self] in
-            self.group.offsets.ask(by: self, at: self.leader ?? 0) { [unowned self] found in
+            self.group.offsets.sendRequest(by: self, at: self.leader ?? 0) { [unowned self] found in
                 guard found.count == self.group.plan.partitions, found.allSatisfy({ $0.errorCode == .none }) else {
                     self.forgetLeader()
                     return self.simulation.after(50_000) { [unowned self] in self.compareOffsets() }
@@ -78,7 +78,7 @@ final class GroupAudit: KafkaClient {
         let others = simulation.members.filter { $0.isUp && !$0.isLeader }
         if !others.isEmpty { simulation.handOver(to: random.pick(others).number) }
         // The members need time to find the new coordinator.
-        simulation.after(patience + 1_000_000) { [unowned self] in
+        simulation.after(stablePeriod + 1_000_000) { [unowned self] in
             guard self.generation == before, self.group.members.map(\.memberId) == members else {
                 return self.simulation.fail(
                     "I17: \(self.group.name) was stable in generation \(before), but another leader brought "

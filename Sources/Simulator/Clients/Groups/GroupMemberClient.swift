@@ -18,18 +18,18 @@ class GroupMemberClient: KafkaClient {
     private var isLeaving = false
     private var pausedUntil: UInt64 = 0
     /// Number of the current step, such as a join or a heartbeat. Answers and timers of earlier steps are ignored.
-    private var course = 0
+    private var stepNumber = 0
     /// State of each partition; nil if the member does not read it.
-    private(set) var holdings: [Holding?]
+    private(set) var partitionStates: [PartitionState?]
     /// Offset from an earlier generation or epoch. The member commits it late on purpose: this must be refused.
-    private var late: (claim: GroupHistory.Claim, partition: Int, offset: Int64, tenure: Int)?
+    private var staleCommit: (identity: GroupHistory.MemberIdentity, partition: Int, offset: Int64, ownership: Int)?
 
-    struct Holding {
-        let tenure: Int
+    struct PartitionState {
+        let ownership: Int
         /// Next offset to read; nil until the committed offset is known.
         var position: Int64?
         var committed: Int64 = -1
-        /// End of the partition, by the last fetch.
+        /// End offset of the partition, from the last fetch.
         var end: Int64?
 
         /// Whether the partition is read, and its offset committed, up to the end.
@@ -41,7 +41,7 @@ class GroupMemberClient: KafkaClient {
         self.instance = instance
         var random = random
         fetcher = KafkaClient(name: "\(name)'s fetcher", simulation: group.simulation, random: random.fork())
-        holdings = Array(repeating: nil, count: group.plan.partitions)
+        partitionStates = Array(repeating: nil, count: group.plan.partitions)
         super.init(name: name, simulation: group.simulation, random: random)
         if self.random.chance(perMille: group.plan.transactionalPerMille) {
             transactions = OffsetTransactions(self, random: self.random.fork())
@@ -52,11 +52,11 @@ class GroupMemberClient: KafkaClient {
     var isClassic: Bool { true }
     /// Whether the member has its assignment, and knows of no rebalance.
     var isStable: Bool { false }
-    var claim: GroupHistory.Claim {
+    var identity: GroupHistory.MemberIdentity {
         .init(
             group: group.number, isClassic: isClassic, member: memberId, instance: instance, generation: generation)
     }
-    var held: [Int] { holdings.indices.filter { holdings[$0] != nil } }
+    var ownedPartitions: [Int] { partitionStates.indices.filter { partitionStates[$0] != nil } }
 
     func begin() {
         join()
@@ -66,7 +66,7 @@ class GroupMemberClient: KafkaClient {
     func join() { fatalError("\(self) does not override join()") }
 
     /// Called when a request is refused because the member's id, generation or epoch is outdated.
-    func isOut(_ code: KafkaErrorCode) { fatalError("\(self) does not override isOut(_:): \(code)") }
+    func onFenced(_ code: KafkaErrorCode) { fatalError("\(self) does not override onFenced(_:): \(code)") }
 
     /// Leaves the group, and ends. From now on, a refusal does not make the member join again.
     final func leave() {
@@ -77,11 +77,11 @@ class GroupMemberClient: KafkaClient {
     /// Sends the request to leave, if the coordinator expects one, and ends.
     func sendLeave() { fatalError("\(self) does not override sendLeave()") }
 
-    private func hears(_ code: KafkaErrorCode) { if !isLeaving { isOut(code) } }
+    private func handleFencing(_ code: KafkaErrorCode) { if !isLeaving { onFenced(code) } }
 
     func end() {
         isEnded = true
-        course += 1
+        stepNumber += 1
         reconnect()
     }
 
@@ -99,47 +99,47 @@ class GroupMemberClient: KafkaClient {
     // MARK: Time
 
     /// Calls `body` after `delay` microseconds, unless the process has ended. While it is paused, `body` waits.
-    func later(_ delay: UInt64, _ body: @escaping () -> Void) {
-        simulation.after(delay) { [unowned self] in self.whenAwake(body) }
+    func schedule(_ delay: UInt64, _ body: @escaping () -> Void) {
+        simulation.after(delay) { [unowned self] in self.whenResumed(body) }
     }
 
-    func whenAwake(_ body: @escaping () -> Void) {
+    func whenResumed(_ body: @escaping () -> Void) {
         if isEnded { return }
         if !isPaused { return body() }
-        later(pausedUntil - simulation.now, body)
+        schedule(pausedUntil - simulation.now, body)
     }
 
     /// Begins the member's next step with the coordinator: calls `body` after `delay` microseconds. Answers and timers
     /// of earlier steps are ignored from now on.
-    func turn(after delay: UInt64 = 0, to body: @escaping () -> Void) {
-        course += 1
-        let course = course
-        later(delay) { [unowned self] in if course == self.course { body() } }
+    func beginStep(after delay: UInt64 = 0, to body: @escaping () -> Void) {
+        stepNumber += 1
+        let stepNumber = stepNumber
+        schedule(delay) { [unowned self] in if stepNumber == self.stepNumber { body() } }
     }
 
     /// Commits the offsets, and then calls `body` as the next step, unless another step has begun meanwhile.
-    func commitAndTurn(to body: @escaping () -> Void) {
-        course += 1
-        let course = course
-        commit { [unowned self] in if course == self.course { body() } }
+    func commitAndBeginStep(to body: @escaping () -> Void) {
+        stepNumber += 1
+        let stepNumber = stepNumber
+        commit { [unowned self] in if stepNumber == self.stepNumber { body() } }
     }
 
-    var shortly: UInt64 { random.between(20_000...100_000) }
+    var retryBackoff: UInt64 { random.between(20_000...100_000) }
 
     // MARK: The coordinator
 
     func forgetCoordinator() { coordinator = nil }
 
     /// Sends a request about the membership. The answer is ignored if the member has started another step.
-    func ask<Response: KafkaResponseBody>(
+    func sendRequest<Response: KafkaResponseBody>(
         _ request: some KafkaRequestBody, extraTime: UInt64 = 0, as type: Response.Type,
         then: @escaping (Response?) -> Void
     ) {
-        let course = course
+        let stepNumber = stepNumber
         withCoordinator { [unowned self] machine in
-            guard course == self.course else { return }
+            guard stepNumber == self.stepNumber else { return }
             self.call(request, to: machine, extraTime: extraTime, as: type) { [unowned self] response in
-                self.whenAwake { [unowned self] in if course == self.course { then(response) } }
+                self.whenResumed { [unowned self] in if stepNumber == self.stepNumber { then(response) } }
             }
         }
     }
@@ -151,11 +151,11 @@ class GroupMemberClient: KafkaClient {
         let machine = first ?? random.below(count)
         call(FindCoordinatorRequest(coordinatorKeys: [group.name]), to: machine, as: FindCoordinatorResponse.self) {
             [unowned self] response in
-            self.whenAwake { [unowned self] in
+            self.whenResumed { [unowned self] in
                 guard let found = response?.coordinators.first, found.errorCode == .none,
                     (1...count).contains(Int(found.nodeId))
                 else {
-                    return self.later(self.shortly) { [unowned self] in
+                    return self.schedule(self.retryBackoff) { [unowned self] in
                         self.withCoordinator(askingFrom: (machine + 1) % count, then)
                     }
                 }
@@ -168,40 +168,42 @@ class GroupMemberClient: KafkaClient {
     // MARK: Partitions
 
     func take(_ partitions: [Int]) {
-        for partition in partitions where holdings[partition] == nil {
-            holdings[partition] = Holding(tenure: history.newTenure())
+        for partition in partitions where partitionStates[partition] == nil {
+            partitionStates[partition] = PartitionState(ownership: history.newOwnership())
         }
     }
 
     func release(_ partitions: [Int]) {
         for partition in partitions {
-            if let holding = holdings[partition], let position = holding.position, position > 0 {
-                late = (claim, partition, position, holding.tenure)
+            if let state = partitionStates[partition], let position = state.position, position > 0 {
+                staleCommit = (identity, partition, position, state.ownership)
             }
-            holdings[partition] = nil
+            partitionStates[partition] = nil
         }
     }
 
-    func releaseAll() { release(held) }
+    func releaseAll() { release(ownedPartitions) }
 
     /// Main loop: finds the start positions, reads, commits.
     private func work() {
-        if held.contains(where: { holdings[$0]?.position == nil }) { return findPositions() }
-        let readable = held.filter { holdings[$0]?.position != nil }
-        if readable.isEmpty { return later(50_000) { [unowned self] in self.work() } }
+        if ownedPartitions.contains(where: { partitionStates[$0]?.position == nil }) { return findPositions() }
+        let readable = ownedPartitions.filter { partitionStates[$0]?.position != nil }
+        if readable.isEmpty { return schedule(50_000) { [unowned self] in self.work() } }
         fetcher.findLeader { [unowned self] in
-            self.whenAwake { [unowned self] in self.fetch(readable.filter { self.holdings[$0]?.position != nil }) }
+            self.whenResumed { [unowned self] in
+                self.fetch(readable.filter { self.partitionStates[$0]?.position != nil })
+            }
         }
     }
 
-    private func workOn(_ delay: UInt64) { later(delay) { [unowned self] in self.work() } }
+    private func scheduleWork(_ delay: UInt64) { schedule(delay) { [unowned self] in self.work() } }
 
     private func findPositions() {
         withCoordinator { [unowned self] machine in
-            let partitions = self.held.filter { self.holdings[$0]?.position == nil }
-            if partitions.isEmpty { return self.workOn(0) }
-            let tenures = partitions.map { self.holdings[$0]?.tenure }
-            let asked = self.history.stamp()
+            let partitions = self.ownedPartitions.filter { self.partitionStates[$0]?.position == nil }
+            if partitions.isEmpty { return self.scheduleWork(0) }
+            let ownerships = partitions.map { self.partitionStates[$0]?.ownership }
+            let requestedAt = self.history.nextTimestamp()
             let floors = partitions.map { self.history.floor(self.group.number, $0) }
             let topic = OffsetFetchRequest.Topic(
                 name: self.group.topic, partitions: partitions.map(Int32.init))
@@ -213,37 +215,39 @@ class GroupMemberClient: KafkaClient {
                         memberEpoch: self.isClassic ? -1 : self.generation, topics: [topic])
                 ], requireStable: true)
             self.call(request, to: machine, as: OffsetFetchResponse.self) { [unowned self] response in
-                self.whenAwake { [unowned self] in
+                self.whenResumed { [unowned self] in
                     let group = response?.groups.first
                     let code = group?.errorCode ?? .networkException
                     guard code == .none else { return self.positionsRefused(code) }
                     for found in group?.topics.first?.partitions ?? [] {
-                        guard let place = partitions.firstIndex(of: Int(found.partitionIndex)) else { continue }
-                        self.found(found, floor: floors[place], asked: asked, tenure: tenures[place])
+                        guard let index = partitions.firstIndex(of: Int(found.partitionIndex)) else { continue }
+                        self.found(found, floor: floors[index], requestedAt: requestedAt, ownership: ownerships[index])
                     }
-                    self.workOn(self.held.contains { self.holdings[$0]?.position == nil } ? self.shortly : 0)
+                    self.scheduleWork(
+                        self.ownedPartitions.contains { self.partitionStates[$0]?.position == nil }
+                            ? self.retryBackoff : 0)
                 }
             }
         }
     }
 
     /// Requests the committed offsets, as some applications do.
-    private func askCommitted() {
+    private func fetchCommitted() {
         withCoordinator { [unowned self] machine in
-            self.group.offsets.ask(by: self.fetcher, at: machine) { [unowned self] _ in self.workOn(0) }
+            self.group.offsets.sendRequest(by: self.fetcher, at: machine) { [unowned self] _ in self.scheduleWork(0) }
         }
     }
 
     private func positionsRefused(_ code: KafkaErrorCode) {
         switch code {
-        case .staleMemberEpoch, .unknownMemberId, .fencedMemberEpoch: hears(code)
+        case .staleMemberEpoch, .unknownMemberId, .fencedMemberEpoch: handleFencing(code)
         case _ where code.isRetriable: forgetCoordinator()
         default: simulation.fail("\(name): OffsetFetch was refused with \(code.name)")
         }
-        workOn(shortly)
+        scheduleWork(retryBackoff)
     }
 
-    private func found(_ answer: OffsetFetchResponse.Partition, floor: Int64, asked: Int, tenure: Int?) {
+    private func found(_ answer: OffsetFetchResponse.Partition, floor: Int64, requestedAt: Int, ownership: Int?) {
         let partition = Int(answer.partitionIndex)
         guard answer.errorCode == .none else {
             if !answer.errorCode.isRetriable {
@@ -252,43 +256,46 @@ class GroupMemberClient: KafkaClient {
             return
         }
         let offset = answer.committedOffset
-        if let wrong = history.fetched(group.number, partition, offset, floor: floor, asked: asked) {
+        if let wrong = history.fetched(group.number, partition, offset, floor: floor, requestedAt: requestedAt) {
             return fail(wrong)
         }
-        guard holdings[partition]?.tenure == tenure, holdings[partition]?.position == nil else { return }
-        holdings[partition]?.position = max(offset, 0)
-        holdings[partition]?.committed = offset
+        guard partitionStates[partition]?.ownership == ownership, partitionStates[partition]?.position == nil else {
+            return
+        }
+        partitionStates[partition]?.position = max(offset, 0)
+        partitionStates[partition]?.committed = offset
     }
 
     // MARK: Reading
 
     private func fetch(_ partitions: [Int]) {
-        guard let leader = fetcher.leader, !partitions.isEmpty else { return workOn(shortly) }
-        let tenures = partitions.map { holdings[$0]?.tenure }
+        guard let leader = fetcher.leader, !partitions.isEmpty else { return scheduleWork(retryBackoff) }
+        let ownerships = partitions.map { partitionStates[$0]?.ownership }
         let maximum = Int32(256 << random.below(8))
         var request = FetchRequest(maxWaitMs: Int32(random.below(200)), minBytes: 1, maxBytes: maximum)
         request.append(
             topic: ByteSlice(utf8: group.topic),
             partitions: partitions.map {
-                .init(index: Int32($0), fetchOffset: holdings[$0]?.position ?? 0, maxBytes: maximum)
+                .init(index: Int32($0), fetchOffset: partitionStates[$0]?.position ?? 0, maxBytes: maximum)
             })
         fetcher.call(request, to: leader, extraTime: 200_000, as: FetchResponse.self) { [unowned self] response in
-            self.whenAwake { [unowned self] in
+            self.whenResumed { [unowned self] in
                 var isGood = response?.errorCode == KafkaErrorCode.none
                 for answer in response?.partitions ?? [] {
-                    let place = partitions.firstIndex(of: Int(answer.index))
-                    if !self.took(answer, tenure: place.flatMap { tenures[$0] }) { isGood = false }
+                    let index = partitions.firstIndex(of: Int(answer.index))
+                    if !self.handle(answer, ownership: index.flatMap { ownerships[$0] }) { isGood = false }
                 }
                 if !isGood { self.fetcher.forgetLeader() }
                 let pause = self.group.plan.processingTime
-                self.later(isGood ? self.random.between(pause / 2...pause * 3 / 2) : self.shortly) { [unowned self] in
+                self.schedule(isGood ? self.random.between(pause / 2...pause * 3 / 2) : self.retryBackoff) {
+                    [unowned self] in
                     self.maybeCommit()
                 }
             }
         }
     }
 
-    private func took(_ answer: FetchResponse.Partition, tenure: Int?) -> Bool {
+    private func handle(_ answer: FetchResponse.Partition, ownership: Int?) -> Bool {
         let partition = Int(answer.index)
         guard answer.errorCode == .none else {
             if !answer.errorCode.isRetriable {
@@ -296,19 +303,22 @@ class GroupMemberClient: KafkaClient {
             }
             return false
         }
-        guard let tenure, let holding = holdings[partition], holding.tenure == tenure, let from = holding.position
+        guard let ownership, let state = partitionStates[partition], state.ownership == ownership,
+            let from = state.position
         else { return true }
         do {
             let values = try FetchedValues.decode(answer, from: from)
             for (offset, value) in values {
-                if let wrong = group.values.read(value, at: offset, in: .init(stream: 0, partition: partition)) {
-                    throw ClientFault(wrong)
+                if let wrong = group.values.read(value, at: offset, in: .init(topic: 0, partition: partition)) {
+                    throw ViolationError(wrong)
                 }
             }
             let end = from + Int64(values.count)
-            if let wrong = history.processed(group.number, partition, from: from, to: end) { throw ClientFault(wrong) }
-            holdings[partition]?.position = end
-            holdings[partition]?.end = answer.highWatermark
+            if let wrong = history.processed(group.number, partition, from: from, to: end) {
+                throw ViolationError(wrong)
+            }
+            partitionStates[partition]?.position = end
+            partitionStates[partition]?.end = answer.highWatermark
         } catch {
             fail("partition \(partition): \(error)")
         }
@@ -318,21 +328,23 @@ class GroupMemberClient: KafkaClient {
     // MARK: Committing
 
     private func maybeCommit() {
-        if random.chance(perMille: 80) { return askCommitted() }
+        if random.chance(perMille: 80) { return fetchCommitted() }
         guard random.chance(perMille: group.isClosing ? 1000 : 400) else { return work() }
         commit { [unowned self] in self.work() }
     }
 
     /// Commits the current positions. Calls `then` afterwards, also if there was no answer or nothing to commit.
     func commit(_ then: @escaping () -> Void) {
-        let isBehind = held.contains { holdings[$0].map { $0.position ?? 0 > max($0.committed, 0) } ?? false }
+        let isBehind = ownedPartitions.contains {
+            partitionStates[$0].map { $0.position ?? 0 > max($0.committed, 0) } ?? false
+        }
         guard isBehind else { return then() }
         if let transactions { return transactions.commit(then) }
         withCoordinator { [unowned self] machine in
             let attempts = self.attempts(inTransaction: false)
             if attempts.isEmpty { return then() }
             self.send(attempts, by: self, to: machine) { [unowned self] code in
-                self.whenAwake { [unowned self] in
+                self.whenResumed { [unowned self] in
                     self.committed(attempts, code)
                     then()
                 }
@@ -341,25 +353,25 @@ class GroupMemberClient: KafkaClient {
     }
 
     /// Returns a commit for each partition whose position is not committed yet.
-    func attempts(inTransaction: Bool) -> [GroupHistory.Attempt] {
-        held.compactMap { partition in
-            guard let holding = holdings[partition], let position = holding.position,
-                position > max(holding.committed, 0)
+    func attempts(inTransaction: Bool) -> [GroupHistory.CommitAttempt] {
+        ownedPartitions.compactMap { partition in
+            guard let state = partitionStates[partition], let position = state.position,
+                position > max(state.committed, 0)
             else { return nil }
-            return history.commits(
-                claim, partition, position, tenure: holding.tenure, inTransaction: inTransaction)
+            return history.attemptCommit(
+                identity, partition, position, ownership: state.ownership, inTransaction: inTransaction)
         }
     }
 
     /// Sends commits through `client`. `then` gets the first error code, or `.none`.
     private func send(
-        _ attempts: [GroupHistory.Attempt], by client: KafkaClient, to machine: Int,
+        _ attempts: [GroupHistory.CommitAttempt], by client: KafkaClient, to machine: Int,
         then: @escaping (KafkaErrorCode) -> Void
     ) {
-        let claim = attempts[0].claim
+        let identity = attempts[0].identity
         let request = OffsetCommitRequest(
-            groupId: group.name, generationIdOrMemberEpoch: claim.generation, memberId: claim.member,
-            groupInstanceId: claim.instance,
+            groupId: group.name, generationIdOrMemberEpoch: identity.generation, memberId: identity.member,
+            groupInstanceId: identity.instance,
             topics: [
                 .init(
                     name: group.topic,
@@ -371,8 +383,8 @@ class GroupMemberClient: KafkaClient {
             let answers = response?.topics.first?.partitions ?? []
             for attempt in attempts {
                 let code = answers.first { Int($0.partitionIndex) == attempt.partition }?.errorCode
-                if let wrong = self.history.answered(attempt, GroupHistory.Answer(code)) { return self.fail(wrong) }
-                if attempt.objection != nil, GroupHistory.Answer(code) == .refused {
+                if let wrong = self.history.onResponse(attempt, GroupHistory.Outcome(code)) { return self.fail(wrong) }
+                if attempt.fencingReason != nil, GroupHistory.Outcome(code) == .refused {
                     self.simulation.coverage[.staleCommitRefused] += 1
                 }
             }
@@ -381,47 +393,49 @@ class GroupMemberClient: KafkaClient {
         }
     }
 
-    private func committed(_ attempts: [GroupHistory.Attempt], _ code: KafkaErrorCode) {
+    private func committed(_ attempts: [GroupHistory.CommitAttempt], _ code: KafkaErrorCode) {
         switch code {
         case .none: committed(attempts)
         case .rebalanceInProgress: break
         case .illegalGeneration, .unknownMemberId, .fencedInstanceId, .staleMemberEpoch, .fencedMemberEpoch:
             // If the member has joined again since, this refusal does not concern it.
-            if attempts[0].claim == claim { hears(code) }
+            if attempts[0].identity == identity { handleFencing(code) }
         case _ where code.isRetriable: forgetCoordinator()
         default: simulation.fail("\(name): OffsetCommit was refused with \(code.name)")
         }
     }
 
-    func committed(_ attempts: [GroupHistory.Attempt]) {
-        for attempt in attempts where holdings[attempt.partition]?.tenure == attempt.tenure {
-            let before = holdings[attempt.partition]?.committed ?? -1
-            holdings[attempt.partition]?.committed = max(before, attempt.offset)
+    func committed(_ attempts: [GroupHistory.CommitAttempt]) {
+        for attempt in attempts where partitionStates[attempt.partition]?.ownership == attempt.ownership {
+            let before = partitionStates[attempt.partition]?.committed ?? -1
+            partitionStates[attempt.partition]?.committed = max(before, attempt.offset)
         }
     }
 
     /// Reads the partitions of `attempts` again, from their committed offsets.
-    func goBack(_ attempts: [GroupHistory.Attempt]) {
-        for attempt in attempts where holdings[attempt.partition]?.tenure == attempt.tenure {
-            holdings[attempt.partition] = Holding(tenure: history.newTenure())
+    func rewind(_ attempts: [GroupHistory.CommitAttempt]) {
+        for attempt in attempts where partitionStates[attempt.partition]?.ownership == attempt.ownership {
+            partitionStates[attempt.partition] = PartitionState(ownership: history.newOwnership())
         }
     }
 
     func fail(_ wrong: String) { simulation.fail("\(name) of \(group.name): \(wrong)") }
 
     /// Sends a commit of an earlier generation or epoch, like a slow thread of the process. It must be refused.
-    func commitLate() {
-        guard let late, history.objection(late.claim, late.partition) != nil, random.chance(perMille: 300),
+    func sendStaleCommit() {
+        guard let staleCommit, history.fencingReason(staleCommit.identity, staleCommit.partition) != nil,
+            random.chance(perMille: 300),
             let coordinator
         else { return }
-        self.late = nil
-        let attempt = history.commits(late.claim, late.partition, late.offset, tenure: late.tenure)
+        self.staleCommit = nil
+        let attempt = history.attemptCommit(
+            staleCommit.identity, staleCommit.partition, staleCommit.offset, ownership: staleCommit.ownership)
         send([attempt], by: fetcher, to: coordinator) { _ in }
     }
 }
 
-extension GroupHistory.Answer {
-    /// `code` is nil if there is no answer.
+extension GroupHistory.Outcome {
+    /// Classifies the result of a commit. `code` is nil if there is no response.
     fileprivate init(_ code: KafkaErrorCode?) {
         switch code {
         case .some(.none): self = .acknowledged

@@ -6,13 +6,13 @@ import HoldfastSimulatedIO
 /// Client that creates a group's topic, and writes the records that the group reads.
 final class GroupWriter: KafkaClient {
     unowned let group: SimulatedGroup
-    private let author: Int
+    private let producer: Int
     private(set) var isIdle = false
 
     init(random: SimulationRandom, group: SimulatedGroup) {
         self.group = group
         // Unacknowledged batches are sent again, and may be stored twice.
-        author = group.values.addProducer(isIdempotent: false)
+        producer = group.values.addProducer(isIdempotent: false)
         super.init(name: "writer of \(group.topic)", simulation: group.simulation, random: random)
     }
 
@@ -32,7 +32,7 @@ final class GroupWriter: KafkaClient {
             }
             let partition = self.random.below(self.group.plan.partitions)
             let values = (0..<(1 + self.random.below(3))).map { _ in
-                self.group.values.invoke(producer: self.author, to: .init(stream: 0, partition: partition))
+                self.group.values.invoke(producer: self.producer, to: .init(topic: 0, partition: partition))
             }
             self.send(values, to: partition)
         }
@@ -40,12 +40,12 @@ final class GroupWriter: KafkaClient {
 
     private func send(_ values: [History.Value], to partition: Int) {
         findLeader { [unowned self] in
-            guard let leader = self.leader else { return self.again(values, partition) }
+            guard let leader = self.leader else { return self.retryLater(values, partition) }
             var builder = RecordBatchBuilder(producerId: -1, producerEpoch: -1, baseSequence: -1)
             for value in values {
                 self.group.values.attempted(value)
                 var writer = ByteWriter(capacity: 8)
-                writer.uint64(value.word)
+                writer.uint64(value.encoded)
                 builder.append(key: nil, value: writer.finish(), timestamp: 1_700_000_000_000)
             }
             var request = ProduceRequest(acks: -1, timeoutMs: self.timeoutMs)
@@ -58,13 +58,13 @@ final class GroupWriter: KafkaClient {
                 case .some(.none): self.acknowledged(values, at: answer?.baseOffset ?? -1)
                 case let code? where !code.isRetriable:
                     self.simulation.fail("\(self.name): a produce request was refused with \(code.name)")
-                default: self.again(values, partition)
+                default: self.retryLater(values, partition)
                 }
             }
         }
     }
 
-    private func again(_ values: [History.Value], _ partition: Int) {
+    private func retryLater(_ values: [History.Value], _ partition: Int) {
         forgetLeader()
         simulation.after(random.between(10_000...80_000)) { [unowned self] in self.send(values, to: partition) }
     }

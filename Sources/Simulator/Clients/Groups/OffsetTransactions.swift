@@ -5,7 +5,7 @@ import HoldfastSimulatedIO
 final class OffsetTransactions: KafkaClient {
     private unowned let member: GroupMemberClient
     private let transactionalId: String
-    private var identity: TransactionHistory.Identity?
+    private var producerIdentity: TransactionHistory.Identity?
     private var isBusy = false
     private var finish: () -> Void = {}
 
@@ -17,12 +17,12 @@ final class OffsetTransactions: KafkaClient {
 
     private var group: SimulatedGroup { member.group }
 
-    /// Commits the current offsets, and then calls `then`. If a transaction is already under way, only calls `then`.
+    /// Commits the current offsets, and then calls `then`. If a transaction is already in progress, only calls `then`.
     func commit(_ then: @escaping () -> Void) {
         if isBusy { return then() }
         isBusy = true
         finish = then
-        if identity == nil { initialize() } else { addOffsets() }
+        if producerIdentity == nil { initialize() } else { addOffsets() }
     }
 
     private func end() {
@@ -31,45 +31,47 @@ final class OffsetTransactions: KafkaClient {
     }
 
     /// Repeats a request until its answer is final, or the member has ended.
-    private func ask<Response: KafkaResponseBody>(
+    private func sendRequest<Response: KafkaResponseBody>(
         _ request: some KafkaRequestBody, as type: Response.Type, code: @escaping (Response) -> KafkaErrorCode,
         then: @escaping (Response, KafkaErrorCode) -> Void
     ) {
-        askLeader(request, as: type, while: { [unowned self] in !self.member.isEnded }, code: code) {
+        callLeader(request, as: type, while: { [unowned self] in !self.member.isEnded }, code: code) {
             [unowned self] response, code in
-            self.member.whenAwake { then(response, code) }
+            self.member.whenResumed { then(response, code) }
         }
     }
 
     private func initialize() {
         let request = InitProducerIdRequest(
             transactionalId: transactionalId, transactionTimeoutMs: Int32(random.between(500...3000)))
-        ask(request, as: InitProducerIdResponse.self, code: { $0.errorCode }, then: { [unowned self] response, code in
-            guard code == .none else { return self.simulation.fail("\(self.name): InitProducerId: \(code.name)") }
-            self.identity = .init(id: response.producerId, epoch: response.producerEpoch)
-            self.addOffsets()
-        })
+        sendRequest(
+            request, as: InitProducerIdResponse.self, code: { $0.errorCode },
+            then: { [unowned self] response, code in
+                guard code == .none else { return self.simulation.fail("\(self.name): InitProducerId: \(code.name)") }
+                self.producerIdentity = .init(id: response.producerId, epoch: response.producerEpoch)
+                self.addOffsets()
+            })
     }
 
     private func addOffsets() {
-        guard let identity else { return end() }
+        guard let producerIdentity else { return end() }
         let request = AddOffsetsToTxnRequest(
-            transactionalId: transactionalId, producerId: identity.id, producerEpoch: identity.epoch,
+            transactionalId: transactionalId, producerId: producerIdentity.id, producerEpoch: producerIdentity.epoch,
             groupId: group.name)
-        ask(request, as: AddOffsetsToTxnResponse.self, code: { $0.errorCode }, then: { [unowned self] _, code in
+        sendRequest(request, as: AddOffsetsToTxnResponse.self, code: { $0.errorCode }, then: { [unowned self] _, code in
             if self.isFenced(code, "AddOffsetsToTxn", []) { return }
             self.sendOffsets()
         })
     }
 
     private func sendOffsets() {
-        guard let identity else { return end() }
+        guard let producerIdentity else { return end() }
         let attempts = member.attempts(inTransaction: true)
-        guard let claim = attempts.first?.claim else { return endTransaction(attempts, commits: false) }
+        guard let identity = attempts.first?.identity else { return endTransaction(attempts, commits: false) }
         let request = TxnOffsetCommitRequest(
-            transactionalId: transactionalId, groupId: group.name, producerId: identity.id,
-            producerEpoch: identity.epoch, generationId: claim.generation, memberId: claim.member,
-            groupInstanceId: claim.instance,
+            transactionalId: transactionalId, groupId: group.name, producerId: producerIdentity.id,
+            producerEpoch: producerIdentity.epoch, generationId: identity.generation, memberId: identity.member,
+            groupInstanceId: identity.instance,
             topics: [
                 .init(
                     name: group.topic,
@@ -81,10 +83,10 @@ final class OffsetTransactions: KafkaClient {
             let codes = response.topics.flatMap { $0.partitions.map(\.errorCode) }
             return codes.first { $0.isError } ?? .none
         }
-        ask(request, as: TxnOffsetCommitResponse.self, code: code) { [unowned self] _, code in
+        sendRequest(request, as: TxnOffsetCommitResponse.self, code: code) { [unowned self] _, code in
             switch code {
             case .illegalGeneration, .unknownMemberId, .fencedInstanceId, .rebalanceInProgress:
-                if attempts.contains(where: { $0.objection != nil }) {
+                if attempts.contains(where: { $0.fencingReason != nil }) {
                     self.simulation.coverage[.staleCommitRefused] += 1
                 }
                 // Only abort: the next heartbeat tells the member whether it was removed or must join again.
@@ -106,18 +108,18 @@ final class OffsetTransactions: KafkaClient {
         guard group.plan.lingeringPerMille > 0, !group.isClosing,
             random.chance(perMille: group.plan.lingeringPerMille), let leader
         else { return then() }
-        group.offsets.ask(by: self, at: leader) { [unowned self] _ in
-            self.member.later(self.random.between(0...300_000), then)
+        group.offsets.sendRequest(by: self, at: leader) { [unowned self] _ in
+            self.member.schedule(self.random.between(0...300_000), then)
         }
     }
 
-    private func endTransaction(_ attempts: [GroupHistory.Attempt], commits: Bool) {
-        guard let identity else { return end() }
-        if commits { for attempt in attempts { member.history.asked(attempt) } }
+    private func endTransaction(_ attempts: [GroupHistory.CommitAttempt], commits: Bool) {
+        guard let producerIdentity else { return end() }
+        if commits { for attempt in attempts { member.history.willCommit(attempt) } }
         let request = EndTxnRequest(
-            transactionalId: transactionalId, producerId: identity.id, producerEpoch: identity.epoch,
+            transactionalId: transactionalId, producerId: producerIdentity.id, producerEpoch: producerIdentity.epoch,
             committed: commits)
-        ask(request, as: EndTxnResponse.self, code: { $0.errorCode }, then: { [unowned self] _, code in
+        sendRequest(request, as: EndTxnResponse.self, code: { $0.errorCode }, then: { [unowned self] _, code in
             if self.isFenced(code, "EndTxn", attempts) { return }
             if commits {
                 self.simulation.coverage[.groupTransactionCommitted] += 1
@@ -127,20 +129,21 @@ final class OffsetTransactions: KafkaClient {
                 self.member.committed(attempts)
             } else {
                 self.simulation.coverage[.groupTransactionAborted] += 1
-                self.member.goBack(attempts)
+                self.member.rewind(attempts)
             }
             self.end()
         })
     }
 
-    /// Returns true if the transaction cannot go on: its timeout has aborted it, or the answer to its commit was lost.
-    private func isFenced(_ code: KafkaErrorCode, _ what: String, _ attempts: [GroupHistory.Attempt]) -> Bool {
+    /// Returns true if the transaction cannot continue: its timeout has aborted it, or the answer to its commit was
+    /// lost.
+    private func isFenced(_ code: KafkaErrorCode, _ what: String, _ attempts: [GroupHistory.CommitAttempt]) -> Bool {
         switch code {
         case .none: return false
         case .producerFenced, .invalidProducerEpoch, .invalidProducerIdMapping, .invalidTxnState:
-            simulation.note(name, "is fenced", "\(what): \(code.name)")
-            identity = nil
-            member.goBack(attempts)
+            simulation.logEvent(name, "is fenced", "\(what): \(code.name)")
+            producerIdentity = nil
+            member.rewind(attempts)
             end()
         default: simulation.fail("\(name): \(what) was refused with \(code.name)")
         }

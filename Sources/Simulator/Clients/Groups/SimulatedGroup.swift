@@ -12,19 +12,19 @@ final class SimulatedGroup {
     private var random: SimulationRandom
     /// Protocol of new members: true for the classic one, false for that of KIP-848.
     private(set) var isClassic: Bool
-    private var places: [Place]
+    private var memberSlots: [Member]
     /// All member processes so far, in order. Ended ones are kept, because answers to them may still arrive.
     private var processes: [GroupMemberClient] = []
     private var writer: GroupWriter?
-    private var keeper: OffsetKeeper?
+    private var committer: StandaloneCommitter?
     private lazy var audit = GroupAudit(group: self, random: random.fork())
     private var isOpen = false
     private(set) var isClosing = false
     /// True after a change of the protocol, until a member has joined with the new one.
     private var isChanging = false
 
-    /// Member of the group. Another process can take over its place. It is a static member if it has an instance id.
-    private struct Place {
+    /// Member of the group, whose process can be replaced. It is a static member if it has an instance id.
+    private struct Member {
         let instance: String?
         var process: GroupMemberClient?
     }
@@ -43,8 +43,8 @@ final class SimulatedGroup {
         self.plan = plan
         number = simulation.groupHistory.addGroup(partitions: plan.partitions)
         isClassic = plan.beginsClassic
-        places = (0..<plan.places).map {
-            Place(instance: random.chance(perMille: plan.staticPerMille) ? "place-\($0)" : nil)
+        memberSlots = (0..<plan.memberCount).map {
+            Member(instance: random.chance(perMille: plan.staticPerMille) ? "place-\($0)" : nil)
         }
         self.random = random
     }
@@ -53,37 +53,37 @@ final class SimulatedGroup {
         let writer = GroupWriter(random: random.fork(), group: self)
         self.writer = writer
         writer.begin()
-        // The keeper has a random generator of its own, so that other clients' random choices do not depend on it.
-        guard plan.hasKeepers else { return }
-        keeper = OffsetKeeper(random: SimulationRandom(seed: plan.seed ^ UInt64(number)), group: self)
+        // The committer has a random generator of its own, so that other clients' random choices do not depend on it.
+        guard plan.hasStandaloneCommitters else { return }
+        committer = StandaloneCommitter(random: SimulationRandom(seed: plan.seed ^ UInt64(number)), group: self)
     }
 
     /// Starts the first members. Called when the topic exists.
     func open() {
         isOpen = true
-        for place in places.indices where place == 0 || random.chance(perMille: 600) { start(place) }
+        for index in memberSlots.indices where index == 0 || random.chance(perMille: 600) { start(index) }
         scheduleChange()
-        keeper?.begin()
+        committer?.begin()
     }
 
     // MARK: Members
 
     var members: [GroupMemberClient] { processes.filter { !$0.isEnded } }
 
-    private func start(_ place: Int) {
+    private func start(_ index: Int) {
         guard isClosing || processes.count < Self.maximumProcesses else { return }
         let name = "member \(number).\(processes.count)"
-        let instance = places[place].instance
+        let instance = memberSlots[index].instance
         let process = isClassic
             ? ClassicMemberClient(name: name, random: random.fork(), group: self, instance: instance)
             : ConsumerMemberClient(name: name, random: random.fork(), group: self, instance: instance)
-        simulation.note(name, "starts", "\(isClassic ? "classic" : "consumer"), \(instance ?? "no instance")")
+        simulation.logEvent(name, "starts", "\(isClassic ? "classic" : "consumer"), \(instance ?? "no instance")")
         processes.append(process)
-        places[place].process = process
+        memberSlots[index].process = process
         process.begin()
     }
 
-    func established(_ member: GroupMemberClient) {
+    func onJoined(_ member: GroupMemberClient) {
         if isChanging, member.isClassic == isClassic {
             isChanging = false
             simulation.coverage[.groupProtocolChanged] += 1
@@ -95,24 +95,24 @@ final class SimulatedGroup {
     private func scheduleChange() {
         simulation.after(random.between(plan.changeInterval / 2...plan.changeInterval * 3 / 2)) { [unowned self] in
             guard !self.isClosing else { return }
-            self.change(self.random.below(self.places.count))
+            self.change(self.random.below(self.memberSlots.count))
             self.scheduleChange()
         }
     }
 
-    private func change(_ place: Int) {
-        guard let process = places[place].process, !process.isEnded else { return start(place) }
+    private func change(_ index: Int) {
+        guard let process = memberSlots[index].process, !process.isEnded else { return start(index) }
         switch random.below(1000) {
         case 0..<250: kill(process)
         case 250..<450:
             let longest = UInt64(3 * plan.sessionMilliseconds).converted(from: .milliseconds, to: .microseconds)
             simulation.coverage[.groupMemberPaused] += 1
-            simulation.note(process.name, "is paused")
+            simulation.logEvent(process.name, "is paused")
             process.pause(until: simulation.now + random.between(50_000...longest))
         case 450..<600:
-            simulation.note(process.name, "leaves")
+            simulation.logEvent(process.name, "leaves")
             process.leave()
-        case 600..<800: replace(process, place)
+        case 600..<800: replace(process, index)
         case 800..<850: changeProtocol()
         default: break
         }
@@ -120,35 +120,35 @@ final class SimulatedGroup {
 
     private func kill(_ process: GroupMemberClient) {
         simulation.coverage[.groupMemberCrashed] += 1
-        simulation.note(process.name, "is killed")
+        simulation.logEvent(process.name, "is killed")
         process.end()
     }
 
     /// Replaces `process` by another one at once. A static KIP-848 member must leave first, to free its instance id.
-    private func replace(_ process: GroupMemberClient, _ place: Int) {
+    private func replace(_ process: GroupMemberClient, _ index: Int) {
         if process.instance == nil { kill(process) } else if !process.isClassic { process.leave() }
         if process.instance != nil { simulation.coverage[.staticMemberReplaced] += 1 }
-        start(place)
+        start(index)
     }
 
     private func changeProtocol() {
         isClassic.toggle()
         isChanging = true
-        simulation.note(name, "changes", "to the \(isClassic ? "classic" : "consumer") protocol")
-        for place in places.indices where !plan.mixesProtocols {
-            guard let process = places[place].process, !process.isEnded else { continue }
+        simulation.logEvent(name, "changes", "to the \(isClassic ? "classic" : "consumer") protocol")
+        for index in memberSlots.indices where !plan.mixesProtocols {
+            guard let process = memberSlots[index].process, !process.isEnded else { continue }
             if random.chance(perMille: 800) { process.leave() } else { kill(process) }
         }
-        if let process = places[0].process, !process.isEnded { replace(process, 0) } else { start(0) }
+        if let process = memberSlots[0].process, !process.isEnded { replace(process, 0) } else { start(0) }
     }
 
-    // MARK: The end
+    // MARK: End of the run
 
     /// Ends the random changes. Also ends classic processes that cannot join: a KIP-848 process has their instance id.
     func close() {
         isClosing = true
-        for place in places {
-            guard let instance = place.instance, place.process?.isClassic == false else { continue }
+        for index in memberSlots {
+            guard let instance = index.instance, index.process?.isClassic == false else { continue }
             for process in members where process.isClassic && process.instance == instance { process.end() }
         }
     }
@@ -167,7 +167,7 @@ final class SimulatedGroup {
     var isAudited: Bool { !isOpen || audit.isDone }
 
     /// Reason why the group is not stable yet; nil if it is.
-    var unrest: String? {
+    var instabilityReason: String? {
         let members = members
         guard let first = members.first else { return "there are no members" }
         // A paused member may have been replaced without knowing it.
@@ -177,14 +177,14 @@ final class SimulatedGroup {
             return "\(first.name) is in generation \(first.generation), \(other.name) in \(other.generation)"
         }
         for partition in 0..<plan.partitions {
-            let readers = members.filter { $0.holdings[partition] != nil }
-            guard readers.count == 1, let holding = readers[0].holdings[partition] else {
+            let readers = members.filter { $0.partitionStates[partition] != nil }
+            guard readers.count == 1, let state = readers[0].partitionStates[partition] else {
                 return "partition \(partition) is read by \(readers.map(\.name))"
             }
-            let end = values.acknowledgedEnd(of: .init(stream: 0, partition: partition))
-            guard holding.isDone, holding.position ?? 0 >= end else {
-                return "\(readers[0].name) has read partition \(partition) to \(holding.position ?? -1), committed "
-                    + "\(holding.committed); it ends at \(holding.end ?? -1), acknowledged are \(end)"
+            let end = values.acknowledgedEnd(of: .init(topic: 0, partition: partition))
+            guard state.isDone, state.position ?? 0 >= end else {
+                return "\(readers[0].name) has read partition \(partition) to \(state.position ?? -1), committed "
+                    + "\(state.committed); it ends at \(state.end ?? -1), acknowledged are \(end)"
             }
         }
         return nil

@@ -26,7 +26,7 @@ final class HostileClient: AMQPClient {
     /// Number of declarations that are confirmed.
     private var declared = 0
     /// Queue of the last `basic.get`.
-    private var asked = ""
+    private var polledQueue = ""
 
     init(workload: HostileWorkload, random: SimulationRandom, role: Role) {
         self.workload = workload
@@ -40,7 +40,7 @@ final class HostileClient: AMQPClient {
     /// The queue `brief` may be missing, or not empty.
     override func tolerates(_ code: UInt16) -> Bool {
         switch ReplyCode(rawValue: code) {
-        case .notFound: asked == "brief" || role == .collector(HostileWorkload.name("brief"))
+        case .notFound: polledQueue == "brief" || role == .collector(HostileWorkload.name("brief"))
         case .preconditionFailed: role == .janitor
         default: false
         }
@@ -68,9 +68,9 @@ final class HostileClient: AMQPClient {
     }
 
     private func pause() {
-        later(random.between(0...queues.plan.publishInterval * simulation.slowdown)) { [unowned self] in
+        schedule(random.between(0...queues.plan.publishInterval * simulation.slowdown)) { [unowned self] in
             switch self.role {
-            case .publisher: self.attack()
+            case .publisher: self.publishNext()
             case .janitor: self.renewBrief()
             default: self.get()
             }
@@ -79,7 +79,7 @@ final class HostileClient: AMQPClient {
 
     // MARK: Publishing
 
-    private func attack() {
+    private func publishNext() {
         defer { pause() }
         guard workload.mayPublish else { return }
         switch random.below(10) {
@@ -92,7 +92,7 @@ final class HostileClient: AMQPClient {
         case 7: publish(to: "ring\(random.below(HostileWorkload.rings))", mayBeDropped: true)
         default: if bursts < 2 { burst() }
         }
-        giveUp { [unowned self, last = pending.last?.message] in self.pending.contains { $0.message == last } }
+        closeOnTimeout { [unowned self, last = pending.last?.message] in self.pending.contains { $0.message == last } }
     }
 
     /// Makes many messages and many queues expire in the same moment.
@@ -105,10 +105,10 @@ final class HostileClient: AMQPClient {
         for _ in 0..<30 { publish(to: "burst", manyHeaders(300, each: 3)) }
     }
 
-    /// Deaths in all queues that the message is about to pass.
+    /// Forged `x-death` entries for all queues that the message is about to pass.
     private func forgedDeaths() -> FieldTable {
-        let deaths = ["work", "second", "first", "jobs", "wait"].map { word -> FieldValue in
-            .table(["queue": .text(HostileWorkload.name(word)), "reason": .text("expired"), "count": .int64(.max)])
+        let deaths = ["work", "second", "first", "jobs", "wait"].map { suffix -> FieldValue in
+            .table(["queue": .text(HostileWorkload.name(suffix)), "reason": .text("expired"), "count": .int64(.max)])
         }
         return ["x-death": .array(deaths)]
     }
@@ -122,22 +122,22 @@ final class HostileClient: AMQPClient {
         return headers
     }
 
-    private func publish(to word: String, _ headers: FieldTable? = nil, mayBeDropped: Bool = false) {
-        let message = workload.ledger.publish(to: word, mayBeDropped: mayBeDropped)
-        simulation.note(name, "publishes", "message \(message) to \(word)")
+    private func publish(to suffix: String, _ headers: FieldTable? = nil, mayBeDropped: Bool = false) {
+        let message = workload.ledger.publish(to: suffix, mayBeDropped: mayBeDropped)
+        simulation.logEvent(name, "publishes", "message \(message) to \(suffix)")
         var properties = MessageProperties()
         properties.headers = headers
-        send(.publish(exchange: "", key: HostileWorkload.name(word), isMandatory: true))
+        send(.publish(exchange: "", key: HostileWorkload.name(suffix), isMandatory: true))
         send(properties, body: HostileWorkload.body(of: message))
         lastTag += 1
         pending.append((lastTag, message, false))
     }
 
-    override func notified(_ method: AMQPMethod) {
-        // The collector of `brief` may still meet a deletion.
-        if case .cancel = method, tolerates(ReplyCode.notFound.rawValue) { return die() }
+    override func onNotification(_ method: AMQPMethod) {
+        // The collector of `brief` may be cancelled, because its queue can still be deleted.
+        if case .cancel = method, tolerates(ReplyCode.notFound.rawValue) { return disconnect() }
         guard case .ack(let tag, let multiple) = method, let last = pending.firstIndex(where: { $0.tag == tag }) else {
-            return super.notified(method)
+            return super.onNotification(method)
         }
         for publish in pending[(multiple ? 0 : last)...last] where !publish.isReturned {
             workload.ledger.confirmed(publish.message)
@@ -157,14 +157,14 @@ final class HostileClient: AMQPClient {
 
     func publishBrief(within time: UInt64) {
         guard role == .publisher, workload.mayPublish else { return }
-        later(random.between(0...time)) { [unowned self] in self.publish(to: "brief") }
+        schedule(random.between(0...time)) { [unowned self] in self.publish(to: "brief") }
     }
 
     // MARK: Consuming
 
     private func get() {
-        asked = random.pick(HostileWorkload.consumed)
-        call(.get(queue: HostileWorkload.name(asked), noAck: false)) { [unowned self] reply in
+        polledQueue = random.pick(HostileWorkload.consumed)
+        call(.get(queue: HostileWorkload.name(polledQueue), noAck: false)) { [unowned self] reply in
             if case .getOk = reply, self.isOpen { self.get() } else { self.pause() }
         }
     }
@@ -177,24 +177,24 @@ final class HostileClient: AMQPClient {
                 return check("Q10: message \(message) has properties that a Kafka client has forged")
             }
             if properties.headers?["x-dlq-reason"] != nil { simulation.coverage[.deadDiverted] += 1 }
-            if isOpen { judge(message, tag: tag, properties) }
+            if isOpen { settle(message, tag: tag, properties) }
         case .returned:
-            guard let place = pending.firstIndex(where: { $0.message == message }) else {
+            guard let index = pending.firstIndex(where: { $0.message == message }) else {
                 return check("Q10: message \(message) is returned, but is not open")
             }
-            pending[place].isReturned = true
+            pending[index].isReturned = true
         default: super.received(method, properties, body)
         }
     }
 
-    private func judge(_ message: Int, tag: UInt64, _ properties: MessageProperties) {
-        if asked == "rejects" { return send(.reject(tag: tag, requeue: false)) }
-        if asked == "jobs", random.chance(perMille: 800) { return send(.reject(tag: tag, requeue: true)) }
-        // A retry, as Celery makes it: a new message with the headers of the old one.
-        if asked == "work", role == .worker, workload.mayPublish, random.chance(perMille: 300) {
+    private func settle(_ message: Int, tag: UInt64, _ properties: MessageProperties) {
+        if polledQueue == "rejects" { return send(.reject(tag: tag, requeue: false)) }
+        if polledQueue == "jobs", random.chance(perMille: 800) { return send(.reject(tag: tag, requeue: true)) }
+        // Retry as Celery does: publish a new message with the headers of the old one.
+        if polledQueue == "work", role == .worker, workload.mayPublish, random.chance(perMille: 300) {
             publish(to: "first", properties.headers)
         }
-        simulation.note(name, "acks", "message \(message)")
+        simulation.logEvent(name, "acks", "message \(message)")
         workload.ledger.acked(message)
         send(.ack(tag: tag, multiple: false))
     }

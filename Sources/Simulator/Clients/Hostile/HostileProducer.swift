@@ -3,8 +3,8 @@ import HoldfastKafkaWire
 import HoldfastRecords
 import HoldfastSimulatedIO
 
-/// Kafka client of the `HostileWorkload`. It takes the name of a queue for dead letters, and writes records with the
-/// broker's own headers, or with too many.
+/// Kafka client of the `HostileWorkload`. It creates a topic with the name of a dead-letter queue, and writes records
+/// with the broker's own headers, or with too many.
 final class HostileProducer: KafkaClient {
     /// Exchange and `user-id` in the forged header `hf.amqp`.
     static let forged: ByteString = "forged"
@@ -22,17 +22,17 @@ final class HostileProducer: KafkaClient {
 
     private func step() {
         guard !workload.queues.isClosing, workload.mayPublish else { return }
-        let (word, isTooLarge) = (random.pick(["work", "first", "rejects"]), random.chance(perMille: 50))
-        let message = workload.ledger.publish(to: word)
+        let (suffix, isTooLarge) = (random.pick(["work", "first", "rejects"]), random.chance(perMille: 50))
+        let message = workload.ledger.publish(to: suffix)
         var builder = RecordBatchBuilder()
         let headers = isTooLarge ? Array(repeating: RecordHeader(name: "", value: nil), count: 22_000) : forgedHeaders
         builder.append(key: nil, value: HostileWorkload.body(of: message), headers: headers, timestamp: 0)
         var request = ProduceRequest(transactionalId: nil, acks: -1, timeoutMs: timeoutMs)
-        let topic = ByteSlice(HostileWorkload.name(word).bytes)
+        let topic = ByteSlice(HostileWorkload.name(suffix).bytes)
         request.append(topic: topic, partitions: [.init(index: 0, records: builder.finish())])
         let code = { (response: ProduceResponse) in response.partitions.first?.errorCode ?? .unknownServerError }
         let isWanted = { [unowned self] in !self.workload.queues.isClosing }
-        askLeader(request, as: ProduceResponse.self, while: isWanted, code: code) { [unowned self] _, code in
+        callLeader(request, as: ProduceResponse.self, while: isWanted, code: code) { [unowned self] _, code in
             guard code == (isTooLarge ? .messageTooLarge : .none) else {
                 return self.simulation.fail("Q10: message \(message) was answered with \(code.name) (\(self.name))")
             }

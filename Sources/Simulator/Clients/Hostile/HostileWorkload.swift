@@ -26,17 +26,17 @@ final class HostileWorkload {
 
     var mayPublish: Bool { ledger.count < Self.maximumMessages }
 
-    static func name(_ word: String) -> ByteString { ByteString(prefix + word) }
+    static func name(_ suffix: String) -> ByteString { ByteString(prefix + suffix) }
 
     /// Declarations of all lasting queues, exchanges and bindings.
     static var declarations: [AMQPMethod] {
-        func queue(_ word: String, _ arguments: FieldTable = [:], to target: String? = nil) -> AMQPMethod {
+        func queue(_ suffix: String, _ arguments: FieldTable = [:], to target: String? = nil) -> AMQPMethod {
             var arguments = arguments
             if let target {
                 arguments["x-dead-letter-exchange"] = .text("")
                 arguments["x-dead-letter-routing-key"] = .text(name(target))
             }
-            return .queueDeclare(name: name(word), options: .durable, arguments: arguments)
+            return .queueDeclare(name: name(suffix), options: .durable, arguments: arguments)
         }
         let soon: FieldTable = ["x-message-ttl": .int32(30)]
         let patient: FieldTable = ["x-message-ttl": .int32(5), "x-dead-letter-strategy": .text("at-least-once")]
@@ -59,9 +59,9 @@ final class HostileWorkload {
             for condition in 0..<40 { conditions[ByteString("c\(number).\(condition)")] = .void }
             methods.append(.queueBind(queue: name("work"), exchange: name("match"), key: "", arguments: conditions))
         }
-        for word in (0..<rings).map({ "ring\($0)" }) {
-            methods.append(queue(word, ["x-max-length": .int32(0), "x-dead-letter-exchange": .text(name("ring"))]))
-            methods.append(.queueBind(queue: name(word), exchange: name("ring"), key: ""))
+        for suffix in (0..<rings).map({ "ring\($0)" }) {
+            methods.append(queue(suffix, ["x-max-length": .int32(0), "x-dead-letter-exchange": .text(name("ring"))]))
+            methods.append(.queueBind(queue: name(suffix), exchange: name("ring"), key: ""))
         }
         return methods
     }

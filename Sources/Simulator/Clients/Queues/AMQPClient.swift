@@ -43,7 +43,7 @@ class AMQPClient {
         if let wrong { simulation.fail("\(wrong) (\(name))") }
     }
 
-    func announce(_ moment: QueueMoment) { simulation.nemesis.notice(moment, in: simulation) }
+    func notifyNemesis(_ point: QueueCrashPoint) { simulation.nemesis.onCrashPoint(point, in: simulation) }
 
     // MARK: For subclasses
 
@@ -51,7 +51,7 @@ class AMQPClient {
     /// Called when the node has confirmed that the channel is closed.
     func channelClosed() {}
     /// Called for `basic.ack`, `basic.nack` and `basic.cancel`.
-    func notified(_ method: AMQPMethod) { check("unexpected \(method)") }
+    func onNotification(_ method: AMQPMethod) { check("unexpected \(method)") }
     /// Called for `basic.deliver`, `basic.get-ok` and `basic.return`.
     func received(_ method: AMQPMethod, _ properties: MessageProperties, _ body: ByteSlice) {
         check("unexpected \(method)")
@@ -62,7 +62,7 @@ class AMQPClient {
 
     // MARK: Connections and channels
 
-    /// With `machine`, the client connects to this one, and ends with its first channel.
+    /// Connects to a random node. With `machine`, connects to that one and stops when its first channel closes.
     func connect(onlyTo machine: Int? = nil) {
         guard !isStopped else { return }
         isStopped = machine != nil
@@ -85,20 +85,20 @@ class AMQPClient {
         flush()
     }
 
-    /// Closes the channel and the connection for good.
+    /// Closes the channel and the connection permanently.
     func stop() {
         isStopped = true
-        if isOpen { closeChannel() } else { die() }
+        if isOpen { closeChannel() } else { disconnect() }
         flush()
     }
 
-    /// Closes the connection without a word.
-    func die() {
+    /// Closes the connection without the closing handshake.
+    func disconnect() {
         if let socket { simulation.clientCloses(socket) }
     }
 
     private func disconnected() {
-        simulation.note(name, "disconnected", "connection \(socket?.number ?? 0)")
+        simulation.logEvent(name, "disconnected", "connection \(socket?.number ?? 0)")
         (socket, isOpen, calls, content) = (nil, false, [], nil)
         (splitter, writer) = (FrameSplitter(maximumFrame: maximumFrame), FrameWriter(maximumFrame: maximumFrame))
         simulation.after(random.between(5_000...150_000)) { [unowned self] in self.connect() }
@@ -108,10 +108,11 @@ class AMQPClient {
         call(.channelOpen) { [unowned self] _ in
             self.channel = self.history.addChannel()
             self.isOpen = true
-            self.simulation.note(self.name, "opens", "channel \(self.channel), node \((self.socket?.machine ?? 0) + 1)")
-            self.later(self.random.between(1_000...2 * self.queues.plan.channelLifetime)) { [unowned self] in
+            self.simulation.logEvent(
+                self.name, "opens", "channel \(self.channel), node \((self.socket?.machine ?? 0) + 1)")
+            self.schedule(self.random.between(1_000...2 * self.queues.plan.channelLifetime)) { [unowned self] in
                 guard !self.keepsChannel else { return }
-                if self.random.chance(perMille: 200) { self.die() } else { self.closeChannel() }
+                if self.random.chance(perMille: 200) { self.disconnect() } else { self.closeChannel() }
             }
             self.channelOpened()
         }
@@ -120,14 +121,14 @@ class AMQPClient {
     func closeChannel() {
         isOpen = false
         call(.channelClose(CloseReply())) { [unowned self] _ in
-            self.simulation.note(self.name, "has closed", "channel \(self.channel)")
+            self.simulation.logEvent(self.name, "has closed", "channel \(self.channel)")
             self.channelClosed()
-            if self.isStopped { self.die() } else { self.openChannel() }
+            if self.isStopped { self.disconnect() } else { self.openChannel() }
         }
     }
 
     /// Calls `body` after `delay` microseconds if the current channel is still open, and sends what it writes.
-    func later(_ delay: UInt64, _ body: @escaping () -> Void) {
+    func schedule(_ delay: UInt64, _ body: @escaping () -> Void) {
         // Acks and dead letters are log entries, too. So consumers must also slow down while a new member catches up.
         let isSlowed = simulation.slowdown > 1 && !simulation.clusterOperator.isIdle
         simulation.after(delay + (isSlowed ? 300_000 : 0)) { [unowned self, channel] in
@@ -137,10 +138,10 @@ class AMQPClient {
         }
     }
 
-    /// Gives up the current connection if `isWaiting` is still true after the client's timeout.
-    func giveUp(if isWaiting: @escaping () -> Bool) {
+    /// Closes the current connection if `isWaiting` is still true after the client's timeout.
+    func closeOnTimeout(if isWaiting: @escaping () -> Bool) {
         simulation.after(timeout) { [unowned self, socket] in
-            if self.socket === socket, isWaiting() { self.die() }
+            if self.socket === socket, isWaiting() { self.disconnect() }
         }
     }
 
@@ -160,7 +161,7 @@ class AMQPClient {
 
     private func expect(_ then: @escaping (AMQPMethod) -> Void) {
         calls.append(then)
-        giveUp { [unowned self, due = replies + calls.count] in self.replies < due }
+        closeOnTimeout { [unowned self, due = replies + calls.count] in self.replies < due }
     }
 
     /// Publishes a new message with the flag `mandatory`, and returns its number. `targets`: the queues that get it.
@@ -171,7 +172,7 @@ class AMQPClient {
         let message = history.publish(
             on: channel, to: targets.map(\.rawValue), in: transaction, expirationMilliseconds: expirationMilliseconds,
             at: simulation.now)
-        simulation.note(name, "publishes", "message \(message) to \(targets.map { "\($0)" })")
+        simulation.logEvent(name, "publishes", "message \(message) to \(targets.map { "\($0)" })")
         var properties = MessageProperties()
         properties.priority = QueueHistory.priority(of: message)
         properties.expiration = expirationMilliseconds.map { ByteString("\($0)") }
@@ -184,11 +185,11 @@ class AMQPClient {
     func end(_ transaction: Int, then: @escaping (_ isCommitted: Bool) -> Void) {
         let commits = random.chance(perMille: 800)
         if commits {
-            history.asked(transaction)
-            announce(.storing)
+            history.willCommit(transaction)
+            notifyNemesis(.storing)
         }
         call(commits ? .txCommit : .txRollback) { [unowned self] _ in
-            self.simulation.note(self.name, commits ? "has committed" : "has rolled back")
+            self.simulation.logEvent(self.name, commits ? "has committed" : "has rolled back")
             self.check(self.history.ended(transaction, commits: commits))
             if commits { self.simulation.coverage[.queueTransaction] += 1 }
             then(commits)
@@ -201,8 +202,8 @@ class AMQPClient {
         let bytes = writer.finishJoined()
         guard !bytes.isEmpty else { return }
         let cut = random.chance(perMille: 100) ? random.below(bytes.count) : 0
-        if cut > 0 { simulation.carryRequest(bytes.slice(0, cut), over: socket) }
-        simulation.carryRequest(bytes.dropFirst(cut), over: socket)
+        if cut > 0 { simulation.transmitRequest(bytes.slice(0, cut), over: socket) }
+        simulation.transmitRequest(bytes.dropFirst(cut), over: socket)
     }
 
     // MARK: Receiving
@@ -214,12 +215,12 @@ class AMQPClient {
             case .method where content == nil: try take(AMQPMethod(frame.payload))
             case .header where content != nil: content?.header = try ContentHeader(frame.payload)
             case .body where content?.header != nil: content?.body += frame.payload.array
-            default: throw ClientFault("unexpected \(frame.kind) frame")
+            default: throw ViolationError("unexpected \(frame.kind) frame")
             }
             guard let (method, header, body) = content, let header, header.bodySize <= body.count else { continue }
             content = nil
             received(method, try MessageProperties(header.properties), ByteSlice(body))
-            if case .getOk = method { try answered(method) }
+            if case .getOk = method { try onResponse(method) }
         }
         flush()
     }
@@ -227,19 +228,19 @@ class AMQPClient {
     private func take(_ method: AMQPMethod) throws {
         switch method {
         case .deliver, .getOk, .returned: content = (method, nil, [])
-        case .ack, .nack, .cancel: notified(method)
+        case .ack, .nack, .cancel: onNotification(method)
         case .connectionBlocked, .connectionUnblocked: break
         case .connectionClose(let reply), .channelClose(let reply):
-            simulation.note(name, "is told", "\(reply.code) \(reply.text)")
+            simulation.logEvent(name, "is told", "\(reply.code) \(reply.text)")
             let isExpected = reply.code == ReplyCode.connectionForced.rawValue || tolerates(reply.code)
-            guard isExpected else { throw ClientFault("closed with \(reply.code) \(reply.text)") }
-            die()
-        default: try answered(method)
+            guard isExpected else { throw ViolationError("closed with \(reply.code) \(reply.text)") }
+            disconnect()
+        default: try onResponse(method)
         }
     }
 
-    private func answered(_ method: AMQPMethod) throws {
-        guard !calls.isEmpty else { throw ClientFault("\(method), which nobody asked for") }
+    private func onResponse(_ method: AMQPMethod) throws {
+        guard !calls.isEmpty else { throw ViolationError("\(method), which nobody asked for") }
         replies += 1
         calls.removeFirst()(method)
     }

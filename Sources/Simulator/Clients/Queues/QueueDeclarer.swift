@@ -7,10 +7,10 @@ final class QueueDeclarer: AMQPClient {
 
     override func channelOpened() {
         call(.exchangeDeclare(name: QueuePlan.deadExchange, type: "fanout", options: .durable))
-        for rules in queues.plan.queues where rules.keepsAll {
+        for rules in queues.plan.queues where rules.isLossless {
             call(.queueDeclare(name: ByteString(rules.name), options: .durable, arguments: rules.arguments))
         }
-        for rules in SimulatedQueues.fanOut.map({ queues.plan[$0] }) where rules.keepsAll {
+        for rules in SimulatedQueues.fanOut.map({ queues.plan[$0] }) where rules.isLossless {
             call(.queueBind(queue: ByteString(rules.name), exchange: "amq.fanout", key: ""))
         }
         declareDeadQueue { [unowned self] _ in

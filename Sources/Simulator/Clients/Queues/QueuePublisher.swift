@@ -29,22 +29,22 @@ final class QueuePublisher: AMQPClient {
     override func channelOpened() {
         (pending, lastTag) = ([], 0)
         if style == .transactional { call(.txSelect) } else { send(.confirmSelect(noWait: true)) }
-        later(random.between(0...20_000)) { [unowned self] in self.step() }
+        schedule(random.between(0...20_000)) { [unowned self] in self.step() }
     }
 
     private func pause() {
         let interval = style == .filling ? 50_000 : queues.plan.publishInterval * simulation.slowdown
         // Some bursts follow at once, while the one before is not confirmed yet.
         let delay = random.chance(perMille: 250) ? random.between(100...4_000) : random.between(0...2 * interval)
-        later(delay) { [unowned self] in self.step() }
+        schedule(delay) { [unowned self] in self.step() }
     }
 
     private func step() {
         switch style {
-        case .confirming: for _ in 0...random.skewed(below: 8) { awaitResponse(to: publishSomewhere(in: nil)) }
+        case .confirming: for _ in 0...random.skewed(below: 8) { expectConfirm(to: publishSomewhere(in: nil)) }
         case .binding: bindAndPublish()
         case .filling:
-            for _ in 0..<8 { awaitResponse(to: publish(key: ByteString(queues.plan[.work].name), to: [.work])) }
+            for _ in 0..<8 { expectConfirm(to: publish(key: ByteString(queues.plan[.work].name), to: [.work])) }
         case .transactional:
             let transaction = history.begin()
             for _ in 0...random.below(4) { _ = publishSomewhere(in: transaction) }
@@ -53,16 +53,16 @@ final class QueuePublisher: AMQPClient {
                 self.pause()
             }
         }
-        giveUp { [unowned self, last = pending.last?.message] in self.pending.contains { $0.message == last } }
+        closeOnTimeout { [unowned self, last = pending.last?.message] in self.pending.contains { $0.message == last } }
         if random.chance(perMille: 30) { closeChannel() } else { pause() }
     }
 
     private func publishSomewhere(in transaction: Int?) -> Int {
         if random.chance(perMille: 300) {
-            if transaction == nil { announce(.storing) }
+            if transaction == nil { notifyNemesis(.storing) }
             return publish(exchange: "amq.fanout", key: "", to: SimulatedQueues.fanOut, in: transaction)
         }
-        // A transaction must not meet a full queue: its commit would fail.
+        // A transaction must not publish to a full queue: its commit would fail.
         let queue: QueuePlan.Queue = random.pick([.work, .work, .more, .wait] + (transaction == nil ? [.line] : []))
         let rules = queues.plan[queue]
         var expiration: Int?
@@ -80,38 +80,38 @@ final class QueuePublisher: AMQPClient {
         let exchange: ByteString = random.pick(["amq.direct", "amq.topic"])
         let pattern = exchange == "amq.direct" ? key : ByteString("*.\(keys).#")
         // The topic exchange remembers its result for this key, and must forget it when a binding changes.
-        if random.chance(perMille: 300) { awaitResponse(to: publish(exchange: exchange, key: key, to: [])) }
+        if random.chance(perMille: 300) { expectConfirm(to: publish(exchange: exchange, key: key, to: [])) }
         send(.queueBind(queue: queue, exchange: exchange, key: pattern, noWait: true))
-        awaitResponse(to: publish(exchange: exchange, key: key, to: [.work]))
+        expectConfirm(to: publish(exchange: exchange, key: key, to: [.work]))
         call(.queueUnbind(queue: queue, exchange: exchange, key: pattern))
-        awaitResponse(to: publish(exchange: exchange, key: key, to: []))
+        expectConfirm(to: publish(exchange: exchange, key: key, to: []))
     }
 
     // MARK: Answers
 
-    private func awaitResponse(to message: Int) {
+    private func expectConfirm(to message: Int) {
         lastTag += 1
         pending.append((lastTag, message, false))
     }
 
-    override func notified(_ method: AMQPMethod) {
+    override func onNotification(_ method: AMQPMethod) {
         switch method {
-        case .ack(let tag, let multiple): answered(tag, multiple: multiple, isConfirmed: true)
-        case .nack(let tag, let multiple, _): answered(tag, multiple: multiple, isConfirmed: false)
-        default: super.notified(method)
+        case .ack(let tag, let multiple): onResponse(tag, multiple: multiple, isConfirmed: true)
+        case .nack(let tag, let multiple, _): onResponse(tag, multiple: multiple, isConfirmed: false)
+        default: super.onNotification(method)
         }
     }
 
-    private func answered(_ tag: UInt64, multiple: Bool, isConfirmed: Bool) {
+    private func onResponse(_ tag: UInt64, multiple: Bool, isConfirmed: Bool) {
         guard let last = pending.firstIndex(where: { $0.tag == tag }) else {
             return check("Q1: publish \(tag) was answered, but is not open on channel \(channel)")
         }
         lastAnswer = simulation.now
-        announce(.confirmed)
+        notifyNemesis(.confirmed)
         for (_, message, isReturned) in pending[(multiple ? 0 : last)...last] {
-            simulation.note(name, isConfirmed ? "has a confirm" : "is refused", "message \(message)")
+            simulation.logEvent(name, isConfirmed ? "has a confirm" : "is refused", "message \(message)")
             if !isConfirmed { simulation.coverage[.publishRefused] += 1 }
-            check(history.answered(message, isConfirmed: isConfirmed, isReturned: isReturned))
+            check(history.onResponse(message, isConfirmed: isConfirmed, isReturned: isReturned))
         }
         pending.removeSubrange((multiple ? 0 : last)...last)
     }

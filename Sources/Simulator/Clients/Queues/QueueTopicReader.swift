@@ -20,11 +20,11 @@ final class QueueTopicReader: KafkaClient {
             topic: ByteSlice(utf8: queues.plan[.work].name),
             partitions: [.init(index: 0, fetchOffset: position, maxBytes: 1 << 14)])
         let code = { (response: FetchResponse) in response.partitions.first?.errorCode ?? .networkException }
-        askLeader(request, as: FetchResponse.self, code: code) { [unowned self] response, code in
+        callLeader(request, as: FetchResponse.self, code: code) { [unowned self] response, code in
             // Consumers have settled the messages at `position`, so the topic begins later now.
             if code == .offsetOutOfRange { return self.findStart() }
             do {
-                guard code == .none else { throw ClientFault(code.name) }
+                guard code == .none else { throw ViolationError(code.name) }
                 try self.take(response.partitions[0])
             } catch {
                 return self.simulation.fail("\(error) (\(self.name), offset \(self.position))")
@@ -39,7 +39,7 @@ final class QueueTopicReader: KafkaClient {
         let code = { (response: ListOffsetsResponse) in
             response.topics.first?.partitions.first?.errorCode ?? .networkException
         }
-        askLeader(ListOffsetsRequest(replicaId: -1, topics: [topic]), as: ListOffsetsResponse.self, code: code) {
+        callLeader(ListOffsetsRequest(replicaId: -1, topics: [topic]), as: ListOffsetsResponse.self, code: code) {
             [unowned self] response, _ in
             self.position = response.topics[0].partitions[0].offset
             self.step()
@@ -50,10 +50,10 @@ final class QueueTopicReader: KafkaClient {
         try partition.forEachCommittedBatch { header, batch, isVisible in
             for record in isVisible ? try RecordBatch.decompressed(batch, header) : [] {
                 guard let message = record.value.flatMap(queues.message) else {
-                    throw ClientFault("Q1: nobody has sent the record at \(record.offset)")
+                    throw ViolationError("Q1: nobody has sent the record at \(record.offset)")
                 }
                 let copy = QueueHistory.Copy(message: message, queue: QueuePlan.Queue.work.rawValue)
-                if let wrong = queues.history.read(copy, at: record.offset) { throw ClientFault(wrong) }
+                if let wrong = queues.history.read(copy, at: record.offset) { throw ViolationError(wrong) }
                 simulation.coverage[.queueReadByKafka] += 1
             }
             position = max(position, header.lastOffset + 1)

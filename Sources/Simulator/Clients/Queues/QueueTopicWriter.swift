@@ -23,14 +23,16 @@ final class QueueTopicWriter: KafkaClient {
 
     func begin() {
         let request = InitProducerIdRequest(transactionalId: Self.id, transactionTimeoutMs: 2_000)
-        ask(request, code: { (response: InitProducerIdResponse) in response.errorCode }, then: { [unowned self] in
-            (self.identity, self.sequence) = (($0.producerId, $0.producerEpoch), 0)
-            self.pause { [unowned self] in self.beginTransaction() }
-        })
+        sendRequest(
+            request, code: { (response: InitProducerIdResponse) in response.errorCode },
+            then: { [unowned self] in
+                (self.identity, self.sequence) = (($0.producerId, $0.producerEpoch), 0)
+                self.pause { [unowned self] in self.beginTransaction() }
+            })
     }
 
     /// Calls `then` if the request succeeds. Begins again if the broker has aborted the transaction after its timeout.
-    private func ask<Response: KafkaResponseBody>(
+    private func sendRequest<Response: KafkaResponseBody>(
         _ request: some KafkaRequestBody, code: @escaping (Response) -> KafkaErrorCode?,
         then: @escaping (Response) -> Void
     ) {
@@ -39,9 +41,9 @@ final class QueueTopicWriter: KafkaClient {
             let code = code(response) ?? .unknownServerError
             return code == .outOfOrderSequenceNumber ? .notLeaderOrFollower : code
         }
-        askLeader(request, as: Response.self, code: retrying) { [unowned self] response, code in
+        callLeader(request, as: Response.self, code: retrying) { [unowned self] response, code in
             if code == .none || code == .duplicateSequenceNumber { return then(response) }
-            if KeyWriter.codesOfTheFenced.contains(code) { return self.begin() }
+            if KeyWriter.fencingErrors.contains(code) { return self.begin() }
             self.simulation.fail("\(self.name): \(Response.apiKey) was refused with \(code.name)")
         }
     }
@@ -57,7 +59,7 @@ final class QueueTopicWriter: KafkaClient {
             transactionalId: Self.id, producerId: identity.id, producerEpoch: identity.epoch,
             topics: [.init(name: topic, partitions: [0])])
         let code = { (response: AddPartitionsToTxnResponse) in response.topics.first?.partitions.first?.errorCode }
-        ask(request, code: code) { [unowned self] _ in self.produce(in: self.queues.history.begin()) }
+        sendRequest(request, code: code) { [unowned self] _ in self.produce(in: self.queues.history.begin()) }
     }
 
     private func produce(in transaction: Int) {
@@ -68,13 +70,13 @@ final class QueueTopicWriter: KafkaClient {
         for _ in 0..<count {
             let message = queues.history.publish(
                 on: channel, to: [QueuePlan.Queue.work.rawValue], in: transaction, at: simulation.now)
-            simulation.note(name, "publishes", "message \(message)")
+            simulation.logEvent(name, "publishes", "message \(message)")
             builder.append(key: nil, value: queues.body(of: message), timestamp: 0)
         }
         var request = ProduceRequest(transactionalId: Self.id, acks: -1, timeoutMs: timeoutMs)
         request.append(topic: ByteSlice(utf8: topic), partitions: [.init(index: 0, records: builder.finish())])
         let code = { (response: ProduceResponse) in response.partitions.first?.errorCode }
-        ask(request, code: code) { [unowned self] _ in
+        sendRequest(request, code: code) { [unowned self] _ in
             self.sequence += Int32(count)
             self.pause { [unowned self] in
                 if self.random.chance(perMille: 400) { self.produce(in: transaction) } else { self.end(transaction) }
@@ -84,10 +86,10 @@ final class QueueTopicWriter: KafkaClient {
 
     private func end(_ transaction: Int) {
         let commits = random.chance(perMille: 600)
-        if commits { queues.history.asked(transaction) }
+        if commits { queues.history.willCommit(transaction) }
         let request = EndTxnRequest(
             transactionalId: Self.id, producerId: identity.id, producerEpoch: identity.epoch, committed: commits)
-        ask(request, code: { (response: EndTxnResponse) in response.errorCode }, then: { [unowned self] _ in
+        sendRequest(request, code: { (response: EndTxnResponse) in response.errorCode }, then: { [unowned self] _ in
             if let wrong = self.queues.history.ended(transaction, commits: commits) { self.simulation.fail(wrong) }
             self.simulation.coverage[.queueWrittenByKafka] += 1
             self.pause { [unowned self] in self.beginTransaction() }

@@ -20,7 +20,7 @@ final class SimulatedQueues {
     private var isDeclaring = false
     private var hostile: HostileWorkload?
     private var publishers: [QueuePublisher] = []
-    private var receivers: [QueueReceiver] = []
+    private var receivers: [QueueConsumer] = []
     private var reader: QueueTopicReader?
     private var writer: QueueTopicWriter?
     private(set) var isClosing = false
@@ -62,14 +62,14 @@ final class SimulatedQueues {
         writer?.begin()
     }
 
-    private func addReceiver(_ style: QueueReceiver.Style, of queue: String, onlyAt machine: Int? = nil) {
-        let receiver = QueueReceiver(queues: self, random: random.fork(), style: style, queue: queue)
+    private func addReceiver(_ style: QueueConsumer.Style, of queue: String, onlyAt machine: Int? = nil) {
+        let receiver = QueueConsumer(queues: self, random: random.fork(), style: style, queue: queue)
         receivers.append(receiver)
         receiver.connect(onlyTo: machine)
     }
 
     /// Lets a new client ask this machine for messages.
-    func sendVisitor(to machine: Int) {
+    func connectConsumer(to machine: Int) {
         if !publishers.isEmpty { addReceiver(.getter, of: plan[.work].name, onlyAt: machine) }
     }
 
@@ -94,7 +94,7 @@ final class SimulatedQueues {
         return bytes == body(of: message) ? message : nil
     }
 
-    // MARK: The end
+    // MARK: End of the run
 
     /// Stops all clients, except one that holds a message.
     func close() {
@@ -108,7 +108,9 @@ final class SimulatedQueues {
     func audit() {
         let holders = receivers.filter { $0.style == .holder }
         if !holders.isEmpty { fillLog() }
-        guard wait(for: { self.backlog(unacked: holders.count) ?? self.waste(held: holders.count) }) else { return }
+        guard wait(for: { self.backlog(unacked: holders.count) ?? self.checkLogSize(held: holders.count) }) else {
+            return
+        }
         for holder in holders { holder.stop() }
         guard wait(for: { self.backlog(unacked: 0) ?? self.history.audit() ?? self.hostile?.ledger.audit() })
         else { return }
@@ -127,10 +129,10 @@ final class SimulatedQueues {
         filler.stop()
     }
 
-    /// Runs until `obstacle` returns nil. If that takes too long, the obstacle is the violation.
-    private func wait(for obstacle: () -> String?) -> Bool {
+    /// Runs until `pendingReason` returns nil. If that takes too long, its text is reported as the violation.
+    private func wait(for pendingReason: () -> String?) -> Bool {
         let limit = simulation.now + Simulation.livenessBound
-        while let wrong = obstacle() {
+        while let wrong = pendingReason() {
             if simulation.now >= limit { simulation.fail(wrong) }
             _ = simulation.run(until: simulation.now + 50_000) { false }
             if simulation.violation != nil { return false }
@@ -165,7 +167,7 @@ final class SimulatedQueues {
     }
 
     /// Checks Q9 on the leader, while all queues are empty except for `held` messages.
-    private func waste(held: Int) -> String? {
+    private func checkLogSize(held: Int) -> String? {
         guard let leader else { return "I17: no node leads" }
         let (broker, settings) = (leader.broker, simulation.plan.settings)
         var topicBytes: [Int64] = [0]

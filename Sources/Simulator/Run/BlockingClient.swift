@@ -3,7 +3,7 @@ import HoldfastNode
 
 /// A client from another module that makes blocking calls. While it waits, it runs the simulation itself
 /// (`Simulation.wait`). So it needs no thread, and the run still depends only on the seed.
-package protocol Guest: AnyObject {
+package protocol BlockingClient: AnyObject {
     /// Called when the nodes have started, before the first fault.
     func prepare()
     /// Works while faults happen, until the time `end` in microseconds.
@@ -13,10 +13,10 @@ package protocol Guest: AnyObject {
 }
 
 extension SimulationPlan {
-    /// Plan in which a guest takes the place of most other clients.
-    package init(forGuest seed: UInt64) {
+    /// Creates a plan in which a blocking client replaces most other clients.
+    package init(forBlockingClient seed: UInt64) {
         self.init(seed: seed)
-        (queues, groups, compaction, transactors) = (nil, nil, nil, 0)
+        (queues, groups, compaction, transactionalProducers) = (nil, nil, nil, 0)
         faults.removeAll { [.crashAtAnswer, .leaderFrozen].contains($0) }
         (producers, consumers, maximumValueBytes) = (1, 0, 16)
         produceInterval = max(produceInterval, 100_000)
@@ -30,17 +30,17 @@ extension Simulation {
         run(until: now + microseconds, isDone)
     }
 
-    /// `node` is a node's id.
-    package func connect(to node: Int, isAMQP: Bool) -> GuestSocket {
-        GuestSocket(open("guest", to: node - 1), isAMQP: isAMQP, in: self)
+    /// Connects to the node with the id `node`.
+    package func connect(to node: Int, isAMQP: Bool) -> BlockingClientSocket {
+        BlockingClientSocket(open("guest", to: node - 1), isAMQP: isAMQP, in: self)
     }
 }
 
-/// A guest's end of a connection to a node.
-package final class GuestSocket {
+/// Blocking client's end of a connection to a node.
+package final class BlockingClientSocket {
     private let socket: ClientSocket
     private weak var simulation: Simulation?
-    /// Bytes that have arrived. The guest removes them.
+    /// Bytes that have arrived. The client removes them.
     package var received: [ByteSlice] = []
 
     fileprivate init(_ socket: ClientSocket, isAMQP: Bool, in simulation: Simulation) {
@@ -50,10 +50,11 @@ package final class GuestSocket {
 
     package var isClosed: Bool { socket.isClosed }
 
-    /// A Kafka port takes one request at a time, without its length.
-    package func send(_ bytes: ByteSlice) { if !isClosed { simulation?.carryRequest(bytes, over: socket) } }
+    /// Sends bytes. A Kafka port expects one request at a time, without its length prefix.
+    package func send(_ bytes: ByteSlice) { if !isClosed { simulation?.transmitRequest(bytes, over: socket) } }
 
-    /// The node still serves the requests that are on their way. With `isSilent`, it never learns of the end.
+    /// Closes the connection. The node still serves the requests in flight. With `isSilent`, it never notices the
+    /// close.
     package func close(isSilent: Bool) {
         if isClosed { return }
         if isSilent { socket.closeClientEnd() } else { simulation?.clientCloses(socket) }

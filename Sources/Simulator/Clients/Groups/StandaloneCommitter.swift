@@ -3,17 +3,17 @@ import HoldfastSimulatedIO
 
 /// Client that commits offsets of a group without members. When another machine becomes the coordinator, the client
 /// asks all others for the offset: a former coordinator must not return an old one.
-final class OffsetKeeper: KafkaClient {
+final class StandaloneCommitter: KafkaClient {
     private unowned let group: SimulatedGroup
     private let offsets: CommittedOffsets
-    private let tenure: Int
+    private let ownership: Int
     /// Separate client that asks for the offset, so that it does not wait for an unanswered commit.
-    private let asker: KafkaClient
+    private let fetcher: KafkaClient
     private var machine = 0
     /// Machine that did not answer, and the time in microseconds until which it gets no new commits.
-    private var silent: (machine: Int, until: UInt64)?
+    private var unresponsive: (machine: Int, until: UInt64)?
     /// Machine that accepted the last commit.
-    private var home: Int?
+    private var lastCoordinator: Int?
     private var offset: Int64 = 0
 
     init(random: SimulationRandom, group: SimulatedGroup) {
@@ -22,8 +22,8 @@ final class OffsetKeeper: KafkaClient {
         let simulation = group.simulation
         let number = simulation.groupHistory.addGroup(partitions: 1)
         offsets = CommittedOffsets(group: "keeper-\(group.number)", number: number, topic: group.topic, partitions: 1)
-        tenure = simulation.groupHistory.newTenure()
-        asker = KafkaClient(name: "keeper \(group.number)'s asker", simulation: simulation, random: random.fork())
+        ownership = simulation.groupHistory.newOwnership()
+        fetcher = KafkaClient(name: "keeper \(group.number)'s asker", simulation: simulation, random: random.fork())
         super.init(name: "keeper \(group.number)", simulation: simulation, random: random)
     }
 
@@ -33,17 +33,17 @@ final class OffsetKeeper: KafkaClient {
         guard !group.isClosing else { return }
         let machine = machine
         offset += 1
-        let claim = GroupHistory.Claim(
+        let identity = GroupHistory.MemberIdentity(
             group: offsets.number, isClassic: true, member: "", instance: nil, generation: -1)
-        let attempt = simulation.groupHistory.commits(claim, 0, offset, tenure: tenure)
+        let attempt = simulation.groupHistory.attemptCommit(identity, 0, offset, ownership: ownership)
         let request = OffsetCommitRequest(
             groupId: offsets.group, generationIdOrMemberEpoch: -1, memberId: "",
             topics: [.init(name: offsets.topic, partitions: [.init(partitionIndex: 0, committedOffset: offset)])])
         var isWaiting = true
-        let goOn = { [unowned self] (delay: ClosedRange<UInt64>, isTaken: Bool) in
+        let proceed = { [unowned self] (delay: ClosedRange<UInt64>, isTaken: Bool) in
             guard isWaiting else { return }
             isWaiting = false
-            if isTaken { self.taken(by: machine) } else { self.goToNext() }
+            if isTaken { self.onAccepted(by: machine) } else { self.tryNextMachine() }
             let time = self.random.between(delay) * self.simulation.slowdown
             self.simulation.after(time) { [unowned self] in self.commit() }
         }
@@ -52,32 +52,34 @@ final class OffsetKeeper: KafkaClient {
             if code.isError, !code.isRetriable {
                 return self.simulation.fail("\(self.name): OffsetCommit was refused with \(code.name)")
             }
-            // Also checks an answer that comes after the keeper has gone on to another machine.
-            let answer = code.isError ? GroupHistory.Answer.unknown : .acknowledged
-            if let wrong = self.simulation.groupHistory.answered(attempt, answer) {
+            // Also checks an answer that comes after the client has moved on to another machine.
+            let answer = code.isError ? GroupHistory.Outcome.unknown : .acknowledged
+            if let wrong = self.simulation.groupHistory.onResponse(attempt, answer) {
                 return self.simulation.fail("\(self.name): \(wrong)")
             }
-            goOn(5_000...30_000, !code.isError)
+            proceed(5_000...30_000, !code.isError)
         }
         simulation.after(random.between(30_000...150_000)) { [unowned self] in
             guard isWaiting else { return }
-            self.silent = (machine, self.simulation.now + self.random.between(200_000...600_000))
-            goOn(0...5_000, false)
+            self.unresponsive = (machine, self.simulation.now + self.random.between(200_000...600_000))
+            proceed(0...5_000, false)
         }
     }
 
-    private func goToNext() {
+    private func tryNextMachine() {
         let count = simulation.machines.count
         machine = (machine + 1) % count
-        if let silent, silent.machine == machine, simulation.now < silent.until { machine = (machine + 1) % count }
+        if let unresponsive, unresponsive.machine == machine, simulation.now < unresponsive.until {
+            machine = (machine + 1) % count
+        }
     }
 
-    private func taken(by machine: Int) {
-        defer { home = machine }
-        guard let home, home != machine else { return }
+    private func onAccepted(by machine: Int) {
+        defer { lastCoordinator = machine }
+        guard let lastCoordinator, lastCoordinator != machine else { return }
         simulation.coverage[.formerCoordinatorAsked] += 1
         for other in simulation.machines.indices where other != machine {
-            offsets.ask(by: asker, at: other) { _ in }
+            offsets.sendRequest(by: fetcher, at: other) { _ in }
         }
     }
 }

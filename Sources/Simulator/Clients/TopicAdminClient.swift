@@ -3,7 +3,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 
 /// Client that creates the topics of the workload. When a topic gets no more values, it checks and deletes the topic.
-final class DirectorClient: KafkaClient {
+final class TopicAdminClient: KafkaClient {
     /// Value of `retention.ms`: longer than a run, so that no record expires. Only a minority of the clocks jumps, and
     /// records expire by the clocks of a majority.
     private static let retentionMilliseconds = 600_000
@@ -15,16 +15,16 @@ final class DirectorClient: KafkaClient {
     /// All values read from the topic under audit, by partition.
     private var contents: [[History.Value]] = []
     private var ends: [Int64] = []
-    /// Number of times that the audit has looked for late records.
-    private var looks = 0
+    /// Number of times that the audit has read again to find late records.
+    private var attempts = 0
 
     func begin() {
-        create(simulation.workload.addStream())
+        create(simulation.workload.addTopic())
         scheduleNext()
-        watch()
+        pollClosedTopics()
     }
 
-    private func again(_ body: @escaping () -> Void) {
+    private func retryLater(_ body: @escaping () -> Void) {
         simulation.after(random.between(30_000...150_000), body)
     }
 
@@ -36,40 +36,40 @@ final class DirectorClient: KafkaClient {
         let lifetime = simulation.plan.topicLifetime
         simulation.after(random.between(lifetime / 2...lifetime * 3 / 2)) { [unowned self] in
             guard !self.isEnding else { return }
-            if self.simulation.workload.streams.last?.phase == .open {
-                self.create(self.simulation.workload.addStream())
+            if self.simulation.workload.topics.last?.phase == .open {
+                self.create(self.simulation.workload.addTopic())
             }
             self.scheduleNext()
         }
     }
 
-    private func create(_ stream: Stream) {
-        simulation.topicHistory.asks(for: .there, of: stream.number)
+    private func create(_ topic: WorkloadTopic) {
+        simulation.topicHistory.request(for: .created, of: topic.number)
         var configs = [CreateTopicsRequest.Config(name: "retention.ms", value: "\(Self.retentionMilliseconds)")]
-        if simulation.plan.isRelaxed(stream: stream.number) {
+        if simulation.plan.isRelaxed(topic: topic.number) {
             configs.append(.init(name: "holdfast.flush", value: "async"))
         }
-        if simulation.plan.allowsLeaderAcks(stream: stream.number) {
+        if simulation.plan.allowsLeaderAcks(topic: topic.number) {
             configs.append(.init(name: "holdfast.acks.leader", value: "allow"))
         }
-        let topic = CreateTopicsRequest.Topic(
-            name: stream.name, numPartitions: Int32(simulation.plan.partitions), replicationFactor: -1, assignments: [],
+        let creation = CreateTopicsRequest.Topic(
+            name: topic.name, numPartitions: Int32(simulation.plan.partitions), replicationFactor: -1, assignments: [],
             configs: configs)
-        let request = CreateTopicsRequest(topics: [topic], timeoutMs: timeoutMs)
+        let request = CreateTopicsRequest(topics: [creation], timeoutMs: timeoutMs)
         call(request, to: anyMachine, extraTime: 1_000_000, as: CreateTopicsResponse.self) { [unowned self] response in
             switch response?.topics.first?.errorCode {
             case .some(.none), .some(.topicAlreadyExists):
-                self.simulation.topicHistory.confirm(.there, of: stream.number)
-                self.simulation.workload.opened(stream.number)
+                self.simulation.topicHistory.confirm(.created, of: topic.number)
+                self.simulation.workload.opened(topic.number)
             case nil:
-                self.simulation.topicHistory.mayReturn(stream.number)
-                self.again { [unowned self] in self.create(stream) }
+                self.simulation.topicHistory.mayBeRecreated(topic.number)
+                self.retryLater { [unowned self] in self.create(topic) }
             case .some(let code) where code.isRetriable:
-                self.simulation.note("director", "is told", "\(code.name), creating \(stream.name)")
+                self.simulation.logEvent("director", "is told", "\(code.name), creating \(topic.name)")
                 // The request may still create the topic later.
-                if code == .requestTimedOut { self.simulation.topicHistory.mayReturn(stream.number) }
-                self.again { [unowned self] in self.create(stream) }
-            case .some(let code): self.simulation.fail("topic \(stream.name) cannot be created: \(code.name)")
+                if code == .requestTimedOut { self.simulation.topicHistory.mayBeRecreated(topic.number) }
+                self.retryLater { [unowned self] in self.create(topic) }
+            case .some(let code): self.simulation.fail("topic \(topic.name) cannot be created: \(code.name)")
             }
         }
     }
@@ -77,51 +77,51 @@ final class DirectorClient: KafkaClient {
     // MARK: Auditing
 
     /// Checks every 100 ms for a topic that gets no more values.
-    private func watch() {
+    private func pollClosedTopics() {
         simulation.after(100_000) { [unowned self] in
-            self.watch()
+            self.pollClosedTopics()
             guard !self.isBusy, !self.isEnding else { return }
-            let streams = self.simulation.workload.streams
-            let done = streams.first { $0.phase == .closing && self.simulation.workload.isQuiet($0.number) }
+            let topics = self.simulation.workload.topics
+            let done = topics.first { $0.phase == .closing && self.simulation.workload.isQuiet($0.number) }
             if let done { self.audit(done) { [unowned self] in self.delete(done) } }
         }
     }
 
-    private func audit(_ stream: Stream, then: @escaping () -> Void) {
+    private func audit(_ topic: WorkloadTopic, then: @escaping () -> Void) {
         isBusy = true
-        looks = 0
+        attempts = 0
         contents = Array(repeating: [], count: simulation.plan.partitions)
         ends = []
-        findLeader { [unowned self] in self.findEnds(stream, then: then) }
+        findLeader { [unowned self] in self.findEnds(topic, then: then) }
     }
 
-    private func findEnds(_ stream: Stream, then: @escaping () -> Void) {
-        guard let leader else { return again { [unowned self] in self.audit(stream, then: then) } }
+    private func findEnds(_ topic: WorkloadTopic, then: @escaping () -> Void) {
+        guard let leader else { return retryLater { [unowned self] in self.audit(topic, then: then) } }
         let partitions = (0..<simulation.plan.partitions).map {
             ListOffsetsRequest.Partition(partitionIndex: Int32($0), timestamp: -1)
         }
-        let request = ListOffsetsRequest(replicaId: -1, topics: [.init(name: stream.name, partitions: partitions)])
+        let request = ListOffsetsRequest(replicaId: -1, topics: [.init(name: topic.name, partitions: partitions)])
         call(request, to: leader, as: ListOffsetsResponse.self) { [unowned self] response in
             let found = response?.topics.first?.partitions ?? []
             guard found.count == partitions.count, found.allSatisfy({ $0.errorCode == .none }) else {
                 self.forgetLeader()
-                return self.again { [unowned self] in self.audit(stream, then: then) }
+                return self.retryLater { [unowned self] in self.audit(topic, then: then) }
             }
             self.ends = found.map(\.offset)
-            self.read(stream, then: then)
+            self.read(topic, then: then)
         }
     }
 
-    private func read(_ stream: Stream, then: @escaping () -> Void) {
-        guard let leader else { return again { [unowned self] in self.audit(stream, then: then) } }
-        if zip(contents, ends).allSatisfy({ Int64($0.count) >= $1 }) { return compare(stream, then: then) }
+    private func read(_ topic: WorkloadTopic, then: @escaping () -> Void) {
+        guard let leader else { return retryLater { [unowned self] in self.audit(topic, then: then) } }
+        if zip(contents, ends).allSatisfy({ Int64($0.count) >= $1 }) { return compare(topic, then: then) }
         let request = FetchRequest.of(
-            stream, contents.map { Int64($0.count) }, maximumBytes: 1 << 20, maxWaitMs: 0)
+            topic, contents.map { Int64($0.count) }, maximumBytes: 1 << 20, maxWaitMs: 0)
         call(request, to: leader, as: FetchResponse.self) { [unowned self] response in
             let isGood = response?.errorCode == KafkaErrorCode.none
             guard let response, isGood, response.partitions.allSatisfy({ $0.errorCode == .none }) else {
                 self.forgetLeader()
-                return self.again { [unowned self] in self.audit(stream, then: then) }
+                return self.retryLater { [unowned self] in self.audit(topic, then: then) }
             }
             do {
                 for partition in response.partitions {
@@ -130,26 +130,26 @@ final class DirectorClient: KafkaClient {
                     self.contents[number] += values.map(\.value)
                 }
             } catch let error as RecordError {
-                return self.simulation.fail("I16: audit of \(stream.name): \(error)")
+                return self.simulation.fail("I16: audit of \(topic.name): \(error)")
             } catch {
-                return self.simulation.fail("audit of \(stream.name): \(error)")
+                return self.simulation.fail("audit of \(topic.name): \(error)")
             }
-            self.read(stream, then: then)
+            self.read(topic, then: then)
         }
     }
 
-    private func compare(_ stream: Stream, then: @escaping () -> Void) {
+    private func compare(_ topic: WorkloadTopic, then: @escaping () -> Void) {
         let isBehind = contents.enumerated().contains { number, log in
-            simulation.history.end(of: .init(stream: stream.number, partition: number)) > log.count
+            simulation.history.end(of: .init(topic: topic.number, partition: number)) > log.count
         }
         // Records that nobody waits for may have arrived during the audit, for example those sent with `acks=0`.
-        if isBehind, looks < 20 {
-            looks += 1
-            return again { [unowned self] in self.findEnds(stream, then: then) }
+        if isBehind, attempts < 20 {
+            attempts += 1
+            return retryLater { [unowned self] in self.findEnds(topic, then: then) }
         }
         for (number, log) in contents.enumerated() {
-            let place = History.Partition(stream: stream.number, partition: number)
-            if let wrong = simulation.history.audit(place, log) { return simulation.fail(wrong) }
+            let target = History.Partition(topic: topic.number, partition: number)
+            if let wrong = simulation.history.audit(target, log) { return simulation.fail(wrong) }
         }
         isBusy = false
         then()
@@ -157,25 +157,25 @@ final class DirectorClient: KafkaClient {
 
     // MARK: Deleting
 
-    private func delete(_ stream: Stream) {
+    private func delete(_ topic: WorkloadTopic) {
         isBusy = true
-        simulation.workload.advance(stream.number, to: .deleting)
-        simulation.topicHistory.asks(for: .gone, of: stream.number)
-        let request = DeleteTopicsRequest(topics: [.init(name: stream.name)], timeoutMs: timeoutMs)
+        simulation.workload.advance(topic.number, to: .deleting)
+        simulation.topicHistory.request(for: .deleted, of: topic.number)
+        let request = DeleteTopicsRequest(topics: [.init(name: topic.name)], timeoutMs: timeoutMs)
         call(request, to: anyMachine, extraTime: 1_000_000, as: DeleteTopicsResponse.self) { [unowned self] response in
             switch response?.responses.first?.errorCode {
             case .some(.none), .some(.unknownTopicOrPartition):
-                self.simulation.topicHistory.confirm(.gone, of: stream.number)
-                self.simulation.workload.advance(stream.number, to: .deleted)
+                self.simulation.topicHistory.confirm(.deleted, of: topic.number)
+                self.simulation.workload.advance(topic.number, to: .deleted)
                 self.isBusy = false
-            case nil: self.again { [unowned self] in self.delete(stream) }
-            case .some(let code) where code.isRetriable: self.again { [unowned self] in self.delete(stream) }
-            case .some(let code): self.simulation.fail("topic \(stream.name) cannot be deleted: \(code.name)")
+            case nil: self.retryLater { [unowned self] in self.delete(topic) }
+            case .some(let code) where code.isRetriable: self.retryLater { [unowned self] in self.delete(topic) }
+            case .some(let code): self.simulation.fail("topic \(topic.name) cannot be deleted: \(code.name)")
             }
         }
     }
 
-    // MARK: The end
+    // MARK: Final audit
 
     func beginFinalAudit() {
         isEnding = true
@@ -183,9 +183,9 @@ final class DirectorClient: KafkaClient {
     }
 
     private func auditNext() {
-        guard !isBusy else { return again { [unowned self] in self.auditNext() } }
-        let streams = simulation.workload.streams
-        guard let next = streams.first(where: { [.open, .closing].contains($0.phase) && !audited.contains($0.number) })
+        guard !isBusy else { return retryLater { [unowned self] in self.auditNext() } }
+        let topics = simulation.workload.topics
+        guard let next = topics.first(where: { [.open, .closing].contains($0.phase) && !audited.contains($0.number) })
         else { return compareTopics() }
         audited.append(next.number)
         audit(next) { [unowned self] in self.auditNext() }
@@ -196,18 +196,18 @@ final class DirectorClient: KafkaClient {
     /// Checks that exactly those topics exist that were created and not deleted.
     private func compareTopics() {
         findLeader { [unowned self] in
-            guard let leader = self.leader else { return self.again { [unowned self] in self.compareTopics() } }
-            let streams = self.simulation.workload.streams
-            let before = streams.map { self.simulation.topicHistory.stage(of: $0.number) }
+            guard let leader = self.leader else { return self.retryLater { [unowned self] in self.compareTopics() } }
+            let topics = self.simulation.workload.topics
+            let before = topics.map { self.simulation.topicHistory.stage(of: $0.number) }
             self.call(MetadataRequest(topics: nil), to: leader, as: MetadataResponse.self) { [unowned self] response in
                 guard let response, Int(response.controllerId) == leader + 1 else {
                     self.forgetLeader()
-                    return self.again { [unowned self] in self.compareTopics() }
+                    return self.retryLater { [unowned self] in self.compareTopics() }
                 }
                 let names = Set(response.topics.compactMap(\.name))
-                for (stream, stage) in zip(streams, before) {
-                    let isThere = names.contains(stream.name)
-                    let wrong = self.simulation.topicHistory.told(stream.number, isThere: isThere, before: stage)
+                for (topic, stage) in zip(topics, before) {
+                    let exists = names.contains(topic.name)
+                    let wrong = self.simulation.topicHistory.checkResponse(topic.number, exists: exists, before: stage)
                     if let wrong { self.simulation.fail(wrong) }
                 }
                 self.isAudited = true

@@ -4,7 +4,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 
 /// Client that takes messages from one queue.
-final class QueueReceiver: AMQPClient {
+final class QueueConsumer: AMQPClient {
     enum Style {
         /// Consumes, and then acks, returns, rejects or forgets each message.
         case worker
@@ -24,7 +24,7 @@ final class QueueReceiver: AMQPClient {
         case collector
     }
 
-    private struct Held {
+    private struct UnackedDelivery {
         let tag: UInt64
         let copy: QueueHistory.Copy
     }
@@ -34,14 +34,14 @@ final class QueueReceiver: AMQPClient {
     /// Position of the queue in the plan; nil for a queue of dead letters.
     private let position: Int?
     private var subscription: QueueHistory.Subscription?
-    /// Deliveries of the current channel that wait for a verdict, in order, and those that were acked.
-    private var held: [Held] = []
+    /// Unsettled deliveries of the current channel, in order, and the deliveries that were acked.
+    private var unacked: [UnackedDelivery] = []
     private var acked: [QueueHistory.Copy] = []
     private var isInTransaction = false
     private var isDeleting = false
-    /// Time of the last ack, in microseconds. Time of the last unflagged delivery, and the number at that time.
+    /// Time of the last ack, in microseconds. Time of the last first delivery, and the number of such deliveries then.
     private var lastAck: UInt64 = 0
-    private var flood: (time: UInt64, count: Int) = (0, 0)
+    private var deliveryBurst: (time: UInt64, count: Int) = (0, 0)
 
     init(queues: SimulatedQueues, random: SimulationRandom, style: Style, queue: String) {
         self.style = style
@@ -58,7 +58,7 @@ final class QueueReceiver: AMQPClient {
     override func tolerates(_ code: UInt16) -> Bool {
         switch ReplyCode(rawValue: code) {
         case .accessRefused: style == .alone || style == .collector
-        case .notFound: rules?.keepsAll != true
+        case .notFound: rules?.isLossless != true
         case .resourceLocked: rules?.isExclusive == true
         case .preconditionFailed: isDeleting
         default: false
@@ -68,7 +68,7 @@ final class QueueReceiver: AMQPClient {
     // MARK: Subscribing
 
     override func channelOpened() {
-        (held, acked, isInTransaction, isDeleting) = ([], [], false, false)
+        (unacked, acked, isInTransaction, isDeleting) = ([], [], false, false)
         switch style {
         case .getter: get()
         case .holder: consume(prefetch: 1)
@@ -88,16 +88,17 @@ final class QueueReceiver: AMQPClient {
 
     override func channelClosed() {
         check(history.committed(acked))
-        if lastAck + 10_000 > simulation.now { announce(.acksCommitted) }
+        if lastAck + 10_000 > simulation.now { notifyNemesis(.acksCommitted) }
     }
 
     private func consume(prefetch: UInt16, _ options: ConsumeOptions = []) {
-        subscription = history.subscribe(on: channel, isAlone: style == .alone)
+        subscription = history.subscribe(on: channel, isSoleConsumer: style == .alone)
         call(.qos(size: 0, count: prefetch, isGlobal: random.chance(perMille: 300)))
         call(.consume(queue: queue, consumer: "", options: options))
     }
 
-    /// No message is lost here: whoever holds one of this queue also has a consumer.
+    /// Deletes the queue if it is unused, and declares it again. No message is lost: a client that holds one is also a
+    /// consumer.
     private func renew() {
         isDeleting = random.chance(perMille: 700)
         if isDeleting {
@@ -112,34 +113,34 @@ final class QueueReceiver: AMQPClient {
     private func get() {
         subscription = history.subscribe(on: channel)
         call(.get(queue: queue, noAck: false)) { [unowned self] _ in
-            self.later(self.random.between(0...self.queues.plan.publishInterval)) { [unowned self] in self.get() }
+            self.schedule(self.random.between(0...self.queues.plan.publishInterval)) { [unowned self] in self.get() }
         }
     }
 
-    override func notified(_ method: AMQPMethod) {
-        guard case .cancel = method, tolerates(ReplyCode.notFound.rawValue) else { return super.notified(method) }
-        die()
+    override func onNotification(_ method: AMQPMethod) {
+        guard case .cancel = method, tolerates(ReplyCode.notFound.rawValue) else { return super.onNotification(method) }
+        disconnect()
     }
 
     // MARK: Deliveries
 
     override func received(_ method: AMQPMethod, _ properties: MessageProperties, _ body: ByteSlice) {
         switch method {
-        case .deliver(_, let tag, let isFlagged, _, _), .getOk(let tag, let isFlagged, _, _, _):
+        case .deliver(_, let tag, let isRedelivered, _, _), .getOk(let tag, let isRedelivered, _, _, _):
             guard let subscription, let message = queues.message(in: body),
                 let copy = identify(message, properties.headers ?? [:])
             else { return check("Q1: nobody has sent the message with tag \(tag)") }
-            simulation.note(name, "gets", "message \(message), tag \(tag)\(isFlagged ? ", redelivered" : "")")
-            if isFlagged { simulation.coverage[.redelivered] += 1 } else { noteFirstDelivery() }
-            check(history.delivered(copy, to: subscription, isFlagged: isFlagged))
-            if isOpen, style != .listener { process(Held(tag: tag, copy: copy)) }
+            simulation.logEvent(name, "gets", "message \(message), tag \(tag)\(isRedelivered ? ", redelivered" : "")")
+            if isRedelivered { simulation.coverage[.redelivered] += 1 } else { recordFirstDelivery() }
+            check(history.delivered(copy, to: subscription, isRedelivered: isRedelivered))
+            if isOpen, style != .listener { process(UnackedDelivery(tag: tag, copy: copy)) }
         default: super.received(method, properties, body)
         }
     }
 
-    private func noteFirstDelivery() {
-        flood = (simulation.now, flood.time == simulation.now ? flood.count + 1 : 1)
-        if flood.count == 9 { announce(.flooded) }
+    private func recordFirstDelivery() {
+        deliveryBurst = (simulation.now, deliveryBurst.time == simulation.now ? deliveryBurst.count + 1 : 1)
+        if deliveryBurst.count == 9 { notifyNemesis(.flooded) }
     }
 
     /// Finds out which copy of the message this is. A dead letter says in its headers where it comes from, and why.
@@ -152,19 +153,23 @@ final class QueueReceiver: AMQPClient {
         if let event = FaultClass(rawValue: "dead-" + reason.map { $0 == "_" ? "-" : $0 }) {
             simulation.coverage[event] += 1
         }
-        check(history.died(QueueHistory.Copy(message: message, queue: origin), reason: reason, at: simulation.now))
+        check(
+            history.recordDeadLetter(
+                QueueHistory.Copy(message: message, queue: origin), reason: reason, at: simulation.now))
         return QueueHistory.Copy(message: message, queue: origin, isDead: true)
     }
 
-    private func process(_ delivery: Held) {
-        held.append(delivery)
+    private func process(_ delivery: UnackedDelivery) {
+        unacked.append(delivery)
         switch style {
         case .holder, .listener: break
         case .mover: move()
         case .collector: settle(delivery, isPoison(delivery.copy) ? .fail : .ack)
         case .worker, .getter, .alone, .renewer:
             if random.chance(perMille: 10) { return }
-            later(random.between(0...queues.plan.processingTime)) { [unowned self] in self.judge(delivery) }
+            schedule(random.between(0...queues.plan.processingTime)) { [unowned self] in
+                self.chooseDisposition(delivery)
+            }
         }
     }
 
@@ -173,46 +178,46 @@ final class QueueReceiver: AMQPClient {
         copy.message % 17 == 0 && rules?.deliveryLimit != nil
     }
 
-    private func judge(_ delivery: Held) {
-        guard held.contains(where: { $0.tag == delivery.tag }) else { return }
+    private func chooseDisposition(_ delivery: UnackedDelivery) {
+        guard unacked.contains(where: { $0.tag == delivery.tag }) else { return }
         if isPoison(delivery.copy) { return settle(delivery, .fail) }
         if random.chance(perMille: queues.plan.refusalPerMille) {
             return settle(delivery, random.pick(delivery.copy.isDead ? [.requeue] : [.requeue, .fail, .reject]))
         }
         settle(delivery, .ack, multiple: random.chance(perMille: 200))
-        // The node must then commit the ack in a hurry.
+        // Close the channel, so that the node must commit the ack at once.
         if random.chance(perMille: 30) { closeChannel() }
     }
 
-    private func settle(_ delivery: Held, _ verdict: QueueHistory.Verdict, multiple: Bool = false) {
-        switch verdict {
+    private func settle(_ delivery: UnackedDelivery, _ disposition: QueueHistory.Disposition, multiple: Bool = false) {
+        switch disposition {
         case .ack: send(.ack(tag: delivery.tag, multiple: multiple))
         case .requeue: send(.nack(tag: delivery.tag, multiple: multiple, requeue: true))
-        case .reject, .fail: send(.reject(tag: delivery.tag, requeue: verdict == .fail))
+        case .reject, .fail: send(.reject(tag: delivery.tag, requeue: disposition == .fail))
         }
-        let isMeant = { (other: Held) in other.tag == delivery.tag || multiple && other.tag < delivery.tag }
-        for other in held where isMeant(other) {
-            simulation.note(name, "says \(verdict)", "message \(other.copy.message)")
-            history.settled(other.copy, verdict, on: channel)
-            if verdict == .ack { acked.append(other.copy) }
+        let isMeant = { (other: UnackedDelivery) in other.tag == delivery.tag || multiple && other.tag < delivery.tag }
+        for other in unacked where isMeant(other) {
+            simulation.logEvent(name, "says \(disposition)", "message \(other.copy.message)")
+            history.settled(other.copy, disposition, on: channel)
+            if disposition == .ack { acked.append(other.copy) }
         }
-        if verdict == .ack { lastAck = simulation.now }
-        held.removeAll(where: isMeant)
+        if disposition == .ack { lastAck = simulation.now }
+        unacked.removeAll(where: isMeant)
     }
 
     /// After a rollback, the channel still holds its deliveries, and the next transaction acks them again.
     private func move() {
-        guard isOpen, !isInTransaction, !held.isEmpty else { return }
+        guard isOpen, !isInTransaction, !unacked.isEmpty else { return }
         isInTransaction = true
-        let (transaction, count) = (history.begin(), held.count)
-        for delivery in held {
-            simulation.note(name, "moves", "message \(delivery.copy.message)")
+        let (transaction, count) = (history.begin(), unacked.count)
+        for delivery in unacked {
+            simulation.logEvent(name, "moves", "message \(delivery.copy.message)")
             send(.ack(tag: delivery.tag, multiple: false))
             history.ack(delivery.copy, in: transaction)
             publish(key: ByteString(queues.plan[.more].name), to: [.more], in: transaction)
         }
         end(transaction) { [unowned self] isCommitted in
-            if isCommitted { self.held.removeFirst(count) }
+            if isCommitted { self.unacked.removeFirst(count) }
             self.isInTransaction = false
             self.move()
         }
