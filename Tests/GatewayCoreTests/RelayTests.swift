@@ -209,12 +209,12 @@ struct RelayTests {
         let nodes = try RelayNodes()
         let (socket, session) = try nodes.relayed()
         let transport = try #require(nodes.leader.node?.transport as? SimulatedTransport)
-        transport.largestClientFrame = 0
+        transport.maximumClientFrame = 0
         session.send([1])
         session.link.close(reason: "done")
         nodes.cluster.run(milliseconds: 100)
         #expect(socket.received.isEmpty && socket.closeReason == nil)
-        transport.largestClientFrame = .max
+        transport.maximumClientFrame = .max
         nodes.cluster.run(milliseconds: 10)
         #expect(socket.received == [1] && socket.closeReason == "done" && session.hasEnded)
     }
@@ -292,7 +292,7 @@ struct RelayTests {
     @Test func aFollowerDoesNotWaitLongForTheLastWord() throws {
         let nodes = try RelayNodes()
         let (socket, session) = try nodes.relayed()
-        try #require(nodes.leader.node?.transport as? SimulatedTransport).largestClientFrame = 0
+        try #require(nodes.leader.node?.transport as? SimulatedTransport).maximumClientFrame = 0
         nodes.leader.node?.replica.transferLeadership(to: nodes.follower.id)
         #expect(nodes.cluster.run(until: { socket.closeReason != nil && session.hasEnded }, limit: 400))
         #expect(socket.received.isEmpty)

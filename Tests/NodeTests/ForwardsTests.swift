@@ -37,8 +37,8 @@ struct ForwardsTests {
                 answers.append($0?.count)
             }
         }
-        transports[0].largestClientFrame = 10
-        transports[1].largestClientFrame = 20
+        transports[0].maximumClientFrame = 10
+        transports[1].maximumClientFrame = 20
         #expect(ask(10) && ask(11) && !ask(21))
         #expect(cluster.run(until: { answers.count == 2 }))
         #expect(answers == [10, 0])

@@ -74,7 +74,7 @@ extension HoldfastConsumer {
         assigned[position].failures += 1
     }
 
-    func refreshLeaders(_ now: Instant) {
+    func refreshMetadata(_ now: Instant) {
         guard needsMetadata, now >= metadataRetryAt, !assigned.isEmpty else { return }
         needsMetadata = false
         var topics: [String] = []

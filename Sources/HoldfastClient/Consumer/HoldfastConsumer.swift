@@ -159,7 +159,7 @@ public final class HoldfastConsumer {
         receiveResponses()
         while true {
             let now = network.now
-            refreshLeaders(now)
+            refreshMetadata(now)
             sendFetches(now)
             if !fetched.isEmpty { break }
             try throwFailure()

@@ -158,7 +158,7 @@ extension HoldfastProducer {
         }
     }
 
-    func refreshLeaders(_ now: Instant) {
+    func refreshMetadata(_ now: Instant) {
         guard needsMetadata, pendingRecords > 0, now >= metadataRetryAt else { return }
         needsMetadata = false
         do throws(RequestError) {

@@ -247,7 +247,7 @@ public final class HoldfastProducer {
         dropTimedOutChannels(now)
         expire(now)
         renewIdentity(now)
-        refreshLeaders(now)
+        refreshMetadata(now)
         sendReady(now)
         nextPumpAt = now + Self.pumpInterval
         if wait > .zero && pendingRecords > 0 && deliveries.isEmpty { waitForResponse(wait) }

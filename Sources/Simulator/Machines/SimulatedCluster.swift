@@ -15,7 +15,7 @@ package final class SimulatedCluster {
     package var settings: NodeSettings
     package private(set) var members: [Member] = []
     /// Maximum number of steps that the queues of a node have taken in one turn of `step`.
-    package var longestTurn = 0
+    package var maximumTurnSteps = 0
     private let entropy: SeededEntropy
     private let cluster = ClusterID(high: 1, low: 2)
 
@@ -102,7 +102,7 @@ package final class SimulatedCluster {
         var isBusy = false
         for member in members where member.node != nil {
             let work = member.endTurn()
-            longestTurn = max(longestTurn, work.steps)
+            maximumTurnSteps = max(maximumTurnSteps, work.steps)
             if work.isCutShort { isBusy = true }
             if runSomeDiskWork(of: member) { isBusy = true }
         }

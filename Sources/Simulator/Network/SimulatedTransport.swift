@@ -13,7 +13,7 @@ package final class SimulatedTransport: Transport {
     /// Number of the connection to each peer.
     private(set) var connections: [NodeID: Int] = [:]
     /// Size in bytes of the largest frame for which `hasRoom` returns true. Tests lower it to simulate a full queue.
-    package var largestClientFrame = Int.max
+    package var maximumClientFrame = Int.max
     private let node: NodeID
     private unowned let network: any FrameCarrier
 
@@ -40,5 +40,5 @@ package final class SimulatedTransport: Transport {
         return true
     }
 
-    package func hasRoom(for bytes: Int, to peer: NodeID) -> Bool { bytes <= largestClientFrame }
+    package func hasRoom(for bytes: Int, to peer: NodeID) -> Bool { bytes <= maximumClientFrame }
 }

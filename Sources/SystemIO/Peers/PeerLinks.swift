@@ -116,6 +116,10 @@ package final class PeerLinks: Transport {
 // MARK: - New connections
 
 extension PeerLinks {
+    private struct SessionError: Error, CustomStringConvertible {
+        let description: String
+    }
+
     private var connectionSettings: ConnectionSettings {
         var connection = ConnectionSettings(receive: .frames(maximum: PeerHandshake.maximumFrame))
         connection.isPeer = true
@@ -145,7 +149,7 @@ extension PeerLinks {
     /// Takes over a connected socket and calls `done` once: immediately, or after the TLS handshake.
     private func openSession(
         _ id: UInt64, _ descriptor: Int32, _ address: String, to peer: NodeID?,
-        _ done: @escaping (Result<PeerSession, CloseReason>) -> Void
+        _ done: @escaping (Result<PeerSession, SessionError>) -> Void
     ) {
         func open(_ descriptor: Int32, certifiedName: String?) {
             do throws(SystemError) {
@@ -153,7 +157,7 @@ extension PeerLinks {
                     loop: loop, descriptor: descriptor, id: id, peer: address, settings: connectionSettings, files: nil)
                 done(.success(PeerSession(connection, to: peer, certifiedName: certifiedName, self)))
             } catch {
-                done(.failure(.failed(error)))
+                done(.failure(SessionError(description: error.description)))
             }
         }
         enableDeadPeerDetection(descriptor)
@@ -165,7 +169,7 @@ extension PeerLinks {
             loop.cancel(deadline)
             switch outcome {
             case .open(let local, let name): open(local, certifiedName: name)
-            case .failed(let reason): done(.failure(.closedLocally(reason)))
+            case .failed(let reason): done(.failure(SessionError(description: reason)))
             }
         }
     }

@@ -13,7 +13,7 @@ package protocol ConnectionHandler: AnyObject {
     func connectionDrained(_ connection: Connection)
 }
 
-package enum CloseReason: Error, Equatable, Sendable {
+package enum CloseReason: Equatable, Sendable {
     case closedByPeer
     case closedLocally(String)
     /// The stream cannot be split into frames.

@@ -67,9 +67,9 @@ struct QueueAmplificationTests {
         try rig.publish(bodies, to: "q")
         let taker = try rig.consume("q", room: 500)
         try #require(rig.cluster.run(until: { taker.room == 0 }))
-        rig.cluster.longestTurn = 0
+        rig.cluster.maximumTurnSteps = 0
         try rig.settle(taker.got.reversed(), .requeue)
-        #expect(rig.cluster.longestTurn < 1_000)
+        #expect(rig.cluster.maximumTurnSteps < 1_000)
         #expect(try rig.drain("q") == bodies)
     }
 

@@ -23,7 +23,7 @@ struct QueueBoundsTests {
         let value = ByteSlice([UInt8](repeating: 0, count: 200_000 / count))
         try rig.produce("large", to: "q", headers: Array(repeating: ("h", value), count: count))
         try rig.publish(["innocent"], to: "q")
-        #expect(try rig.drain("q") == ["innocent"] && rig.cluster.longestTurn < 20_000)
+        #expect(try rig.drain("q") == ["innocent"] && rig.cluster.maximumTurnSteps < 20_000)
         let kept = try #require(try rig.get("dlq.q"))
         let record = try #require(try RecordBatch.allRecords(of: kept.message.body).first)
         #expect(try kept.problem == .unreadable && record.value?.text == "large" && record.headers.count == count)
@@ -89,7 +89,7 @@ struct QueueBoundsTests {
         }
         rig.cluster.run(milliseconds: 1_200)
         #expect(try rig.report("dead").ready == 200 && rig.replica.broker.queueCount == 2)
-        #expect(try rig.cluster.longestTurn < 8_000 && rig.replica.broker.routing.bindings.count == 0)
+        #expect(try rig.cluster.maximumTurnSteps < 8_000 && rig.replica.broker.routing.bindings.count == 0)
     }
 
     @Test func deadLettersWaitWhileDisksAreLow() throws {
