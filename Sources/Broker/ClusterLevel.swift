@@ -1,5 +1,5 @@
 /// Version of the commands and snapshots that a cluster writes. The log sets it, so all nodes apply an entry at the
-/// same level. `Handbook/Run/Upgrades.md` says how to add one.
+/// same level. `Handbook/Change/Formats.md` says how to add one.
 package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package let rawValue: UInt16
 

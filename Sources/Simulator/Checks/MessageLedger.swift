@@ -1,5 +1,5 @@
-/// Records the messages of the hostile clients, and checks the rules Q10 and Q11 of `Simulator.md`. It does not follow
-/// a message through the queues: it only checks that the message was delivered somewhere.
+/// Records the messages of the hostile clients, and checks the rules Q10 and Q11 of `Check/Simulator.md`. It does not
+/// follow a message through the queues: it only checks that the message was delivered somewhere.
 struct MessageLedger {
     private struct Message {
         let queue: String

@@ -1,7 +1,7 @@
 import HoldfastBytes
 
-/// Records what clients publish to queues, receive and settle, and checks it. `Simulator.md` explains the rules Q1 to
-/// Q9. Messages are numbered in the order of their publication. A `String?` result is the violation, or nil.
+/// Records what clients publish to queues, receive and settle, and checks it. `Check/Simulator.md` explains the rules
+/// Q1 to Q9. Messages are numbered in the order of their publication. A `String?` result is the violation, or nil.
 final class QueueHistory {
     /// A message in one of the queues that it was routed to, or the dead letter that came from there.
     struct Copy: Hashable {

@@ -266,7 +266,7 @@ package final class Simulation {
     }
 
     /// Stops a node for the rest of the run. It has lost its newest entries without noticing it, because the damage
-    /// looks like an interrupted write. See "What is not covered" in `Simulator.md`.
+    /// looks like an interrupted write. See "What is not covered" in `Check/Simulator.md`.
     private func keepDown(_ machine: Machine, _ lost: String) {
         logEvent("node \(machine.id)", "kept down", lost)
         crash(machine, .killed)

@@ -1,4 +1,4 @@
-"""This build reads the data directories and backups of released builds; see Upgrades.md."""
+"""This build reads the data directories and backups of released builds; see Formats.md."""
 
 import os
 import shutil

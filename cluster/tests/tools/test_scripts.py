@@ -24,8 +24,9 @@ def test_scripts_refuse_wrong_arguments_by_name():
         assert done.returncode == 0 and f"cluster/{script}" in done.stdout, script
 
 
-def test_the_readme_names_every_command_and_folder():
-    text = (REPOSITORY / "cluster" / "README.md").read_text()
+def test_the_pages_name_every_command_and_folder():
+    pages = "cluster/README.md", "Sources/Handbook/Use/LocalCluster.md", "Sources/Handbook/Change/BuildTestDebug.md"
+    text = "".join((REPOSITORY / page).read_text() for page in pages)
     folders = [path for path in REPOSITORY.glob("cluster/t*/*") if path.is_dir() and any(path.glob("*.py"))]
     names = [f"cluster/{path.name}" for path in COMMANDS] + [f"{path.parent.name}/{path.name}/" for path in folders]
     assert len(names) > 30 and [name for name in names if f"`{name}" not in text] == []
