@@ -2,7 +2,10 @@ import Glibc
 
 /// All files of the repository except hidden ones, but with those in `.ci`.
 struct Repository {
+    /// The text files.
     let files: [SourceFile]
+    /// Paths of all files, including binary ones.
+    let paths: [String]
     /// Names at the top level that are not hidden, sorted.
     let topLevel: [String]
 
@@ -15,6 +18,7 @@ struct Repository {
     init(root: String) {
         var paths: [String] = []
         Self.walk(root, "", &paths)
+        self.paths = paths
         files = paths.sorted().compactMap { path in
             let bytes = Self.read(root + "/" + path)
             return bytes.contains(0) ? nil : SourceFile(path: path, bytes: bytes)
@@ -24,6 +28,7 @@ struct Repository {
 
     init(files: [SourceFile], topLevel: [String] = []) {
         self.files = files
+        paths = files.map(\.path)
         self.topLevel = topLevel
     }
 

@@ -76,10 +76,25 @@ import Testing
         expectNone(DeadFileRule.checkScripts(repository.files))
     }
 
+    @Test func pagesReferOnlyToWhatExists() {
+        let rule = MarkdownRule(repository)
+        expectNone(rule.checkLinks() + rule.checkPaths())
+    }
+
+    @Test func pagesArePlainMarkdown() {
+        expectNone(MarkdownRule(repository).checkSyntax())
+    }
+
+    @Test func eachPageIsInTheHandbookOrIsTheOnlyOneOfItsModule() {
+        let rule = MarkdownRule(repository)
+        expectNone(rule.checkReachability() + rule.checkModules())
+    }
+
     /// Guards the tests above against reading nothing.
     @Test func theRepositoryWasRead() {
         #expect(repository.files.count > 50)
         #expect(repository.topLevel.contains("Sources"))
+        #expect(repository.files.contains { $0.isInHandbook && !MarkdownPage($0).relativeLinks.isEmpty })
         #expect(repository.files.contains { $0.module == "Raft" && !Declaration.bodies(in: $0.tokens).isEmpty })
         #expect(repository.files.contains { $0.module == "Broker" && !ImportRule.imports(in: $0).isEmpty })
     }
