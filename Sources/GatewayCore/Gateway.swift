@@ -23,6 +23,19 @@ package protocol Gateway: AnyObject {
     func endTurn()
     /// Called when a simulated process has ended. Clients get no more answers.
     func abandon()
+
+    /// Text that tells why no client may create or write the topic `name`; nil if this protocol does not reserve it.
+    func reservationReason(ofTopic name: String) -> String?
+    /// Whether clients of this protocol are members of the consumer group. Only the leader knows.
+    func hasMembers(inGroup name: String) -> Bool
+    /// Called on the leader after it has deleted a consumer group.
+    func onGroupDeleted(_ name: String)
+}
+
+extension Gateway {
+    package func reservationReason(ofTopic name: String) -> String? { nil }
+    package func hasMembers(inGroup name: String) -> Bool { false }
+    package func onGroupDeleted(_ name: String) {}
 }
 
 /// Requests of one session whose answers are not sent yet.

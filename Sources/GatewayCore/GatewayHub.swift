@@ -27,7 +27,6 @@ package final class GatewayHub {
     private var muted: [ClientLink] = []
     /// Links whose clients have not logged in yet, also those that other nodes relay.
     var awaitingLogin = HostShares<ClientLink>(limit: .max)
-    private var batches: [CommandBatch] = []
     /// Changes by applied entries that `endTurn` has not passed to the gateways yet.
     private var changes = BrokerChanges()
     /// Time since which this node has known no leader; nil while it knows one.
@@ -44,6 +43,7 @@ package final class GatewayHub {
     package var requestTurn: (() -> Void)?
     /// Set only by a spool that acknowledges records when the cluster has them.
     package var hold: AcknowledgementHold?
+    package private(set) lazy var acknowledgements = Acknowledgements(self)
     private(set) lazy var relay = Relay(self)
     private(set) lazy var quotas = ClientQuotas(self)
     /// Queue of password comparisons. Each takes milliseconds on purpose, so that guessing is slow.
@@ -141,7 +141,7 @@ package final class GatewayHub {
         held = []
         muted = []
         awaitingLogin = HostShares(limit: maximumWaitingLogins)
-        batches = []
+        acknowledgements.abandon()
         parked = []
         confirming = []
         relay.abandon()
@@ -159,15 +159,16 @@ package final class GatewayHub {
         noteLeader()
         relay.onRoleChange()
         for gateway in gateways { gateway.onRoleChange() }
+        acknowledgements.onRoleChange()
     }
 
     package func tick() {
         noteLeader()
         let now = now
-        for batch in batches where batch.deadline <= now { batch.expire() }
-        batches.removeAll { $0.isComplete }
+        acknowledgements.expireCommands(now: now)
         refuseUnconfirmed(now: now)
         for gateway in gateways { gateway.tick() }
+        acknowledgements.expireWrites(now: now)
         relay.tick(now: now)
         unmute(now: now)
         quotas.forgetIdle(now: now)
@@ -184,6 +185,7 @@ package final class GatewayHub {
             for gateway in gateways { gateway.onApplied(changes) }
         }
         for gateway in gateways { gateway.endTurn() }
+        acknowledgements.endTurn()
         relay.endTurn()
         releaseHeld()
         retryParked()
@@ -253,20 +255,20 @@ package final class GatewayHub {
 
     // MARK: Commands
 
-    /// `completion` gets one outcome per command, in order. Without `deadline`, the usual one applies.
+    /// `completion` gets one outcome per command, in order. Without `deadline`, `defaultDeadline` applies.
     package func propose(
         _ commands: [Command], deadline: Instant? = nil, completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
-        let batch = CommandBatch(count: commands.count, deadline: deadline ?? usualDeadline, completion: completion)
+        let batch = CommandBatch(count: commands.count, deadline: deadline ?? defaultDeadline, completion: completion)
         batch.propose(commands, to: replica)
-        if !batch.isComplete { batches.append(batch) }
+        acknowledgements.add(batch)
     }
 
     package func propose(_ end: TransactionEnd, completion: @escaping (CommandBatch.Outcome) -> Void) {
-        let batch = CommandBatch(count: 1, deadline: usualDeadline) { completion($0[0]) }
+        let batch = CommandBatch(count: 1, deadline: defaultDeadline) { completion($0[0]) }
         batch.propose(end, to: replica)
-        if !batch.isComplete { batches.append(batch) }
+        acknowledgements.add(batch)
     }
 
-    private var usualDeadline: Instant { now + .milliseconds(settings.commandTimeoutMilliseconds) }
+    var defaultDeadline: Instant { now + .milliseconds(settings.commandTimeoutMilliseconds) }
 }

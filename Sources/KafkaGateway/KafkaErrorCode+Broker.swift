@@ -1,8 +1,24 @@
 import HoldfastBroker
+import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastRecords
 
 extension KafkaErrorCode {
+    /// Code for a request to the leader of a partition. Requests to a coordinator use `coordinatorCode`.
+    init(_ error: OperationError) {
+        switch error {
+        case .refused(let error): self.init(error)
+        case .unknownTopic: self = .unknownTopicOrPartition
+        case .reservedTopic: self = .invalidTopicException
+        case .emptyGroupName: self = .invalidGroupId
+        case .notLeader: self = .notLeaderOrFollower
+        case .timedOut: self = .requestTimedOut
+        case .writesBlocked, .unreadable: self = .kafkaStorageError
+        case .notEnoughReplicas: self = .notEnoughReplicas
+        case .notEnoughReplicasAfterAppend: self = .notEnoughReplicasAfterAppend
+        }
+    }
+
     init(_ error: BrokerError) {
         switch error {
         case .unknownTopic, .unknownPartition: self = .unknownTopicOrPartition

@@ -4,7 +4,6 @@ import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastPorts
-import HoldfastRaft
 
 /// Serves Kafka's protocol on one node. Has the state that all Kafka sessions share. Only the event loop uses it.
 package final class KafkaGateway: Gateway {
@@ -12,12 +11,6 @@ package final class KafkaGateway: Gateway {
     package let settings: KafkaSettings
     let replica: Replica
 
-    /// Sessions with produce responses that wait until enough disks have the records.
-    private var gated: [KafkaSession] = []
-    /// Sessions with produce responses that wait for more disks than a majority, or for the leader's disk alone.
-    private var awaitingDisks: [KafkaSession] = []
-    /// Element N: highest log index that at least N voters had on their disks at the last check.
-    private var knownCopies: [UInt64] = []
     let fetches: WaitingFetches
     private var transfers: [LeaderTransferWait] = []
     private(set) lazy var coordinator = GroupCoordinator(gateway: self)
@@ -56,13 +49,9 @@ package final class KafkaGateway: Gateway {
     func forget(_ session: KafkaSession) {
         fetches.forget(session)
         transfers.removeAll { $0.call.session === session }
-        gated.removeAll { $0 === session }
-        awaitingDisks.removeAll { $0 === session }
     }
 
     package func abandon() {
-        gated = []
-        awaitingDisks = []
         fetches.abandon()
         transfers = []
     }
@@ -73,7 +62,6 @@ package final class KafkaGateway: Gateway {
     package func onRoleChange() {
         fetches.answerAll()
         settleTransfers()
-        if !replica.isLeader { for session in awaitingDisks { session.failCopiesUnknown() } }
         coordinator.followLeadership()
     }
 
@@ -84,33 +72,23 @@ package final class KafkaGateway: Gateway {
         settleTransfers()
         coordinator.tick()
         offsetsPublisher.tick(now: now)
-        for session in gated { session.expire(now: now) }
-        for session in awaitingDisks { session.failUncopied() }
-        gated.removeAll { !$0.hasGatedResponses }
     }
 
     package func endTurn() {
         fetches.endTurn()
-        noteCopies()
     }
 
-    // MARK: Waiting sessions
-
-    func markGated(_ session: KafkaSession) { gated.append(session) }
-
-    func markAwaitingDisks(_ session: KafkaSession) {
-        if !awaitingDisks.contains(where: { $0 === session }) { awaitingDisks.append(session) }
+    package func reservationReason(ofTopic name: String) -> String? {
+        InternalTopics.contains(name) ? InternalTopics.reservationReason : nil
     }
 
-    /// Makes sessions check responses that wait for disks, if log entries have reached more disks since the last call.
-    private func noteCopies() {
-        guard !awaitingDisks.isEmpty else { return }
-        awaitingDisks.removeAll { !$0.awaitsDisks }
-        let flushed = (0...replica.raft.membership.voters.count).map { replica.raft.flushedIndex(copies: $0) }
-        if flushed == knownCopies { return }
-        knownCopies = flushed
-        for session in awaitingDisks { session.link.markDirty() }
+    package func hasMembers(inGroup name: String) -> Bool {
+        coordinator.refusal == nil && coordinator.findEither(name)?.hasMembers == true
     }
+
+    package func onGroupDeleted(_ name: String) { coordinator.wasDeleted(name) }
+
+    // MARK: Leadership transfers
 
     func add(_ transfer: LeaderTransferWait) { transfers.append(transfer) }
 

@@ -10,13 +10,7 @@ package final class KafkaSession: ClientSession {
     package let link: ClientLink
     let replica: Replica
     var responses = ResponseQueue()
-    /// Log index up to which this session knows whether its batches were accepted: they can still be refused when their
-    /// entry is applied. It can be lower than `replica.appliedIndex`.
-    var appliedIndex: UInt64 = 0
-    /// Last log index for which the replica calls `onCommitOutcome`, or has already called it; 0 if there is none.
-    var awaitedIndex: UInt64 = 0
-    /// Whether the latest produce request had a transactional id.
-    var isTransactional = false
+    let writes: WriteTracker
     /// Topic of the latest produce request. To compare its name is cheaper than a lookup.
     var topicCache: (name: ByteSlice, number: UInt32)?
     var gaps = ProduceGaps()
@@ -36,12 +30,17 @@ package final class KafkaSession: ClientSession {
         self.gateway = gateway
         self.link = link
         replica = gateway.replica
+        writes = WriteTracker(gateway.hub)
+        writes.open(delegate: self)
     }
 
     var rights: Rights { link.rights }
     var isClosed: Bool { link.isClosed }
 
-    package func onEnd() { gateway.forget(self) }
+    package func onEnd() {
+        writes.close()
+        gateway.forget(self)
+    }
 
     package func receive(_ frame: ByteSlice) {
         do {
@@ -211,7 +210,7 @@ package final class KafkaSession: ClientSession {
     package func sendReady() {
         guard !responses.isEmpty else { return }
         var output = PieceCollector()
-        responses.takeSendable(into: &output, isOpen)
+        responses.takeSendable(into: &output, mayAcknowledge)
         if !output.isEmpty { link.send(output.finish()) }
     }
 }

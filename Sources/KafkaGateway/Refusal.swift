@@ -14,14 +14,27 @@ struct Refusal: Error {
 
     init(_ error: BrokerError) { self.init(KafkaErrorCode(error), error.description) }
 
-    /// Reason why a command was not applied, or why its result is unknown; nil if it was applied.
-    init?(_ outcome: CommandBatch.Outcome) {
-        switch outcome {
-        case .applied(.refused(let error)): self.init(error)
-        case .applied: return nil
-        case .notLeading: self = .notController
+    init(_ error: OperationError) {
+        switch error {
+        case .refused(let error): self.init(error)
+        case .unknownTopic: self = .unknownTopic
+        case .reservedTopic(let reason): self.init(KafkaErrorCode(error), reason)
+        case .notLeader: self = .notController
         case .timedOut: self.init(.requestTimedOut, "not committed in time; it may still take effect")
+        case .emptyGroupName, .writesBlocked, .notEnoughReplicas, .notEnoughReplicasAfterAppend, .unreadable:
+            self.init(KafkaErrorCode(error), KafkaErrorCode(error).name)
         }
+    }
+
+    /// Error of a command; nil if it was applied.
+    init?(_ outcome: CommandBatch.Outcome) {
+        guard let error = OperationError(outcome) else { return nil }
+        self.init(error)
+    }
+
+    /// Runs an operation of the hub, and translates its error.
+    static func translating<Value>(_ operation: () throws(OperationError) -> Value) throws(Refusal) -> Value {
+        do { return try operation() } catch { throw Refusal(error) }
     }
 
     static let notController = Refusal(.notController, "no leader can take the request now; try again")
@@ -32,11 +45,4 @@ struct Refusal: Error {
     static let tooManyItems = Refusal(.policyViolation, "too many items in one request; split it")
     static let unknownPartition = Refusal(.unknownPartition)
     static let unknownTopic = Refusal(.unknownTopicOrPartition, "this node knows no topic of that name")
-}
-
-extension Refusal {
-    /// Refusal for a topic that does not exist. Only then is its name checked: a queue's may break Kafka's rules.
-    static func missingTopic(_ name: String) -> Refusal {
-        TopicName.fault(of: name).map { Refusal(.invalidTopicName(name, $0)) } ?? .unknownTopic
-    }
 }

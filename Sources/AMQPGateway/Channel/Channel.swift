@@ -157,7 +157,7 @@ final class Channel {
     func whenAcknowledged(_ done: @escaping (Bool) -> Void) {
         let hub = gateway.hub
         guard hub.hold != nil else { return manager.whenStored(done) }
-        manager.whenStored { isStored in hub.whenReleased(hub.replica.appliedIndex) { done(isStored) } }
+        manager.whenStored { isStored in hub.acknowledgements.whenReleased { done(isStored) } }
     }
 
     // MARK: The end

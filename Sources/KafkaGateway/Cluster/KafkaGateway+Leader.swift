@@ -27,7 +27,7 @@ extension KafkaGateway {
 
     /// Leader epoch for responses while there is no leader: the term of this node's last log entry. This node's current
     /// term may be too high after a failed election: clients would then ignore a leader with a lower term.
-    var lastLeaderEpoch: Int32 { Int32(clamping: replica.raft.lastPosition.term) }
+    var lastLeaderEpoch: Int32 { Int32(clamping: replica.lastTerm) }
 
     /// Broker id of the leader, which executes all administrative requests, like Kafka's controller; -1 if unknown.
     var controllerID: Int32 { replica.leaderID.map(brokerID) ?? -1 }
@@ -54,9 +54,7 @@ extension KafkaGateway {
     /// Whether `member` could lead now: it is connected, has nearly all log entries, and is not low on disk space.
     func canTakeOver(_ member: NodeID) -> Bool {
         if replica.diskSpace.isLow(member) { return false }
-        let matched = replica.raft.progress(of: member.rawValue)?.matched ?? 0
-        let lag = replica.raft.lastPosition.index - matched
-        return node.connectedPeers.contains(member) && lag <= replica.raft.settings.promotionLag
+        return node.connectedPeers.contains(member) && replica.membership.isCaughtUp(member)
     }
 
     /// Error code for a client's leader epoch (KIP-320); `.none` if the epoch is current or was not sent (-1).

@@ -3,7 +3,6 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
-import HoldfastRaft
 
 extension KafkaSession {
     /// One node leads all partitions, so a single transfer of leadership serves the whole request.
@@ -33,7 +32,7 @@ extension KafkaSession {
         guard let preferred = gateway.voters.first, preferred != gateway.node.identity.node else {
             return completion(Refusal(.electionNotNeeded, "the preferred leader leads already"))
         }
-        guard gateway.canTakeOver(preferred), replica.transferLeadership(to: preferred) == .started else {
+        guard gateway.canTakeOver(preferred), replica.beginTransfer(to: preferred) else {
             let words = "node \(preferred) cannot take over now: it is disconnected, behind or low on disk space, "
                 + "or another transfer is in progress"
             return completion(Refusal(.preferredLeaderNotAvailable, words))

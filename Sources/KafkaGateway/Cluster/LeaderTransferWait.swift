@@ -2,7 +2,6 @@ import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastPorts
-import HoldfastRaft
 
 /// ElectLeaders request that waits for the end of a leadership transfer.
 struct LeaderTransferWait {
@@ -17,8 +16,7 @@ struct LeaderTransferWait {
         if gateway.hub.now >= call.deadline {
             return .refused(Refusal(.requestTimedOut, "node \(target) does not lead yet; it may still take over"))
         }
-        let isOver = gateway.replica.isLeader
-            ? gateway.replica.raft.transferTarget == nil : gateway.replica.leaderID != nil
+        let isOver = gateway.replica.isLeader ? !gateway.replica.hasTransferTarget : gateway.replica.leaderID != nil
         return isOver ? .refused(Refusal(.preferredLeaderNotAvailable, "node \(target) did not take over")) : nil
     }
 

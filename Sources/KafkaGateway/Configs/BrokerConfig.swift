@@ -39,7 +39,7 @@ package struct BrokerConfig {
                 definition: definition, value: own?.value ?? definition.defaultValue,
                 source: own == nil ? .builtIn : .brokers, isReadOnly: false)
         }
-        let fixed = node(gateway) + log(gateway) + groups(gateway) + transactions(gateway)
+        let fixed = node(gateway) + storage(gateway) + groups(gateway) + transactions(gateway)
         return (changeable + fixed).sorted { $0.name < $1.name }
     }
 
@@ -67,7 +67,7 @@ package struct BrokerConfig {
         ]
     }
 
-    private static func log(_ gateway: KafkaGateway) -> [BrokerConfig] {
+    private static func storage(_ gateway: KafkaGateway) -> [BrokerConfig] {
         let settings = gateway.settings
         return [
             fixed(

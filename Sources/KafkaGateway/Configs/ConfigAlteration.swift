@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastGatewayCore
 import HoldfastKafkaWire
 
 /// Changes to the settings of one resource, from an AlterConfigs or IncrementalAlterConfigs request.
@@ -38,7 +39,7 @@ struct ConfigAlteration {
 
     func plan(_ gateway: KafkaGateway) throws(Refusal) -> Command {
         switch resource.type {
-        case ConfigResource.topic: return try planTopic(gateway.broker)
+        case ConfigResource.topic: return try planTopic(gateway.hub)
         case ConfigResource.broker: return try planBrokers(gateway)
         case ConfigResource.group: return try planGroup(gateway)
         default:
@@ -46,10 +47,13 @@ struct ConfigAlteration {
         }
     }
 
-    private func planTopic(_ broker: Broker) throws(Refusal) -> Command {
-        guard let topic = broker.topic(named: resource.name) else { throw .missingTopic(resource.name) }
-        let changes = try settled(ConfigCatalog.all, broker.configs.topicDefaults + topic.overrides)
-        return .topics(.configure(topic: topic.number, changes: changes, replacesAll: replacesAll))
+    private func planTopic(_ hub: GatewayHub) throws(Refusal) -> Command {
+        let name = resource.name
+        let topic = try Refusal.translating { () throws(OperationError) in try hub.topics.findConfigurable(name) }
+        let changes = try settled(ConfigCatalog.all, hub.broker.configs.topicDefaults + topic.overrides)
+        return try Refusal.translating { () throws(OperationError) in
+            try hub.topics.planConfigs(of: name, changes, replacesAll: replacesAll)
+        }
     }
 
     /// Broker settings apply to all brokers, whichever one the request names, because all have the same partitions.
@@ -122,7 +126,7 @@ struct ConfigAlteration {
             throw Refusal(.unknownConfig(name: change.name))
         }
         if operation == .delete { return nil }
-        guard let given = change.value.map(definition.type.plain) else {
+        guard let given = change.value.map(definition.type.normalized) else {
             throw Refusal(.invalidRequest, "setting '\(change.name)' is given without a value")
         }
         var value = given

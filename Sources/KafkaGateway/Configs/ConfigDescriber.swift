@@ -32,8 +32,12 @@ struct ConfigDescriber {
     }
 
     private func describeTopic(_ resource: DescribeConfigsRequest.Resource) -> DescribeConfigsResponse.Resource {
-        let name = resource.resourceName
-        guard let topic = gateway.broker.topic(named: name) else { return Self.refused(resource, .missingTopic(name)) }
+        let topic: Topic
+        do {
+            topic = try gateway.hub.topics.findConfigurable(resource.resourceName)
+        } catch {
+            return Self.refused(resource, Refusal(error))
+        }
         let configs = TopicConfig.all(overrides: topic.overrides, brokers: gateway.broker.configs.brokers)
         return described(resource, configs.map { config in
             describe(config.definition, config.value, config.source, synonyms: config.candidates.map {

@@ -210,14 +210,17 @@ final class GroupCoordinator {
 }
 
 extension CommandBatch.Outcome {
-    /// Error code for the client whose request had this outcome.
+    var coordinatorCode: KafkaErrorCode { OperationError(self)?.coordinatorCode ?? .none }
+}
+
+extension OperationError {
+    /// Code for a request to the coordinator of a group or a transaction.
     var coordinatorCode: KafkaErrorCode {
         switch self {
-        case .applied(.refused(let error)): KafkaErrorCode(error)
-        case .applied: .none
-        case .notLeading: .notCoordinator
+        case .notLeader: .notCoordinator
         // After this error, clients ask for the coordinator and then try again.
         case .timedOut: .coordinatorNotAvailable
+        default: KafkaErrorCode(self)
         }
     }
 }

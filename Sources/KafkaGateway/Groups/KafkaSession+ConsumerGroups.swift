@@ -83,7 +83,7 @@ extension KafkaSession {
 
 extension KafkaGateway {
     /// New random id of 22 characters for a group member.
-    fileprivate func newMemberID() -> String { KafkaUUID(newTopicID()).description }
+    fileprivate func newMemberID() -> String { KafkaUUID(hub.topics.makeID()).description }
 }
 
 extension ConsumerProtocolGroup {

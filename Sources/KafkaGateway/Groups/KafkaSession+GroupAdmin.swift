@@ -70,9 +70,8 @@ extension KafkaSession {
             return group.hasMembers ? .nonEmptyGroup : .none
         }
         let deleted = zip(names, codes).filter { $0.1 == .none }.map(\.0)
-        propose(deleted.map { .groups(.delete($0)) }, for: call) { [gateway] outcomes in
-            let tried = Dictionary(uniqueKeysWithValues: zip(deleted, outcomes.map(\.coordinatorCode)))
-            for name in deleted where tried[name] == KafkaErrorCode.none { gateway.coordinator.wasDeleted(name) }
+        gateway.hub.offsets.deleteEmptyGroups(deleted, deadline: call.deadline) { errors in
+            let tried = Dictionary(uniqueKeysWithValues: zip(deleted, errors.map { $0?.coordinatorCode ?? .none }))
             let results = zip(names, codes).map { name, code in
                 DeleteGroupsResponse.Group(groupId: name, errorCode: tried[name] ?? code)
             }

@@ -30,11 +30,11 @@ extension KafkaSession {
         let code = refusal(of: request, offsets.map(\.key), version: header.apiVersion)
         if code != .none { return respond(header, request.answer(places.map { _ in code })) }
         let ticket = reserve(holding: 0)
-        gateway.hub.propose(offsets.isEmpty ? [] : [.offsets(.commit(group: request.groupId, offsets: offsets))]) {
-            [weak self] outcomes in
-            let committed = outcomes.first?.coordinatorCode ?? .none
-            var unknown: Set<PartitionKey> = []
-            if case .applied(.offsetsCommitted(let keys)) = outcomes.first { unknown = Set(keys) }
+        gateway.hub.offsets.commit(offsets, group: request.groupId) { [weak self] result in
+            let (committed, unknown): (KafkaErrorCode, Set<PartitionKey>) = switch result {
+            case .success(let unknown): (.none, Set(unknown))
+            case .failure(let error): (error.coordinatorCode, [])
+            }
             self?.fill(ticket, header, request.answer(places.map { place in
                 guard let key = place.key else { return place.refusal }
                 return unknown.contains(key) ? .unknownTopicOrPartition : committed
@@ -67,7 +67,6 @@ extension KafkaSession {
         return group.checkCommit(request, of: keys, version: version, now: gateway.hub.now)
     }
 
-    /// Confirms leadership first: a deposed leader may lack the newest commits, and return old offsets.
     func offsetFetch(_ header: KafkaRequestHeader, _ request: OffsetFetchRequest) {
         let failing = { (code: KafkaErrorCode) in
             OffsetFetchResponse(groups: request.groups.map {
@@ -76,9 +75,13 @@ extension KafkaSession {
         }
         if let refusal = gateway.coordinator.refusal { return respond(header, failing(refusal)) }
         let ticket = reserve(holding: Self.expectedBytes)
-        replica.readBarrier { [weak self] isCurrent in
+        let groups = request.groups.once(by: \.groupId)
+        gateway.hub.offsets.fetch(groups: groups.map(\.groupId)) { [weak self] result in
             guard let self else { return }
-            fill(ticket, header, isCurrent ? offsets(request) : failing(.notCoordinator))
+            switch result {
+            case .success(let committed): fill(ticket, header, response(to: request, groups, committed))
+            case .failure(let error): fill(ticket, header, failing(error.coordinatorCode))
+            }
         }
     }
 
@@ -107,8 +110,8 @@ extension KafkaSession {
             let number = gateway.broker.topicNumber(named: topic.name)
             return topic.partitions.compactMap { self.gateway.key(number, $0) }
         }
-        propose([.offsets(.delete(group: request.groupId, keys: keys))], for: call) { [gateway] outcomes in
-            let code = outcomes[0].coordinatorCode
+        gateway.hub.offsets.delete(keys, group: request.groupId, deadline: call.deadline) { [gateway] error in
+            let code = error?.coordinatorCode ?? .none
             let topics: [OffsetDeleteResponse.Topic] = code != .none ? [] : request.topics.map { topic in
                 let number = gateway.broker.topicNumber(named: topic.name)
                 return OffsetDeleteResponse.Topic(name: topic.name, partitions: topic.partitions.map { index in
@@ -135,28 +138,29 @@ extension KafkaGateway {
 }
 
 extension KafkaSession {
-    private func offsets(_ request: OffsetFetchRequest) -> OffsetFetchResponse {
+    /// `committed` has the offsets of each of `groups`.
+    private func response(
+        to request: OffsetFetchRequest, _ groups: [OffsetFetchRequest.Group], _ committed: [[CommittedOffset]]
+    ) -> OffsetFetchResponse {
         let unstable = request.requireStable ? gateway.broker.unstableOffsets : [:]
-        return OffsetFetchResponse(groups: request.groups.once(by: \.groupId).map {
-            offsets($0, unstable: unstable[$0.groupId] ?? [])
+        return OffsetFetchResponse(groups: zip(groups, committed).map {
+            offsets($0, $1, unstable: unstable[$0.groupId] ?? [])
         })
     }
 
     /// `unstable` partitions get an error, because an open transaction may change their offset (KIP-447).
     private func offsets(
-        _ request: OffsetFetchRequest.Group, unstable: Set<PartitionKey>
+        _ request: OffsetFetchRequest.Group, _ committed: [CommittedOffset], unstable: Set<PartitionKey>
     ) -> OffsetFetchResponse.Group {
         if let refusal = rights.refusal(.describe, .group, request.groupId) {
             return .init(groupId: request.groupId, topics: [], errorCode: refusal)
         }
-        let broker = gateway.broker
         if request.groupId.isEmpty { return .init(groupId: "", topics: [], errorCode: .invalidGroupId) }
         let isMember = request.memberId?.isEmpty == false || request.memberEpoch >= 0
         if isMember, let group = gateway.coordinator.findConsumerGroup(request.groupId) {
             let code = group.checkOffsets(request.memberId ?? "", epoch: request.memberEpoch)
             if code.isError { return .init(groupId: request.groupId, topics: [], errorCode: code) }
         }
-        let committed = broker.offsets(ofGroup: request.groupId)
         guard let topics = request.topics else {
             return .init(groupId: request.groupId, topics: everything(committed, unstable))
         }

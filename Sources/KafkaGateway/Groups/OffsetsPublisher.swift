@@ -47,7 +47,7 @@ final class OffsetsPublisher {
 
     private var creation: Command {
         .topics(.create(
-            name: Self.topic, id: gateway.newTopicID(), partitionCount: 1,
+            name: Self.topic, id: gateway.hub.topics.makeID(), partitionCount: 1,
             configs: [ConfigEntry(name: "cleanup.policy", value: "compact")]))
     }
 

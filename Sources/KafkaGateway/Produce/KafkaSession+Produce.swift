@@ -14,53 +14,27 @@ extension KafkaSession {
             return respond(header, failing(request, code))
         }
         let throttle = link.chargeProduce(frame.count, isAnswered: request.acks != 0)
-        isTransactional = request.transactionalId != nil
+        writes.isTransactional = request.transactionalId != nil
         var task = ProduceTask(request, version: header.apiVersion, self)
         let answer = task.run(header, frame: frame, throttleTimeMs: throttle)
-        var gate = task.gate
-        if request.acks == 1, !gate.isLeaderEnough { gateway.metrics.upgradedAcks += 1 }
+        if task.write.isUpgraded { gateway.metrics.upgradedAcks += 1 }
         if request.acks == 0 {
             if answer.hasError { link.close(reason: "a produce request with acks=0 failed") }
             return
         }
-        guard gate.index > 0 else {
+        let timeout = Duration.milliseconds(max(request.timeoutMs, 1))
+        guard let condition = task.write.condition(deadline: link.hub.now + timeout) else {
             if request.transactionalId != nil, answer.hasError { return confirm(header, request, answer.response) }
             return respond(header, answer.response)
         }
-        if !hasGatedResponses { gateway.markGated(self) }
-        if gate.dependsOnDisks, !awaitsDisks { gateway.markAwaitingDisks(self) }
-        gate.deadline = gateway.hub.now + .milliseconds(max(request.timeoutMs, 1))
-        _ = responses.add(.gated(gate, answer))
-        wait(for: gate.entries)
+        _ = responses.add(.gated(condition, answer))
+        writes.wait(for: condition)
     }
 
     private func refusal(of request: ProduceRequest) -> KafkaErrorCode? {
         guard (-1...1).contains(request.acks) else { return .invalidRequiredAcks }
-        guard replica.leader != nil else { return .notLeaderOrFollower }
-        if replica.diskSpace.isIntakeStopped { return .kafkaStorageError }
+        if let error = Write.error(on: replica) { return KafkaErrorCode(error) }
         return request.transactionalId.flatMap { rights.refusal(.write, .transactionalID, $0) }
-    }
-
-    /// Waits for each of the log entries, because some of the batches can be refused when their entry is applied.
-    private func wait(for entries: ClosedRange<UInt64>) {
-        // If the entries are already applied, all batches are duplicates. The response only waits for more disks.
-        if entries.upperBound <= replica.appliedIndex { return acknowledge(through: replica.appliedIndex) }
-        let first = max(entries.lowerBound, replica.appliedIndex + 1, awaitedIndex + 1)
-        guard first <= entries.upperBound else { return }
-        for index in first...entries.upperBound {
-            awaitedIndex = index
-            replica.leader?.wait(for: index, waiter: self, ticket: index)
-        }
-    }
-
-    /// Lets the responses for the applied entries up to `index` go. A spool cannot deliver the records of an open
-    /// transaction, so it holds the answer to EndTxn instead of theirs.
-    private func acknowledge(through index: UInt64) {
-        if isTransactional || !gateway.hub.holdsAcknowledgements { return appliedIndex = max(appliedIndex, index) }
-        gateway.hub.whenReleased(index) { [self] in
-            appliedIndex = max(appliedIndex, index)
-            link.markDirty()
-        }
     }
 
     /// Confirms leadership before a transactional request is refused: a deposed leader may not know that a partition
@@ -149,35 +123,23 @@ extension KafkaSession {
 
 // MARK: - Waiting responses
 
-extension KafkaSession: CommitWaiter {
-    var hasGatedResponses: Bool { responses.gatedCount > 0 }
-    /// Whether a response waits for more disks than a majority, or for the leader's disk alone.
-    var awaitsDisks: Bool { responses.diskCount > 0 }
+extension KafkaSession: WriteTrackerDelegate {
+    package var hasWaitingWrites: Bool { responses.gatedCount > 0 }
+    package var hasWritesAwaitingFlush: Bool { responses.diskCount > 0 }
+    package var nextWriteDeadline: Instant? { responses.nextDeadline }
 
-    func isOpen(_ gate: DurabilityGate) -> Bool {
-        let state = gate.state(appliedIndex: appliedIndex, replica)
-        if state == .openByLeader { gateway.metrics.leaderAcks += 1 }
-        return state != .closed
+    func mayAcknowledge(_ condition: AcknowledgementCondition) -> Bool {
+        let state = writes.state(of: condition)
+        if state == .metByLeader { gateway.metrics.leaderAcks += 1 }
+        return state != .waiting
     }
 
-    /// Called when an entry with this session's batches is applied, or when leadership is lost before that.
-    package func onCommitOutcome(ticket index: UInt64, _ outcome: CommitOutcome) {
-        guard !isClosed else { return }
-        switch outcome {
-        case .applied(let result):
-            if case .produced(let rejected) = result, !rejected.isEmpty { correct(index: index, rejected) }
-            acknowledge(through: index)
-        case .unknown:
-            fail { [appliedIndex] in $0.index > appliedIndex ? .notLeaderOrFollower : nil }
-            awaitedIndex = 0
-        }
-        link.markDirty()
-    }
+    package func onWriteProgress() { link.markDirty() }
 
     /// Corrects the responses for the entry at `index`: some batches were refused, because their topic had been
     /// deleted. A response has only the topic's name, which may belong to a new topic by now. So all batches with the
     /// partition and offset of a refused one get an error and are sent again: a duplicate is better than a loss.
-    private func correct(index: UInt64, _ rejected: [RejectedItem]) {
+    package func onRejected(_ rejected: [RejectedItem], at index: UInt64) {
         responses.changeGated(at: index) { answer in
             answer.failStored { [self] topic, partition, _ in
                 let exists = gateway.broker.topicNumber(named: topic.nameText) != nil
@@ -187,51 +149,19 @@ extension KafkaSession: CommitWaiter {
         }
     }
 
-    /// Answers produce requests whose timeout has passed.
-    func expire(now: Instant) {
-        guard let deadline = responses.nextDeadline, deadline <= now else { return }
-        fail { [appliedIndex] gate in
-            guard gate.deadline <= now else { return nil }
-            return gate.index > appliedIndex ? .requestTimedOut : .notEnoughReplicasAfterAppend
-        }
-        link.markDirty()
-    }
-
-    /// Fails responses that wait for copies on more voters than are connected. Their entries are already committed.
-    func failUncopied() {
-        let inTouch = replica.membership.votersInTouch
-        failCommitted { $0.copies > inTouch ? .notEnoughReplicasAfterAppend : nil }
-    }
-
-    /// Called when this node stops leading. Fails the responses that wait for more copies of a committed entry, because
-    /// only a leader knows which nodes have copies.
-    func failCopiesUnknown() { failCommitted { _ in .notLeaderOrFollower } }
-
-    private func failCommitted(_ code: (DurabilityGate) -> KafkaErrorCode?) {
-        // First answer the requests whose records are on enough disks by now.
-        sendReady()
-        fail { [appliedIndex] gate in gate.copies > 0 && gate.index <= appliedIndex ? code(gate) : nil }
-        link.markDirty()
-    }
-
-    /// Fails every waiting response for which `code` returns an error. The producer then sends its batches again.
-    private func fail(_ code: (DurabilityGate) -> KafkaErrorCode?) {
-        responses.failGated(code) { [self] gate, answer, code in
+    package func failWrites(_ error: (AcknowledgementCondition) -> OperationError?) {
+        responses.failGated(error) { [self] condition, answer, error in
+            let code = KafkaErrorCode(error)
             answer.failStored { topic, partition, origin in
-                if code != .notEnoughReplicasAfterAppend {
+                if error != .notEnoughReplicasAfterAppend {
                     return failure(partition.index, noteGap(origin, topic, partition.index, code))
                 }
-                return hasCopies(topic.name, gate.index) ? nil : failure(partition.index, code)
+                guard let number = gateway.broker.topicNumber(named: topic.name.text),
+                    !writes.hasEnoughCopies(of: condition.lastIndex, topic: number)
+                else { return nil }
+                return failure(partition.index, code)
             }
         }
-    }
-
-    /// Whether the topic's own `min.insync.replicas` is met for the committed entry at `index`.
-    private func hasCopies(_ topic: ByteSlice, _ index: UInt64) -> Bool {
-        let number = gateway.broker.topicNumber(named: topic.text)
-        let minimum = number.map { gateway.broker.settings(ofTopic: $0).minimumInsyncReplicas } ?? 1
-        let copies = replica.membership.copiesBeyondMajority(minimum)
-        return copies == 0 || replica.leader?.hasCopies(copies, of: index) == true
     }
 }
 

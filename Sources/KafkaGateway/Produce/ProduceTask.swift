@@ -15,8 +15,7 @@ struct ProduceTask {
     private let mayJoin: Bool
     /// Position in `request.partitions` of the partition that is being added.
     private var position = 0
-    /// Condition for sending the answer: enough disks have the log up to `gate.index`. At 0, it is sent at once.
-    private(set) var gate = DurabilityGate()
+    private(set) var write: Write
 
     private enum Outcome {
         case stored(ProduceAnswer.Appended)
@@ -28,13 +27,13 @@ struct ProduceTask {
         self.request = request
         self.session = session
         owner = request.transactionalId.map { session.gateway.broker.transaction(named: $0)?.producer.id ?? -1 }
-        gate.isLeaderEnough = request.acks == 1 && !session.gateway.hub.holdsAcknowledgements
+        let level: AcknowledgementLevel = request.acks == 0 ? .none : request.acks == 1 ? .leader : .quorum
+        write = Write(level, session.link.hub, isTransactional: owner != nil)
     }
 
-    private var replica: Replica { session.replica }
     private var gateway: KafkaGateway { session.gateway }
 
-    /// Adds the batches of all partitions to the log. The answer may be sent once `gate` opens.
+    /// Adds the batches of all partitions to the log. The answer may be sent once the condition of `write` is met.
     mutating func run(_ header: KafkaRequestHeader, frame: ByteSlice, throttleTimeMs: Int32) -> ProduceAnswer {
         let isSingle = request.partitions.count == 1 && request.topics.count == 1
         var response = ProduceResponse(throttleTimeMs: throttleTimeMs)
@@ -91,7 +90,7 @@ struct ProduceTask {
         }
         if InternalTopics.contains(topic) {
             return session.failure(
-                partition.index, .invalidTopicException, message: InternalTopics.refusal.message)
+                partition.index, .invalidTopicException, message: InternalTopics.reservationReason)
         }
         guard let records = partition.records else { return session.failure(partition.index, .invalidRecord) }
         if partition.index < 0 { return session.failure(partition.index, .unknownTopicOrPartition) }
@@ -114,64 +113,18 @@ struct ProduceTask {
     ) -> Outcome {
         let partition = Int32(key.partition)
         gateway.metrics.producedBytes += UInt64(records.count)
-        let settings = gateway.broker.settings(ofTopic: key.topic)
-        let copies = request.acks == -1 ? replica.membership.copiesBeyondMajority(settings.minimumInsyncReplicas) : 0
-        if copies > 0 {
-            if replica.membership.votersInTouch < copies {
-                return .refused(session.failure(partition, .notEnoughReplicas))
-            }
-            gate.copies = max(gate.copies, copies)
-        }
-        if gate.isLeaderEnough { gate.isLeaderEnough = Self.isLeaderEnough(for: records, settings) }
-        if let refusal = session.recordCheck?.refusals[position] {
-            // The leader's clock alone must not refuse a record. The client sends it again.
-            if case .timestampOutOfRange = refusal, session.recordCheck?.isTimeConfirmed == false {
-                return .refused(session.failure(partition, .notLeaderOrFollower))
-            }
-            return .refused(session.failure(partition, refusal))
-        }
-        // A batch that is already applied may still lack copies, or wait in a spool.
-        let duplicatesWait = copies > 0 || gateway.hub.holdsAcknowledgements
-        defer { if owner == nil, gate.index > 0 { gateway.hub.hold?.awaited[key] = gate.index } }
         // In transaction version 2, each transaction has its own epoch. Its sequence numbers begin at 0.
         let earlier = mayJoin ? .missing : session.earlierBatches(origin, topic, partition)
-        guard let leader = replica.leader else { return .refused(session.failure(partition, .notLeaderOrFollower)) }
-        switch leader.admit(records, to: key, earlier: earlier, mayJoin: mayJoin) {
-        case nil: return .refused(session.failure(partition, .notLeaderOrFollower))
-        case .accepted(let baseOffset, let appendTime, let logStart):
-            gate.index = leader.openEntryIndex
-            gate.first = min(gate.first, gate.index)
-            gateway.metrics.producedBatches += 1
-            gateway.traffic.countIn(records, topic: key.topic)
-            return .stored(.init(partition, baseOffset, appendTime, logStart))
-        case .duplicate(let baseOffset, let appendTime, let logStart):
-            if duplicatesWait { gate.index = max(gate.index, replica.appliedIndex) }
-            return .stored(.init(partition, baseOffset, appendTime, logStart))
-        case .pendingDuplicate(let baseOffset, let appendTime, let logStart, _):
-            gate.index = max(gate.index, leader.tailIndex)
-            return .stored(.init(partition, baseOffset, appendTime, logStart))
-        case .rejected(let error):
-            // Clients take `duplicateSequence` for success, so `copies` nodes must have the batch before the answer.
-            if duplicatesWait, error == .duplicateSequence { gate.index = max(gate.index, replica.appliedIndex) }
-            return .refused(session.failure(partition, error))
-        }
-    }
-
-    /// Whether `acks=1` may be answered when only the leader's disk has the batches. Not for idempotent producers: a
-    /// lost batch leaves a fatal gap in the sequence. Kafka, too, requires `acks=all` of them (KIP-98).
-    private static func isLeaderEnough(for records: ByteSlice, _ settings: TopicSettings) -> Bool {
-        guard settings.allowsLeaderAcks else { return false }
-        do {
-            var rest = records
-            while !rest.isEmpty {
-                let header = try RecordBatch.framedHeader(rest)
-                if header.hasProducer { return false }
-                rest = rest.dropFirst(header.totalLength)
+        let rejection = session.recordCheck?.error(at: position)
+        switch write.append(records, to: key, rejection: rejection, earlier: earlier, mayJoin: mayJoin) {
+        case .success(let appended):
+            if !appended.isDuplicate {
+                gateway.metrics.producedBatches += 1
+                gateway.traffic.countIn(records, topic: key.topic)
             }
-            return true
-        } catch {
-            // The batch is malformed. `Leader.admit` refuses it and reports the error.
-            return false
+            return .stored(.init(partition, appended.baseOffset, appended.logAppendTime, appended.logStartOffset))
+        case .failure(.refused(let error)): return .refused(session.failure(partition, error))
+        case .failure(let error): return .refused(session.failure(partition, KafkaErrorCode(error)))
         }
     }
 }

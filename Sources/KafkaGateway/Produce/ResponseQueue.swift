@@ -12,7 +12,7 @@ struct ResponseQueue {
         /// Response that `fill` will provide, for example to a waiting fetch. `holding`: memory reserved, in bytes.
         case waiting(holding: Int)
         /// Produce response that waits until enough disks have the records.
-        case gated(DurabilityGate, ProduceAnswer)
+        case gated(AcknowledgementCondition, ProduceAnswer)
         case ready([StoredBytes])
 
         var heldBytes: Int {
@@ -61,13 +61,13 @@ struct ResponseQueue {
         set(position, .ready(pieces))
     }
 
-    /// Takes ready responses from the head of the queue. `isOpen` tells whether a produce response may be sent.
-    mutating func takeSendable(into output: inout PieceCollector, _ isOpen: (DurabilityGate) -> Bool) {
+    /// Takes ready responses from the head of the queue. `isMet` tells whether a produce response may be sent.
+    mutating func takeSendable(into output: inout PieceCollector, _ isMet: (AcknowledgementCondition) -> Bool) {
         while let slot = slots.first {
             switch slot {
             case .waiting: return
-            case .gated(let gate, let answer):
-                guard isOpen(gate) else { return }
+            case .gated(let condition, let answer):
+                guard isMet(condition) else { return }
                 output.append(answer, more: gatedCount - 1)
             case .ready(let response): for piece in response { output.append(piece) }
             }
@@ -75,15 +75,17 @@ struct ResponseQueue {
         }
     }
 
-    /// Ends the wait of produce responses for which `failure` returns an error code. `correct` puts it into the answer.
+    /// Ends the wait of produce responses for which `failure` returns an error. `correct` puts it into the answer.
     mutating func failGated(
-        _ failure: (DurabilityGate) -> KafkaErrorCode?,
-        _ correct: (DurabilityGate, inout ProduceAnswer, KafkaErrorCode) -> Void
+        _ failure: (AcknowledgementCondition) -> OperationError?,
+        _ correct: (AcknowledgementCondition, inout ProduceAnswer, OperationError) -> Void
     ) {
         guard gatedCount > 0 else { return }
         for position in slots.indices {
-            guard case .gated(let gate, var answer) = slots[position], let code = failure(gate) else { continue }
-            correct(gate, &answer, code)
+            guard case .gated(let condition, var answer) = slots[position], let error = failure(condition) else {
+                continue
+            }
+            correct(condition, &answer, error)
             var writer = ByteWriter()
             answer.encode(into: &writer)
             set(position, .ready([.memory(writer.finish())]))
@@ -93,16 +95,18 @@ struct ResponseQueue {
     /// Changes the waiting responses to produce requests that have batches in the log entry at `index`.
     mutating func changeGated(at index: UInt64, _ change: (inout ProduceAnswer) -> Void) {
         for position in slots.indices {
-            guard case .gated(let gate, var answer) = slots[position], gate.entries.contains(index) else { continue }
+            guard case .gated(let condition, var answer) = slots[position], condition.entries.contains(index) else {
+                continue
+            }
             change(&answer)
-            set(position, .gated(gate, answer))
+            set(position, .gated(condition, answer))
         }
     }
 
     /// Deadline of the first response if it waits for disks, otherwise nil. Later responses cannot be sent before it.
     var nextDeadline: Instant? {
-        guard case .gated(let gate, _)? = slots.first else { return nil }
-        return gate.deadline
+        guard case .gated(let condition, _)? = slots.first else { return nil }
+        return condition.deadline
     }
 
     private func position(of ticket: Ticket) -> Int? {
@@ -118,9 +122,9 @@ struct ResponseQueue {
 
     private mutating func note(_ slot: Slot, _ sign: Int) {
         heldBytes += sign * slot.heldBytes
-        guard case .gated(let gate, _) = slot else { return }
+        guard case .gated(let condition, _) = slot else { return }
         gatedCount += sign
-        if gate.dependsOnDisks { diskCount += sign }
+        if condition.awaitsFlush { diskCount += sign }
     }
 
     private mutating func advance() {

@@ -106,14 +106,15 @@ final class OffsetLookup {
 
     private func search(_ key: PartitionKey, reaching timestamp: Int64?) {
         isReading = true
-        RecordLookup(for: session, key, reaching: timestamp) { [self] outcome in
+        let schedule: TimestampLookup.Scheduler = { [session] in session.gateway.lookups.add(session.link, $0) }
+        TimestampLookup(session.replica, key, reaching: timestamp, schedule: schedule) { [self] outcome in
             isReading = false
             partitions.append(answer(outcome, of: key))
             run()
         }.run()
     }
 
-    private func answer(_ outcome: RecordLookup.Outcome, of key: PartitionKey) -> ListOffsetsResponse.Partition {
+    private func answer(_ outcome: TimestampLookup.Outcome, of key: PartitionKey) -> ListOffsetsResponse.Partition {
         let index = Int32(key.partition)
         switch outcome {
         case .found(let record):

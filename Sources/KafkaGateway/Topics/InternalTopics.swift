@@ -1,5 +1,4 @@
 import HoldfastBytes
-import HoldfastKafkaWire
 
 /// Names under which Kafka keeps its own state. Tools take topics with these names for that state, and MirrorMaker
 /// leaves them out. So clients cannot create them, and cannot change their records.
@@ -8,7 +7,7 @@ enum InternalTopics {
         OffsetsPublisher.topic, "__transaction_state", "__share_group_state", "__cluster_metadata",
     ]
 
-    static let refusal = Refusal(.invalidTopicException, "this name is reserved for an internal topic of Kafka")
+    static let reservationReason = "this name is reserved for an internal topic of Kafka"
 
     static func contains(_ name: String) -> Bool { name.utf8.first == UInt8(ascii: "_") && names.contains(name) }
     static func contains(_ name: ByteSlice) -> Bool {

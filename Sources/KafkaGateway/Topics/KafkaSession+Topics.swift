@@ -161,13 +161,14 @@ extension KafkaSession {
         if let refusal = rights.refusal(.alter, .topic, asked.name) {
             return .failure(Refusal(unauthorized: refusal))
         }
-        guard let topic = gateway.broker.topic(named: asked.name) else { return .failure(.unknownTopic) }
-        let current = topic.partitions.count
-        guard Int(asked.count) > current else {
-            return .failure(Refusal(.partitionCountNotLarger(current: current, requested: Int(asked.count))))
+        let command: Command
+        do {
+            command = try gateway.hub.topics.planPartitions(of: asked.name, total: Int(asked.count))
+        } catch {
+            return .failure(Refusal(error))
         }
-        if let assignments = asked.assignments {
-            let added = Int(asked.count) - current
+        if let assignments = asked.assignments, let topic = gateway.broker.topic(named: asked.name) {
+            let added = Int(asked.count) - topic.partitions.count
             if assignments.count != added {
                 return .failure(Refusal(
                     .invalidReplicaAssignment, "\(assignments.count) assignments for \(added) new partitions"))
@@ -176,6 +177,6 @@ extension KafkaSession {
                 return .failure(refusal)
             }
         }
-        return .success(.topics(.addPartitions(topic: topic.number, total: UInt32(asked.count))))
+        return .success(command)
     }
 }

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastGatewayCore
 
 /// Source of a setting's value, with Kafka's numbers (KIP-226, KIP-848).
 enum ConfigSource: Int8 {

@@ -84,11 +84,7 @@ extension KafkaSession {
         let refusal = rights.refusal(.write, .transactionalID, request.transactionalId) ?? gateway.coordinator.refusal
         if let refusal { return respond(header, EndTxnResponse(errorCode: refusal)) }
         if request.transactionalId.isEmpty { return respond(header, EndTxnResponse(errorCode: .invalidRequest)) }
-        if let hold = gateway.hub.hold, request.committed, let leader = replica.leader {
-            for key in gateway.broker.transaction(named: request.transactionalId)?.partitions ?? [] {
-                hold.awaited[key] = leader.tailIndex
-            }
-        }
+        if request.committed { gateway.hub.acknowledgements.willCommit(transaction: request.transactionalId) }
         let ticket = reserve(holding: 0)
         let (name, coordinator) = (request.transactionalId, gateway.transactions)
         let producer = ProducerIdentity(id: request.producerId, epoch: request.producerEpoch)
@@ -101,7 +97,7 @@ extension KafkaSession {
             } else if bumps, request.committed, coordinator.isAbortable(name, producer, after: response.errorCode) {
                 response.errorCode = .transactionAbortable
             }
-            hub.whenReleased(hub.replica.appliedIndex) { [weak self] in self?.fill(ticket, header, response) }
+            hub.acknowledgements.whenReleased { [weak self] in self?.fill(ticket, header, response) }
         }
     }
 

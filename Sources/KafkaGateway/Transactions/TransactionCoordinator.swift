@@ -10,10 +10,10 @@ final class TransactionCoordinator {
     init(gateway: KafkaGateway) { self.gateway = gateway }
 
     /// Whether the end of this producer's transaction is proposed but not applied yet.
-    func isEnding(_ producer: Int64) -> Bool { gateway.replica.leader?.admission.isEnding(producer) ?? false }
+    func isEnding(_ producer: Int64) -> Bool { gateway.replica.leader?.isEndingTransaction(of: producer) ?? false }
 
     private func isOpen(_ transaction: Transaction) -> Bool {
-        gateway.replica.leader?.admission.isOpen(transaction) ?? false
+        gateway.replica.leader?.isOpen(transaction) ?? false
     }
 
     /// Answers InitProducerId: gives the producer its id and epoch for the transactional id `name`. If the previous

@@ -196,6 +196,14 @@ package final class Leader {
         consensus.drain()
     }
 
+    // MARK: Transactions
+
+    /// Whether the end of this producer's transaction is proposed, but not applied yet.
+    package func isEndingTransaction(of producer: Int64) -> Bool { admission.isEnding(producer) }
+
+    /// Whether `transaction` is open, counting the entries that are not applied yet.
+    package func isOpen(_ transaction: Transaction) -> Bool { admission.isOpen(transaction) }
+
     // MARK: Copies
 
     /// Whether this leader itself has everything through `index` on disk. Some topics need no more copies for `acks=1`.

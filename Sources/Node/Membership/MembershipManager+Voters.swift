@@ -45,6 +45,17 @@ extension MembershipManager {
         minimum > 1 && minimum > Quorum.size(voters: consensus.raft.membership.voters.count) ? minimum : 0
     }
 
+    /// Element N is the highest log index that at least N voters have flushed, as far as this leader knows.
+    package var flushedIndexByCopies: [UInt64] {
+        (0...consensus.raft.membership.voters.count).map { consensus.raft.flushedIndex(copies: $0) }
+    }
+
+    /// Whether `member` has nearly all entries of this leader's log.
+    package func isCaughtUp(_ member: NodeID) -> Bool {
+        let matched = consensus.raft.progress(of: member.rawValue)?.matched ?? 0
+        return consensus.raft.lastPosition.index - matched <= consensus.raft.settings.promotionLag
+    }
+
     /// Called at each tick, and when a link has gone.
     func watchVoters() {
         guard consensus.isLeader, context.fault == nil else { return }

@@ -35,6 +35,10 @@ extension Replica {
     package var appliedIndex: UInt64 { machine.appliedIndex }
 
     package var term: UInt64 { consensus.raft.term }
+    /// Term of the last entry in the log.
+    package var lastTerm: UInt64 { consensus.raft.lastPosition.term }
+    /// Whether this leader has chosen a successor, and waits for it to take over.
+    package var hasTransferTarget: Bool { consensus.raft.transferTarget != nil }
     /// Whether Raft has elected this node. `leader` follows when the first entry of the term is applied.
     package var isLeader: Bool { consensus.isLeader }
     /// The leader that this node knows, which may be itself.
@@ -61,6 +65,9 @@ extension Replica {
     @discardableResult package func transferLeadership(to target: NodeID) -> TransferResult {
         transfer.begin(to: target)
     }
+
+    /// Like `transferLeadership`; returns only whether the transfer has begun.
+    package func beginTransfer(to target: NodeID) -> Bool { transfer.begin(to: target) == .started }
 
     /// Like `Leader.readBarrier`. `answer` gets false at once if this node has no `leader`.
     package func readBarrier(_ answer: @escaping (Bool) -> Void) {

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastGatewayCore
 import Testing
 
 @testable import HoldfastKafkaGateway
@@ -36,7 +37,7 @@ struct ConfigCatalogTests {
             ("cleanup.policy", "delete" + String(repeating: ",delete", count: 5_000), false),
         ]
         for (name, value, isLegal) in cases {
-            #expect((ConfigCatalog.refusal(of: name, value: value) == nil) == isLegal, "\(name)=\(value)")
+            #expect((ConfigCatalog.all.refusal(of: name, value: value) == nil) == isLegal, "\(name)=\(value)")
         }
     }
 }

@@ -1,7 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastCompression
-import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastLogStore
 import HoldfastNode
@@ -11,6 +10,7 @@ import HoldfastSimulator
 import HoldfastTestSupport
 import Testing
 
+@testable import HoldfastGatewayCore
 @testable import HoldfastKafkaGateway
 
 /// Compacted topics as clients see them, while the node cleans partitions and rewrites segments.
@@ -228,15 +228,15 @@ struct CompactionTests {
             return RecordBatch.changing(plain, body: body, .zstd, recordCount: 1, maxTimestamp: 1)
         }
         let rules = { (size: Int) in
-            RecordCheck.Item(position: 0, maximumBytes: size, maximumBody: nil, needsKeys: true, timestamps: nil)
+            RecordRules(maximumBytes: size, maximumBody: nil, needsKeys: true, timestamps: nil)
         }
         let (small, large) = (try zeros(15), try zeros(17))
         var keys = RecordInspector(now: 1...1)
-        for _ in 0..<4 { #expect(keys.refusal(of: small, rules(1 << 20)) == nil) }
-        #expect(try code(keys.refusal(of: small, rules(1 << 20))) == .requestTimedOut)
+        for _ in 0..<4 { #expect(keys.error(in: small, rules(1 << 20)) == nil) }
+        #expect(try code(keys.error(in: small, rules(1 << 20))) == .requestTimedOut)
         keys = RecordInspector(now: 1...1)
-        #expect(try code(keys.refusal(of: large, rules(1 << 20))) == .messageTooLarge)
-        #expect(keys.refusal(of: large, rules(50)) == nil, "admission refuses it")
+        #expect(try code(keys.error(in: large, rules(1 << 20))) == .messageTooLarge)
+        #expect(keys.error(in: large, rules(50)) == nil, "admission refuses it")
     }
 
     private func code(_ error: BrokerError?) throws -> KafkaErrorCode { KafkaErrorCode(try #require(error)) }

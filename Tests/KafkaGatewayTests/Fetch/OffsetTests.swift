@@ -100,8 +100,8 @@ struct OffsetTests {
         }
     }
 
-    private func records(_ client: TestClient) throws -> [RecordPlace] {
-        var found: [RecordPlace] = []
+    private func records(_ client: TestClient) throws -> [TimestampedOffset] {
+        var found: [TimestampedOffset] = []
         while true {
             let answer = try client.fetch("t", from: Int64(found.count))
             if answer.bytes.isEmpty { return found }
@@ -111,7 +111,7 @@ struct OffsetTests {
                 var records = RecordIterator(header: header, body: try Compression.records(of: rest, header))
                 while let record = try records.next() {
                     let isNew = record.offset >= found.count
-                    if isNew { found.append(RecordPlace(offset: record.offset, timestamp: record.timestamp)) }
+                    if isNew { found.append(TimestampedOffset(offset: record.offset, timestamp: record.timestamp)) }
                 }
                 rest = rest.dropFirst(header.totalLength)
             }

@@ -1,53 +1,20 @@
 import HoldfastBroker
+import HoldfastGatewayCore
 import HoldfastKafkaWire
-import HoldfastNode
-import HoldfastPorts
 
-/// Topic to be created, from a checked request.
-struct TopicPlan {
-    let name: String
-    let id: TopicID
-    let partitionCount: UInt32
-    let configs: [ConfigEntry]
-
-    var command: Command {
-        .topics(.create(name: name, id: id, partitionCount: partitionCount, configs: configs))
-    }
-
+extension TopicPlan {
+    /// Validates one topic of a CreateTopics request.
     static func make(_ topic: CreateTopicsRequest.Topic, _ gateway: KafkaGateway) -> Result<TopicPlan, Refusal> {
-        if let fault = TopicName.fault(of: topic.name) {
-            return .failure(Refusal(.invalidTopicName(topic.name, fault)))
-        }
-        if InternalTopics.contains(topic.name) { return .failure(InternalTopics.refusal) }
-        // Answer without a command, so that repeated requests do not fill the log.
-        if gateway.broker.topicNumber(named: topic.name) != nil {
-            return .failure(Refusal(.topicExists(name: topic.name)))
-        }
-        if let refusal = refusalOfConfigs(topic) ?? refusalOfPlacement(topic, gateway) {
-            return .failure(refusal)
-        }
         let count = topic.assignments.isEmpty
             ? (topic.numPartitions == -1 ? gateway.settings.defaultPartitions : Int(topic.numPartitions))
             : topic.assignments.count
-        return .success(TopicPlan(
-            name: topic.name, id: gateway.newTopicID(), partitionCount: UInt32(clamping: count),
-            configs: topic.configs.compactMap { config in
-                config.value.map { ConfigEntry(name: config.name, value: ConfigCatalog.all.plain($0, of: config.name)) }
-            }))
-    }
-
-    private static func refusalOfConfigs(_ topic: CreateTopicsRequest.Topic) -> Refusal? {
-        var seen: Set<String> = []
-        for config in topic.configs {
-            if !seen.insert(config.name).inserted { return Refusal(.duplicateConfig(name: config.name)) }
-            if let value = config.value {
-                let plain = ConfigCatalog.all.plain(value, of: config.name)
-                if let error = ConfigCatalog.refusal(of: config.name, value: plain) { return Refusal(error) }
-            } else if ConfigCatalog.all.definition(of: config.name) == nil {
-                return Refusal(.unknownConfig(name: config.name))
-            }
+        let configs = topic.configs.map { ConfigChange(name: $0.name, value: $0.value) }
+        do {
+            let plan = try gateway.hub.topics.planCreation(topic.name, partitions: count, configs: configs)
+            return refusalOfPlacement(topic, gateway).map { .failure($0) } ?? .success(plan)
+        } catch {
+            return .failure(Refusal(error))
         }
-        return nil
     }
 
     /// Accepts any replication factor up to the number of voters, but each voter has every partition anyway.
@@ -100,13 +67,5 @@ extension KafkaGateway {
             }
         }
         return nil
-    }
-
-    /// Random id for a new topic. Its `high` is never 0, because Kafka reserves the ids 0 and 1.
-    func newTopicID() -> TopicID {
-        while true {
-            let id = TopicID(high: node.entropy.next(), low: node.entropy.next())
-            if id.high != 0 { return id }
-        }
     }
 }

@@ -24,13 +24,13 @@ struct RecordInspector {
     init(now: ClosedRange<Int64>) { self.now = now }
 
     /// Error if records are unreadable or unfit. Batches above `rules.maximumBytes` are left to `admit`.
-    mutating func refusal(of field: ByteSlice, _ rules: RecordCheck.Item) -> BrokerError? {
+    mutating func error(in field: ByteSlice, _ rules: RecordRules) -> BrokerError? {
         var rest = field
         do {
             while !rest.isEmpty {
                 let header = try RecordBatch.validateFirst(rest)
                 if header.totalLength > rules.maximumBytes { return nil }
-                if let refusal = try refusal(ofBatch: rest, header, rules) { return refusal }
+                if let found = try firstError(inBatch: rest, header, rules) { return found }
                 rest = rest.dropFirst(header.totalLength)
             }
             return nil
@@ -44,8 +44,8 @@ struct RecordInspector {
         }
     }
 
-    private mutating func refusal(
-        ofBatch batch: ByteSlice, _ header: RecordBatchHeader, _ rules: RecordCheck.Item
+    private mutating func firstError(
+        inBatch batch: ByteSlice, _ header: RecordBatchHeader, _ rules: RecordRules
     ) throws -> BrokerError? {
         let isQueue = rules.maximumBody != nil
         var records = RecordIterator(header: header, body: try body(of: batch, header), skipsHeaders: !isQueue)

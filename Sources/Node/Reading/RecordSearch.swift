@@ -3,9 +3,14 @@ import HoldfastCompression
 import HoldfastRecords
 
 /// Offset and timestamp of a record; the timestamp is in milliseconds since 1970.
-struct RecordPlace: Equatable, Sendable {
-    let offset: Int64
-    let timestamp: Int64
+package struct TimestampedOffset: Equatable, Sendable {
+    package let offset: Int64
+    package let timestamp: Int64
+
+    package init(offset: Int64, timestamp: Int64) {
+        self.offset = offset
+        self.timestamp = timestamp
+    }
 }
 
 /// Finds a record by timestamp in stored batches. Skips records before offset `start`: they are deleted. Decompression
@@ -17,13 +22,13 @@ enum RecordSearch {
         let bytes: ByteSlice
 
         /// Returns false if the records cannot be read. `body` returns whether to continue.
-        func forEachRecord(from start: Int64, _ body: (RecordPlace) -> Bool) -> Bool {
+        func forEachRecord(from start: Int64, _ body: (TimestampedOffset) -> Bool) -> Bool {
             do {
                 let stored = try Compression.records(of: bytes, header)
                 var records = RecordIterator(header: header, body: stored, skipsHeaders: true)
                 while let record = try records.next() {
                     if record.offset < start { continue }
-                    if !body(RecordPlace(offset: record.offset, timestamp: record.timestamp)) { break }
+                    if !body(TimestampedOffset(offset: record.offset, timestamp: record.timestamp)) { break }
                 }
                 return true
             } catch {
@@ -31,20 +36,20 @@ enum RecordSearch {
             }
         }
 
-        func first(reaching timestamp: Int64, from start: Int64) -> RecordPlace? {
-            var found: RecordPlace?
+        func first(reaching timestamp: Int64, from start: Int64) -> TimestampedOffset? {
+            var found: TimestampedOffset?
             let isReadable = forEachRecord(from: start) { record in
                 if record.timestamp >= timestamp { found = record }
                 return found == nil
             }
             // The timestamp in the batch header may be that of a deleted record. Then it is correct to find nothing.
             if found != nil || isReadable && header.baseOffset < start { return found }
-            return RecordPlace(offset: max(header.baseOffset, start), timestamp: header.maxTimestamp)
+            return TimestampedOffset(offset: max(header.baseOffset, start), timestamp: header.maxTimestamp)
         }
     }
 
     /// The first record whose timestamp is at least `timestamp`; nil if there is none.
-    static func first(reaching timestamp: Int64, from start: Int64, in batches: ByteSlice) -> RecordPlace? {
+    static func first(reaching timestamp: Int64, from start: Int64, in batches: ByteSlice) -> TimestampedOffset? {
         for batch in split(batches, from: start) where batch.header.maxTimestamp >= timestamp {
             if let found = batch.first(reaching: timestamp, from: start) { return found }
         }
@@ -52,8 +57,8 @@ enum RecordSearch {
     }
 
     /// The first of the records that have the largest timestamp; nil if there are no records.
-    static func latest(from start: Int64, in batches: ByteSlice) -> RecordPlace? {
-        var latest: RecordPlace?
+    static func latest(from start: Int64, in batches: ByteSlice) -> TimestampedOffset? {
+        var latest: TimestampedOffset?
         var batches = split(batches, from: start)[...]
         if let cut = batches.first, cut.header.baseOffset < start {
             batches.removeFirst()

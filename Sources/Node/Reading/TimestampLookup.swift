@@ -1,45 +1,47 @@
 import HoldfastBroker
-import HoldfastGatewayCore
-import HoldfastNode
 
 /// Finds the first record that is not older than a given time (KIP-79), or the one with the largest timestamp
 /// (KIP-734). The index gives a range of batches that may have the record, and another thread searches them. If the
 /// record was deleted, the search goes on in the next range.
-final class RecordLookup {
-    enum Outcome {
-        case found(RecordPlace)
+package final class TimestampLookup {
+    /// Runs a job now or later. The job calls `done` when it has finished.
+    package typealias Scheduler = (_ job: @escaping (_ done: @escaping () -> Void) -> Void) -> Void
+
+    package enum Outcome {
+        case found(TimestampedOffset)
         case none
         /// The log or its index cannot be read now.
         case unreadable
     }
 
-    private let session: KafkaSession
+    private let replica: Replica
+    private let schedule: Scheduler
     private let key: PartitionKey
     /// Earliest timestamp to find, in milliseconds since 1970; nil to find the record with the largest timestamp.
     private let timestamp: Int64?
     private let answer: (Outcome) -> Void
     /// Record with the largest timestamp so far, if that is what the client asks for.
-    private var latest: RecordPlace?
+    private var latest: TimestampedOffset?
 
-    init(
-        for session: KafkaSession, _ key: PartitionKey, reaching timestamp: Int64?,
+    /// `schedule` limits how many ranges are read at the same time, because each may decompress much data.
+    package init(
+        _ replica: Replica, _ key: PartitionKey, reaching timestamp: Int64?, schedule: @escaping Scheduler = { $0 {} },
         _ answer: @escaping (Outcome) -> Void
     ) {
-        self.session = session
+        self.replica = replica
+        self.schedule = schedule
         self.key = key
         self.timestamp = timestamp
         self.answer = answer
     }
 
-    private var replica: Replica { session.replica }
-
-    /// Starts the lookup. `answer` is not called if the client disconnects in the meantime.
-    func run() { search(from: 0) }
+    /// Starts the lookup. `answer` is not called if `schedule` drops a job.
+    package func run() { search(from: 0) }
 
     private func search(from offset: Int64) {
         let onFound = { [self] (outcome: SearchOutcome) in
             switch outcome {
-            case .found(let range): session.gateway.lookups.add(session.link) { self.read(range, $0) }
+            case .found(let range): schedule { self.read(range, $0) }
             case .none: answer(latest.map { .found($0) } ?? .none)
             case .unreadable: answer(.unreadable)
             }
@@ -57,7 +59,7 @@ final class RecordLookup {
                 done()
                 return answer(.unreadable)
             }
-            let search: @Sendable () -> RecordPlace? = { [timestamp] in
+            let search: @Sendable () -> TimestampedOffset? = { [timestamp] in
                 guard let timestamp else { return RecordSearch.latest(from: start, in: bytes) }
                 return RecordSearch.first(reaching: timestamp, from: start, in: bytes)
             }
@@ -68,7 +70,7 @@ final class RecordLookup {
         }
     }
 
-    private func take(_ found: RecordPlace?, in range: StoredRange) {
+    private func take(_ found: TimestampedOffset?, in range: StoredRange) {
         if let found, timestamp != nil { return answer(.found(found)) }
         if let found, found.timestamp > latest?.timestamp ?? .min { latest = found }
         // If the record with `range.maxTimestamp` was deleted, a later range may have a newer record than `latest`.

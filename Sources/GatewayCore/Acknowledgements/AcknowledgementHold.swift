@@ -15,7 +15,7 @@ package final class AcknowledgementHold {
     /// Time since which the oldest acknowledgement waits; nil if none waits.
     package var oldestSince: Instant? { held.first?.since }
 
-    fileprivate func add(_ index: UInt64, now: Instant, _ send: @escaping () -> Void) {
+    func add(_ index: UInt64, now: Instant, _ send: @escaping () -> Void) {
         held.append((index, now, send))
     }
 
@@ -34,10 +34,4 @@ package final class AcknowledgementHold {
 
 extension GatewayHub {
     package var holdsAcknowledgements: Bool { hold?.isOn ?? false }
-
-    /// Calls `send` when the applied entry at `index` may be acknowledged. On a node of a cluster that is at once.
-    package func whenReleased(_ index: UInt64, _ send: @escaping () -> Void) {
-        guard let hold, hold.isOn else { return send() }
-        hold.add(index, now: now, send)
-    }
 }

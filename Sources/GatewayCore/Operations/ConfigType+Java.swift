@@ -1,14 +1,10 @@
 import HoldfastBroker
 
-/// Kafka reads the values of settings with Java's parsers (`ConfigDef.parseType`). The log stores them in a plain form,
-/// which every build can read.
-extension [ConfigDefinition] {
-    /// Plain form of a value for the setting `name`. A text that Java cannot parse stays as it is.
-    func plain(_ value: String, of name: String) -> String { definition(of: name)?.type.plain(value) ?? value }
-}
-
+/// Kafka reads the values of settings with Java's parsers (`ConfigDef.parseType`). The log stores them in a normalized
+/// form, which every build can read.
 extension ConfigType {
-    func plain(_ value: String) -> String {
+    /// Normalized form of a value. A text that Java cannot parse stays as it is.
+    package func normalized(_ value: String) -> String {
         let text = Self.trimmed(value[...])
         switch self {
         case .string: return text
@@ -25,8 +21,8 @@ extension ConfigType {
         }
     }
 
-    /// A plain value as Kafka reports it. Tools compare this text with the one that they have set.
-    func javaText(_ value: String) -> String {
+    /// A normalized value as Kafka reports it. Tools compare this text with the one that they have set.
+    package func javaText(_ value: String) -> String {
         guard self == .double, let (digits, zeros) = Double(value).flatMap(Self.digits), zeros >= 3 else {
             return value
         }

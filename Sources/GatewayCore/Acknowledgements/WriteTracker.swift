@@ -1,0 +1,126 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+
+/// Owner of writes that wait for their acknowledgement, usually a session. It stores each `AcknowledgementCondition`
+/// beside its response, so a write needs no allocation of its own.
+package protocol WriteTrackerDelegate: AnyObject {
+    var hasWaitingWrites: Bool { get }
+    /// Whether a waiting write has `AcknowledgementCondition.awaitsFlush`.
+    var hasWritesAwaitingFlush: Bool { get }
+    /// Deadline of the write that is answered next; nil if there is none.
+    var nextWriteDeadline: Instant? { get }
+
+    /// Acknowledges now the writes whose condition is met.
+    func sendReady()
+    /// Called when conditions may be met, or writes have failed. The responses should be sent in this turn.
+    func onWriteProgress()
+    /// Ends the wait of each write for which `error` returns an error.
+    func failWrites(_ error: (AcknowledgementCondition) -> OperationError?)
+    /// Called when the entry at `index` is applied without some of its batches. They must not be acknowledged.
+    func onRejected(_ items: [RejectedItem], at index: UInt64)
+}
+
+/// Follows the writes of one producer through the log, and tells when each may be acknowledged or has failed.
+package final class WriteTracker: CommitWaiter {
+    /// Whether the latest write belongs to a transaction. A spool cannot deliver the records of an open transaction,
+    /// so it holds back the acknowledgement of the transaction's end instead of theirs.
+    package var isTransactional = false
+
+    private(set) var delegate: (any WriteTrackerDelegate)?
+    /// Whether the tracker is in the lists of `Acknowledgements`.
+    var isListed = false
+    var isListedForFlush = false
+
+    private unowned let hub: GatewayHub
+    private let replica: Replica
+    /// Log index up to which the outcome of the writes is known and released. It can be below `replica.appliedIndex`:
+    /// the delegate must first learn whether batches were rejected when their entry was applied.
+    private var releasedIndex: UInt64 = 0
+    /// Last log index for which the leader calls `onCommitOutcome`, or has already called it; 0 if there is none.
+    private var awaitedIndex: UInt64 = 0
+
+    package init(_ hub: GatewayHub) {
+        self.hub = hub
+        replica = hub.replica
+    }
+
+    /// The tracker retains `delegate` until `close`.
+    package func open(delegate: any WriteTrackerDelegate) { self.delegate = delegate }
+
+    package func close() {
+        delegate = nil
+        if isListed || isListedForFlush { hub.acknowledgements.remove(self) }
+    }
+
+    /// Begins the wait for a write that the delegate has stored.
+    package func wait(for condition: AcknowledgementCondition) {
+        if !isListed || condition.awaitsFlush && !isListedForFlush {
+            hub.acknowledgements.add(self, awaitsFlush: condition.awaitsFlush)
+        }
+        let entries = condition.entries
+        // If the entries are already applied, all batches are duplicates. The write only waits for more copies.
+        if entries.upperBound <= replica.appliedIndex { return release(through: replica.appliedIndex) }
+        let first = max(entries.lowerBound, replica.appliedIndex + 1, awaitedIndex + 1)
+        guard first <= entries.upperBound else { return }
+        // Wait for each entry, because each can reject batches when it is applied.
+        for index in first...entries.upperBound {
+            awaitedIndex = index
+            replica.leader?.wait(for: index, waiter: self, ticket: index)
+        }
+    }
+
+    package func state(of condition: AcknowledgementCondition) -> AcknowledgementCondition.State {
+        condition.state(releasedIndex: releasedIndex, replica)
+    }
+
+    /// Whether the committed entry at `index` has the copies that `topic` asks for. A write to several topics may meet
+    /// the `min.insync.replicas` of only some.
+    package func hasEnoughCopies(of index: UInt64, topic: UInt32) -> Bool {
+        let minimum = replica.broker.settings(ofTopic: topic).minimumInsyncReplicas
+        let copies = replica.membership.copiesBeyondMajority(minimum)
+        return copies == 0 || replica.leader?.hasCopies(copies, of: index) == true
+    }
+
+    package func onCommitOutcome(ticket index: UInt64, _ outcome: CommitOutcome) {
+        guard let delegate else { return }
+        switch outcome {
+        case .applied(let result):
+            if case .produced(let rejected) = result, !rejected.isEmpty { delegate.onRejected(rejected, at: index) }
+            release(through: index)
+        case .unknown:
+            delegate.failWrites { [releasedIndex] in $0.lastIndex > releasedIndex ? .notLeader : nil }
+            awaitedIndex = 0
+        }
+        delegate.onWriteProgress()
+    }
+
+    private func release(through index: UInt64) {
+        if isTransactional || !hub.holdsAcknowledgements { return releasedIndex = max(releasedIndex, index) }
+        hub.acknowledgements.whenReleased(index) { [self] in
+            releasedIndex = max(releasedIndex, index)
+            delegate?.onWriteProgress()
+        }
+    }
+
+    // MARK: Failures
+
+    /// Fails the writes whose deadline has passed.
+    func expire(now: Instant) {
+        guard let delegate, let deadline = delegate.nextWriteDeadline, deadline <= now else { return }
+        delegate.failWrites { [releasedIndex] condition in
+            guard condition.deadline <= now else { return nil }
+            return condition.lastIndex > releasedIndex ? .timedOut : .notEnoughReplicasAfterAppend
+        }
+        delegate.onWriteProgress()
+    }
+
+    /// Fails the committed writes that still wait for more than `copies` copies.
+    func failCommitted(needingMoreThan copies: Int, with error: OperationError) {
+        guard let delegate else { return }
+        // First acknowledge the writes that have enough copies by now.
+        delegate.sendReady()
+        delegate.failWrites { [releasedIndex] in $0.copies > copies && $0.lastIndex <= releasedIndex ? error : nil }
+        delegate.onWriteProgress()
+    }
+}

@@ -1,0 +1,81 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+
+/// Commits, fetches and deletes the offsets of consumer groups, on the leader. The caller checks the client's rights.
+package struct OffsetOperations {
+    let hub: GatewayHub
+
+    /// Commits offsets for a member of the group. The caller has checked that the member may do so.
+    /// `completion` gets the partitions that do not exist; the offsets of all others are committed.
+    package func commit(
+        _ offsets: [CommittedOffset], group: String,
+        completion: @escaping (Result<[PartitionKey], OperationError>) -> Void
+    ) {
+        if group.isEmpty { return completion(.failure(.emptyGroupName)) }
+        if offsets.isEmpty { return completion(.success([])) }
+        hub.propose([.offsets(.commit(group: group, offsets: offsets))]) { outcomes in
+            if case .applied(.offsetsCommitted(let unknown)) = outcomes[0] { return completion(.success(unknown)) }
+            completion(OperationError(outcomes[0]).map { .failure($0) } ?? .success([]))
+        }
+    }
+
+    /// Commits offsets for an operator. The group must have no members, because they would overwrite the offsets.
+    package func reset(_ offsets: [CommittedOffset], group: String, completion: @escaping (OperationError?) -> Void) {
+        if hasMembers(group) { return completion(.refused(.groupNotEmpty)) }
+        commit(offsets, group: group) { result in
+            switch result {
+            case .success(let unknown): completion(unknown.isEmpty ? nil : .refused(.unknownPartition))
+            case .failure(let error): completion(error)
+            }
+        }
+    }
+
+    /// Fetches the offsets of each group, sorted by partition. Leadership is confirmed first, because a deposed leader
+    /// may lack the newest commits.
+    package func fetch(groups: [String], completion: @escaping (Result<[[CommittedOffset]], OperationError>) -> Void) {
+        hub.replica.readBarrier { [unowned hub] isCurrent in
+            completion(isCurrent ? .success(groups.map { hub.broker.offsets(ofGroup: $0) }) : .failure(.notLeader))
+        }
+    }
+
+    package func delete(
+        _ partitions: [PartitionKey], group: String, deadline: Instant? = nil,
+        completion: @escaping (OperationError?) -> Void
+    ) {
+        hub.propose([.offsets(.delete(group: group, keys: partitions))], deadline: deadline) {
+            completion(OperationError($0[0]))
+        }
+    }
+
+    /// Deletes a group without members, and all its offsets.
+    package func deleteGroup(_ group: String, completion: @escaping (OperationError?) -> Void) {
+        hub.replica.readBarrier { isCurrent in
+            guard isCurrent else { return completion(.notLeader) }
+            if group.isEmpty { return completion(.emptyGroupName) }
+            if hasMembers(group) { return completion(.refused(.groupNotEmpty)) }
+            if hub.broker.group(named: group) == nil { return completion(.refused(.unknownGroup)) }
+            deleteEmptyGroups([group]) { completion($0[0]) }
+        }
+    }
+
+    /// Deletes groups that the caller has found empty. `completion` gets one element for each: its error, or nil.
+    package func deleteEmptyGroups(
+        _ groups: [String], deadline: Instant? = nil, completion: @escaping ([OperationError?]) -> Void
+    ) {
+        hub.propose(groups.map { .groups(.delete($0)) }, deadline: deadline) { [unowned hub] outcomes in
+            let errors = outcomes.map { OperationError($0) }
+            for (group, error) in zip(groups, errors) where error == nil {
+                for gateway in hub.gateways { gateway.onGroupDeleted(group) }
+            }
+            completion(errors)
+        }
+    }
+
+    /// Whether the group has members in any protocol, including those that are still joining.
+    package func hasMembers(_ group: String) -> Bool { hub.gateways.contains { $0.hasMembers(inGroup: group) } }
+}
+
+extension GatewayHub {
+    package var offsets: OffsetOperations { OffsetOperations(hub: self) }
+}

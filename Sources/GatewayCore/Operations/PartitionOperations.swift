@@ -1,0 +1,112 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+
+/// Appends to and reads from one partition. The caller checks the client's rights.
+///
+/// A protocol that writes many partitions in one request uses `Write` and `WriteTracker` directly.
+package struct PartitionOperations {
+    let hub: GatewayHub
+
+    /// Appends record batches on the leader. Calls `completion` when they may be acknowledged at `level`.
+    package func append(
+        _ batches: ByteSlice, to key: PartitionKey, level: AcknowledgementLevel, deadline: Instant? = nil,
+        completion: @escaping (Result<AppendedRecords, OperationError>) -> Void
+    ) {
+        do throws(OperationError) {
+            if let error = Write.error(on: hub.replica) { throw error }
+            guard let name = hub.broker.name(ofTopic: key.topic) else { throw .unknownTopic }
+            try hub.topics.checkNotReserved(name)
+        } catch {
+            return completion(.failure(error))
+        }
+        let write = SingleWrite(hub, key, deadline: deadline ?? hub.defaultDeadline, completion)
+        guard let rules = RecordRules(for: batches, topic: key.topic, hub) else {
+            return write.start(batches, level: level, rejection: nil)
+        }
+        hub.replica.compute(RecordCheck.job([.init(position: 0, rules: rules)], [batches], hub)) {
+            write.start(batches, level: level, rejection: $0.error(at: 0))
+        }
+    }
+
+    /// Finds the offset of the first record that is not older than `timestamp`, in milliseconds since 1970. The result
+    /// is nil if there is no such record. Leadership is confirmed first, because a deposed leader may lack records.
+    package func findOffset(
+        in key: PartitionKey, at timestamp: Int64, completion: @escaping (Result<Int64?, OperationError>) -> Void
+    ) {
+        hub.replica.readBarrier { [unowned hub] isCurrent in
+            guard isCurrent else { return completion(.failure(.notLeader)) }
+            guard hub.broker.partition(key) != nil else { return completion(.failure(.refused(.unknownPartition))) }
+            TimestampLookup(hub.replica, key, reaching: timestamp) { outcome in
+                switch outcome {
+                case .found(let record): completion(.success(record.offset))
+                case .none: completion(.success(nil))
+                case .unreadable: completion(.failure(.unreadable))
+                }
+            }.run()
+        }
+    }
+}
+
+extension GatewayHub {
+    package var partitions: PartitionOperations { PartitionOperations(hub: self) }
+}
+
+/// One call of `PartitionOperations.append`, until its completion.
+private final class SingleWrite: WriteTrackerDelegate {
+    private unowned let hub: GatewayHub
+    private let key: PartitionKey
+    private let deadline: Instant
+    private let completion: (Result<AppendedRecords, OperationError>) -> Void
+    private let tracker: WriteTracker
+    /// Records in the log that wait for their acknowledgement; nil before the append and after the completion.
+    private var pending: (records: AppendedRecords, condition: AcknowledgementCondition)?
+
+    init(
+        _ hub: GatewayHub, _ key: PartitionKey, deadline: Instant,
+        _ completion: @escaping (Result<AppendedRecords, OperationError>) -> Void
+    ) {
+        self.hub = hub
+        self.key = key
+        self.deadline = deadline
+        self.completion = completion
+        tracker = WriteTracker(hub)
+    }
+
+    func start(_ batches: ByteSlice, level: AcknowledgementLevel, rejection: OperationError?) {
+        var write = Write(level, hub)
+        let result = write.append(batches, to: key, rejection: rejection)
+        guard case .success(let records) = result, let condition = write.condition(deadline: deadline) else {
+            return completion(result)
+        }
+        pending = (records, condition)
+        tracker.open(delegate: self)
+        tracker.wait(for: condition)
+        sendReady()
+    }
+
+    private func finish(_ result: Result<AppendedRecords, OperationError>) {
+        pending = nil
+        tracker.close()
+        completion(result)
+    }
+
+    var hasWaitingWrites: Bool { pending != nil }
+    var hasWritesAwaitingFlush: Bool { pending?.condition.awaitsFlush ?? false }
+    var nextWriteDeadline: Instant? { pending?.condition.deadline }
+
+    func sendReady() {
+        if let pending, tracker.state(of: pending.condition) != .waiting { finish(.success(pending.records)) }
+    }
+
+    func onWriteProgress() { sendReady() }
+
+    func failWrites(_ error: (AcknowledgementCondition) -> OperationError?) {
+        if let pending, let error = error(pending.condition) { finish(.failure(error)) }
+    }
+
+    func onRejected(_ items: [RejectedItem], at index: UInt64) {
+        guard pending != nil, let item = items.first(where: { $0.key == key }) else { return }
+        finish(.failure(.refused(item.error)))
+    }
+}

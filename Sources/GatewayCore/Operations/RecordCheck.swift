@@ -1,0 +1,114 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+import HoldfastQueues
+import HoldfastRecords
+
+/// Rules of a topic that can only be checked by reading each record.
+package struct RecordRules: Equatable, Sendable {
+    /// The topic's `max.message.bytes`.
+    let maximumBytes: Int
+    /// Maximum size of a message's body if the topic is a queue; otherwise nil.
+    let maximumBody: Int?
+    let needsKeys: Bool
+    /// Limits for the timestamps of the records; nil if they need no check.
+    let timestamps: TimestampLimits?
+}
+
+extension RecordRules {
+    /// Rules to check for `batches`; nil if the batch headers tell enough, or if this node does not lead.
+    package init?(for batches: ByteSlice, topic: UInt32, _ hub: GatewayHub) {
+        let settings = hub.broker.settings(ofTopic: topic)
+        let checksTime = Self.mustCheckTimestamps(of: batches, settings, hub)
+        guard checksTime || settings.isQueue || settings.compacts && RecordBatch.hasCompressed(batches),
+            let leader = hub.replica.leader
+        else { return nil }
+        let maximumBytes = settings.maximumMessageBytes
+        self.init(
+            maximumBytes: maximumBytes,
+            maximumBody: settings.isQueue ? leader.queues?.maximumMessageBytes ?? maximumBytes : nil,
+            needsKeys: settings.compacts, timestamps: checksTime ? settings.timestampLimits : nil)
+    }
+
+    /// By default, only the largest timestamp of a batch has a limit, and the header has that timestamp. So the records
+    /// are read only if the header is evidently wrong, or to find the record that breaks the limit.
+    private static func mustCheckTimestamps(
+        of batches: ByteSlice, _ settings: TopicSettings, _ hub: GatewayHub
+    ) -> Bool {
+        guard !settings.usesLogAppendTime, batches.count >= RecordBatchHeader.size else { return false }
+        let batch = RecordBatchFields(batches)
+        let (first, largest) = (batch.baseTimestamp, batch.maxTimestamp)
+        if settings.timestampLimits.isStrict || largest < first { return true }
+        let now = hub.node.clock.wallMilliseconds
+        return settings.timestampLimits.refusal(of: largest, at: now...now) != nil
+    }
+}
+
+/// Result of checking the records of one request against their `RecordRules`.
+package struct RecordCheck: Sendable {
+    /// Partition whose records need the check.
+    package struct Item: Equatable, Sendable {
+        /// Position of the partition in the request.
+        package let position: Int
+        let rules: RecordRules
+
+        package init(position: Int, rules: RecordRules) {
+            self.position = position
+            self.rules = rules
+        }
+    }
+
+    /// Maximum size of the uncompressed records that the event loop checks itself for one request, in bytes.
+    private static let maximumInlineBytes = 32 << 10
+
+    package let items: [Item]
+    /// Errors by `Item.position`.
+    private var errors: [Int: BrokerError] = [:]
+    /// Whether the clocks of a majority were known when the timestamps were checked.
+    private let isTimeConfirmed: Bool
+
+    /// `now` is this node's time, and `plausible` has the times that no majority of the clocks contradicts.
+    /// Both are in milliseconds since 1970.
+    private init(_ items: [Item], _ batches: [ByteSlice], now: Int64, plausible: ClosedRange<Int64>?) {
+        self.items = items
+        isTimeConfirmed = plausible != nil
+        let time = plausible ?? now...now
+        var inspector = RecordInspector(now: min(now, time.lowerBound)...max(now, time.upperBound))
+        for (item, batches) in zip(items, batches) { errors[item.position] = inspector.error(in: batches, item.rules) }
+    }
+
+    /// Makes the job that reads all records; any thread can run it. `batches` has one element for each of `items`.
+    package static func job(_ items: [Item], _ batches: [ByteSlice], _ hub: GatewayHub) -> @Sendable () -> RecordCheck {
+        let (now, plausible) = (hub.node.clock.wallMilliseconds, hub.replica.clusterClock.plausibleMilliseconds)
+        return { RecordCheck(items, batches, now: now, plausible: plausible) }
+    }
+
+    /// Whether the job for `batches` is short enough for the event loop.
+    package static func canRunInline(_ batches: [ByteSlice]) -> Bool {
+        batches.reduce(0) { $0 + $1.count } <= maximumInlineBytes && !batches.contains(where: RecordBatch.hasCompressed)
+    }
+
+    /// Error for the partition at `position`; nil if its records have passed the check.
+    package func error(at position: Int) -> OperationError? {
+        guard let error = errors[position] else { return nil }
+        // The leader's clock alone must not refuse a record. After `notLeader`, the client sends it again.
+        if case .timestampOutOfRange = error, !isTimeConfirmed { return .notLeader }
+        return .refused(error)
+    }
+}
+
+extension RecordBatch {
+    /// Whether one of the batches names a codec. Reads only lengths and attributes, and stops at a malformed batch.
+    fileprivate static func hasCompressed(_ batches: ByteSlice) -> Bool {
+        var start = 0
+        while batches.count - start >= RecordBatchHeader.size {
+            let batch = RecordBatchFields(batches, at: start)
+            if batch.isCompressed { return true }
+            let length = batch.totalLength
+            if length < RecordBatchHeader.size { break }
+            start += length
+        }
+        return false
+    }
+}

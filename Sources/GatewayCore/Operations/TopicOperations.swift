@@ -1,0 +1,127 @@
+import HoldfastBroker
+import HoldfastNode
+import HoldfastPorts
+
+/// Topic that has passed validation and is about to be created.
+package struct TopicPlan {
+    package let name: String
+    package let id: TopicID
+    package let partitionCount: UInt32
+    package let configs: [ConfigEntry]
+
+    package var command: Command {
+        .topics(.create(name: name, id: id, partitionCount: partitionCount, configs: configs))
+    }
+}
+
+/// Creates, changes and deletes topics, on the leader. The caller checks the client's rights.
+///
+/// A protocol with many topics in one request uses the `plan` functions, and proposes all commands together.
+package struct TopicOperations {
+    let hub: GatewayHub
+
+    // MARK: One topic
+
+    /// In `configs`, a nil value stands for the default. `completion` gets nil on success, here and below.
+    package func create(
+        _ name: String, partitions: Int, configs: [ConfigChange] = [], completion: @escaping (OperationError?) -> Void
+    ) {
+        hub.execute(
+            { () throws(OperationError) in try planCreation(name, partitions: partitions, configs: configs).command },
+            completion: completion)
+    }
+
+    package func addPartitions(to name: String, total: Int, completion: @escaping (OperationError?) -> Void) {
+        hub.execute({ () throws(OperationError) in try planPartitions(of: name, total: total) }, completion: completion)
+    }
+
+    /// In `changes`, a nil value restores the default.
+    package func configure(_ name: String, _ changes: [ConfigChange], completion: @escaping (OperationError?) -> Void) {
+        hub.execute({ () throws(OperationError) in try planConfigs(of: name, changes) }, completion: completion)
+    }
+
+    package func delete(_ name: String, completion: @escaping (OperationError?) -> Void) {
+        hub.execute({ () throws(OperationError) in .topics(.delete(try find(name).number)) }, completion: completion)
+    }
+
+    // MARK: Validation
+
+    package func planCreation(
+        _ name: String, partitions: Int, configs: [ConfigChange]
+    ) throws(OperationError) -> TopicPlan {
+        try Self.checkSpelling(of: name)
+        try checkNotReserved(name)
+        // Refuse without a command, so that repeated requests do not fill the log.
+        if hub.broker.topicNumber(named: name) != nil { throw .refused(.topicExists(name: name)) }
+        let entries = try Self.validated(configs).compactMap { config in
+            config.value.map { ConfigEntry(name: config.name, value: $0) }
+        }
+        return TopicPlan(name: name, id: makeID(), partitionCount: UInt32(clamping: partitions), configs: entries)
+    }
+
+    package func planPartitions(of name: String, total: Int) throws(OperationError) -> Command {
+        let topic = try find(name)
+        let current = topic.partitions.count
+        guard total > current else { throw .refused(.partitionCountNotLarger(current: current, requested: total)) }
+        return .topics(.addPartitions(topic: topic.number, total: UInt32(clamping: total)))
+    }
+
+    /// With `replacesAll`, the settings that `changes` does not name return to their defaults.
+    package func planConfigs(
+        of name: String, _ changes: [ConfigChange], replacesAll: Bool = false
+    ) throws(OperationError) -> Command {
+        let topic = try findConfigurable(name)
+        // As in Kafka, an unknown setting can be deleted. Tools delete all settings that they may have set.
+        let known = changes.filter { $0.value != nil || ConfigCatalog.all.definition(of: $0.name) != nil }
+        return .topics(.configure(topic: topic.number, changes: try Self.validated(known), replacesAll: replacesAll))
+    }
+
+    /// Finds a topic for a request about its settings. The spelling of the name is checked only if there is no such
+    /// topic, because the name of a queue may break the rules for topics.
+    package func findConfigurable(_ name: String) throws(OperationError) -> Topic {
+        if hub.broker.topicNumber(named: name) == nil { try Self.checkSpelling(of: name) }
+        return try find(name)
+    }
+
+    /// Makes a random topic id. Its `high` is never 0, because Kafka reserves the ids 0 and 1.
+    package func makeID() -> TopicID {
+        while true {
+            let id = TopicID(high: hub.node.entropy.next(), low: hub.node.entropy.next())
+            if id.high != 0 { return id }
+        }
+    }
+
+    func checkNotReserved(_ name: String) throws(OperationError) {
+        for gateway in hub.gateways {
+            if let reason = gateway.reservationReason(ofTopic: name) { throw .reservedTopic(reason: reason) }
+        }
+    }
+
+    private func find(_ name: String) throws(OperationError) -> Topic {
+        guard let topic = hub.broker.topic(named: name) else { throw .unknownTopic }
+        return topic
+    }
+
+    private static func checkSpelling(of name: String) throws(OperationError) {
+        if let fault = TopicName.fault(of: name) { throw .refused(.invalidTopicName(name, fault)) }
+    }
+
+    /// Checks names and values, and returns the values in the form that the log stores.
+    private static func validated(_ configs: [ConfigChange]) throws(OperationError) -> [ConfigChange] {
+        var seen: Set<String> = []
+        return try configs.map { config throws(OperationError) in
+            let name = config.name
+            guard seen.insert(name).inserted else { throw .refused(.duplicateConfig(name: name)) }
+            guard let definition = ConfigCatalog.all.definition(of: name) else {
+                throw .refused(.unknownConfig(name: name))
+            }
+            guard let value = config.value.map(definition.type.normalized) else { return config }
+            if let error = ConfigCatalog.all.refusal(of: name, value: value) { throw .refused(error) }
+            return ConfigChange(name: name, value: value)
+        }
+    }
+}
+
+extension GatewayHub {
+    package var topics: TopicOperations { TopicOperations(hub: self) }
+}

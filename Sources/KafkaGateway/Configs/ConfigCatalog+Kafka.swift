@@ -1,0 +1,76 @@
+import HoldfastBroker
+import HoldfastGatewayCore
+
+/// Definitions of the settings that Kafka's tools can read and change. Each list is sorted by name.
+extension ConfigCatalog {
+    /// Broker settings that can change while the cluster runs. They apply to all nodes.
+    static let ofBrokers: [ConfigDefinition] = {
+        let defaults = brokerNames.compactMap { name, topicName in
+            all.definition(of: topicName).map {
+                ConfigDefinition(
+                    name: name, type: $0.type, defaultValue: $0.defaultValue, rule: $0.rule,
+                    documentation: $0.documentation)
+            }
+        }
+        return (defaults + unusedOfBrokers).sorted { $0.name < $1.name }
+    }()
+
+    /// Settings that can differ between consumer groups (KIP-848). A node's configuration file has their defaults.
+    static let ofGroups: [ConfigDefinition] = [
+        ConfigDefinition(
+            name: "consumer.heartbeat.interval.ms", type: .int, defaultValue: "5000", rule: .integer(10...600_000),
+            documentation: "Interval between the heartbeats of a member."),
+        ConfigDefinition(
+            name: "consumer.session.timeout.ms", type: .int, defaultValue: "45000", rule: .integer(100...1_800_000),
+            documentation: "Time without a heartbeat after which a member is removed."),
+    ]
+
+    /// Broker setting with the default for a topic setting, such as `log.retention.ms` for `retention.ms`; nil if none.
+    static func brokerName(of topicName: String) -> String? { brokerNames.first { $0.topic == topicName }?.broker }
+
+    /// Broker settings that have no effect here. They are accepted, because tools change them on running Kafka brokers.
+    private static let unusedOfBrokers: [ConfigDefinition] = {
+        let ownThreads = "The number of threads is fixed."
+        let notThrottled = "Followers are never slowed down."
+        let settings = [
+            ("background.threads", "10", ownThreads), ("log.cleaner.threads", "1", ownThreads),
+            ("num.io.threads", "8", ownThreads), ("num.network.threads", "3", ownThreads),
+            ("num.recovery.threads.per.data.dir", "2", ownThreads), ("num.replica.fetchers", "1", ownThreads),
+            ("follower.replication.throttled.rate", "9223372036854775807", notThrottled),
+            ("leader.replication.throttled.rate", "9223372036854775807", notThrottled),
+            ("replica.alter.log.dirs.io.max.bytes.per.second", "9223372036854775807", "A node has one directory."),
+            ("sasl.kerberos.min.time.before.relogin", "60000", "There is no login by Kerberos."),
+        ]
+        return settings.map { unused($0.0, .long, $0.1, .integer(0...Int64.max), $0.2) }
+    }()
+}
+
+extension ConfigType {
+    /// Number that stands for this type in Kafka's protocol (KIP-569).
+    var kafkaNumber: Int8 {
+        switch self {
+        case .boolean: 1
+        case .string: 2
+        case .int: 3
+        case .long: 5
+        case .double: 6
+        case .list: 7
+        }
+    }
+}
+
+extension AclResource {
+    /// Name of the only resource of type `cluster`.
+    static let clusterName = "kafka-cluster"
+}
+
+extension QuotaKind {
+    /// Name of this kind of quota in Kafka's protocol (KIP-546).
+    var name: String {
+        switch self {
+        case .producerByteRate: "producer_byte_rate"
+        case .consumerByteRate: "consumer_byte_rate"
+        case .requestPercentage: "request_percentage"
+        }
+    }
+}

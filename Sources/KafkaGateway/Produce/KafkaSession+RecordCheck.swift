@@ -1,0 +1,37 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+
+extension KafkaSession {
+    /// Holds a request until another thread has checked its records, if their topics have rules for each record.
+    /// Returns false if the request can be handled now. If settings or rights change meanwhile, the check is repeated.
+    func holdForRecordCheck(_ request: ProduceRequest, frame: ByteSlice) -> Bool {
+        let items = itemsToCheck(request)
+        if items.isEmpty { recordCheck = nil }
+        if items.isEmpty || items == recordCheck?.items { return false }
+        let batches = items.map { request.partitions[$0.position].records ?? .empty }
+        let check = RecordCheck.job(items, batches, gateway.hub)
+        if RecordCheck.canRunInline(batches) {
+            recordCheck = check()
+            return false
+        }
+        link.hold(frame, during: check) { [weak self] in self?.recordCheck = $0 }
+        return true
+    }
+
+    /// Leaves out records that will be refused anyway: a client without rights must not cause any decompression.
+    private func itemsToCheck(_ request: ProduceRequest) -> [RecordCheck.Item] {
+        var items: [RecordCheck.Item] = []
+        for topic in request.topics {
+            for position in topic.partitions {
+                guard let records = request.partitions[position].records, let number = topicNumber(topic.name),
+                    let rules = RecordRules(for: records, topic: number, link.hub), !link.mustLogIn, !link.isForwarded,
+                    rights.allow(.write, .topic, topic.name.text)
+                else { continue }
+                items.append(RecordCheck.Item(position: position, rules: rules))
+            }
+        }
+        return items
+    }
+}
