@@ -31,7 +31,8 @@ extension BrokerState {
     fileprivate mutating func apply(
         _ command: Command, index: UInt64, term: UInt64, timestamp: Int64, _ changes: inout BrokerChanges
     ) -> ApplyResult {
-        // A new leader may have a slow clock. Its timestamps are in doubt until it has checked the other nodes' clocks.
+        // A new leader may have a slow clock. Its timestamps are unconfirmed until it has checked the other nodes'
+        // clocks.
         if term != appliedTerm, doubtedSince == nil { doubtedSince = clock }
         appliedIndex = index
         appliedTerm = term

@@ -1,11 +1,11 @@
-/// Changes to a state from which a new cluster starts. They are no commands, so they must be made before any node runs,
-/// and all nodes must get the result as a snapshot.
+/// Changes to a state from which a new cluster starts. They are not commands, so they must be made before any node
+/// runs, and all nodes must get the result as a snapshot.
 extension Broker {
-    /// Skips the producer ids that the old cluster may have given out after this state. If a new producer got the id of
+    /// Skips the producer ids that the old cluster may have assigned after this state. If a new producer got the id of
     /// one that still runs, the records of one would be dropped as duplicates of the other's.
     package mutating func skipProducerIDs() { state.producers.skip(1 << 32) }
 
-    /// Carries out a command that no log entry has. It must not add batches.
+    /// Applies a command that is not in the log. It must not add batches.
     package mutating func amend(_ command: Command) -> ApplyResult {
         var changes = BrokerChanges()
         return state.perform(command, &changes)

@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// Snapshots: the broker's state as bytes. Only the indexes of partitions (`PartitionIndex`) may differ between nodes.
 extension Broker {
-    /// Returns the snapshot in pieces. This may take long: use a copy of the broker on another thread.
+    /// Returns the snapshot in chunks. This may take long: use a copy of the broker on another thread.
     package func encodeSnapshot() -> [ByteSlice] { state.encode(hasIndex: true) }
 
     package init(snapshot: ByteSlice) throws(DecodeError) {

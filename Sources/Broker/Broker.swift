@@ -24,9 +24,8 @@ extension Broker {
     package var appliedTerm: UInt64 { state.appliedTerm }
     /// The log's clock: the largest timestamp of all applied entries, in milliseconds since 1970.
     package var clock: Int64 { state.clock }
-    /// Value of `clock` from which on the log's times are in doubt: the leader's clock may be slow, so data may really
-    /// be newer than its time says. Such data does not expire before `ClockCommand.confirm`. Nil if no time is in
-    /// doubt.
+    /// Value of `clock` from which the log's timestamps are unconfirmed; nil if all are confirmed. The leader's clock
+    /// may be slow, so data may be newer than its timestamp. Such data does not expire before `ClockCommand.confirm`.
     package var doubtedSince: Int64? { state.doubtedSince }
     package var configs: ConfigTable { _read { yield state.configs } }
     package var quotas: QuotaTable { _read { yield state.quotas } }

@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Parts of the state that applied entries may have changed. Gateways look only at what depends on these parts.
+/// Parts of the state that applied entries may have changed. Gateways recheck only what depends on these parts.
 package struct BrokerChanges: Equatable, Sendable {
     package struct Parts: OptionSet, Sendable {
         package let rawValue: UInt8

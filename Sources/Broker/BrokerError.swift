@@ -60,7 +60,7 @@ package enum BrokerError: Error, Equatable, Sendable {
     case unknownExchange
     case exchangeInUse
     case levelTooLow(needed: ClusterLevel, current: ClusterLevel)
-    /// The log entry that the leader is filling has no room for the batches, or the request has too many compressed
+    /// The log entry that the leader is filling has no space for the batches, or the request has too many compressed
     /// records to check. The client should try again.
     case entryFull
     /// A `Replacement` is refused: the batches have changed since the leader read them. Clients never see this error.

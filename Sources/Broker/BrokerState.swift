@@ -9,7 +9,7 @@ struct BrokerState: Sendable {
     var directory = TopicDirectory()
     var producers = ProducerRegistry()
     var offsets = NameTable<GroupOffsets>()
-    /// Topics that may have committed offsets. The deletion of any other topic need not look at the groups.
+    /// Topics that may have committed offsets. The deletion of any other topic need not scan the groups.
     var topicsWithOffsets: Set<UInt32> = []
     var groups = NameTable<ConsumerGroup>()
     var configs = ConfigTable()

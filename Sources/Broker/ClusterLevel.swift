@@ -30,7 +30,7 @@ extension ClosedRange<ClusterLevel> {
 }
 
 extension Command {
-    /// Refusal if a cluster at `level` must not write this command, because some of its nodes may not know it.
+    /// Returns an error if a cluster at `level` must not write this command, because some of its nodes may not know it.
     package func refusal(at level: ClusterLevel) -> BrokerError? {
         let needed: ClusterLevel =
             switch self {

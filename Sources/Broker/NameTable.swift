@@ -8,7 +8,7 @@ protocol Named {
 
 /// Elements with unique names, in an array: loops over a dictionary would have a different order on each node.
 struct NameTable<Element: Named & Sendable>: Sendable {
-    /// The order changes with removals: the last element moves to the place of the removed one.
+    /// Elements in no fixed order: a removal moves the last element into the free slot.
     private(set) var elements: [Element] = []
     private var slotOfName: [String: Int] = [:]
     /// Approximate memory of all elements, in bytes.

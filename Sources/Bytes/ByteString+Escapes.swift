@@ -1,8 +1,8 @@
 // Names may have any bytes, but JSON, metrics and terminals take only text. There, `\xNN` stands for one byte.
 
 extension ByteString {
-    /// The bytes as a text that `init(escaped:)` turns back. Bytes that are not UTF-8 are escaped, and so is a
-    /// backslash that would look like the start of an escape.
+    /// The bytes as text; `init(escaped:)` reverses this. Invalid UTF-8 is escaped, and so is a backslash that looks
+    /// like the start of an escape.
     package var escaped: String {
         guard bytes.contains(Self.backslash) else { return String(escapingInvalid: bytes) }
         return String(escapingInvalid: bytes.indices.flatMap {

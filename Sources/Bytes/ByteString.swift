@@ -1,5 +1,5 @@
-/// A name or a text that is compared as bytes, and owns its memory. `String` would take two encodings of "é" for
-/// equal, and cannot hold bytes that are not UTF-8.
+/// A name or text that is compared byte by byte, and owns its memory. `String` treats two encodings of "é" as equal,
+/// and cannot hold invalid UTF-8.
 package struct ByteString: Hashable, Comparable, Sendable, ExpressibleByStringLiteral, CustomStringConvertible {
     package var bytes: [UInt8]
 
@@ -41,25 +41,25 @@ package struct ByteString: Hashable, Comparable, Sendable, ExpressibleByStringLi
 }
 
 extension ByteReader {
-    /// Reads bytes that follow their count (u8).
+    /// Reads a string with a length prefix (u8).
     package mutating func shortString() throws(DecodeError) -> ByteString {
         let count = Int(try uint8())
         return count == 0 ? ByteString([]) : ByteString(try bytes(count))
     }
 
-    /// Reads bytes that follow their count (u32).
+    /// Reads a string with a length prefix (u32).
     package mutating func longString() throws(DecodeError) -> ByteString { ByteString(try bytes(Int(try uint32()))) }
 }
 
 extension ByteWriter {
-    /// Writes the count (u8) and the bytes. A text of more than 255 bytes is cut.
+    /// Writes a string with a length prefix (u8). A string of more than 255 bytes is truncated.
     package mutating func shortString(_ text: ByteString) {
         let count = min(text.count, 255)
         uint8(UInt8(count))
         text.bytes.withUnsafeBytes { bytes(UnsafeRawBufferPointer(rebasing: $0[..<count])) }
     }
 
-    /// Writes the count (u32) and the bytes.
+    /// Writes a string with a length prefix (u32).
     package mutating func longString(_ text: ByteString) {
         uint32(UInt32(text.count))
         bytes(text.bytes)

@@ -17,7 +17,7 @@
 
     @inlinable static var maximumChunk: Int { 256 }
 
-    /// No chunk is empty.
+    /// The chunks, in order; none is empty.
     @usableFromInline var chunks: [[Element]] = []
     @usableFromInline var total = 0
 

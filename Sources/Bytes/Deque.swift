@@ -4,7 +4,7 @@
 /// Indexes count from 0 at the first element, so they shift when the front changes.
 @usableFromInline
 package struct Deque<Element>: RandomAccessCollection, MutableCollection, ExpressibleByArrayLiteral {
-    /// Nil until the first element is added.
+    /// The ring buffer; nil until the first element is added.
     @usableFromInline var storage: DequeStorage<Element>?
 
     /// Size up to which a buffer does not shrink, in bytes. A queue that is filled and emptied often keeps its buffer.
@@ -126,5 +126,5 @@ package struct Deque<Element>: RandomAccessCollection, MutableCollection, Expres
     }
 }
 
-// A storage is changed only while one deque has it.
+// The storage is copied on write, so it never changes while two deques share it.
 extension Deque: @unchecked Sendable where Element: Sendable {}

@@ -30,7 +30,7 @@
 
     @inlinable var ring: DequeRing { withUnsafeMutablePointerToHeader { $0.pointee } }
 
-    /// Gives the elements to an empty storage. With `moves`, this one is empty afterwards.
+    /// Copies the elements to an empty storage. With `moves`, they are moved, and this storage is empty afterwards.
     @inlinable func transfer(to other: DequeStorage, moves: Bool) {
         withUnsafeMutablePointers { ring, slots in
             let (head, count, front) = (ring.pointee.head, ring.pointee.count, ring.pointee.frontCount)

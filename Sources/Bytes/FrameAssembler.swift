@@ -84,7 +84,7 @@ package struct FrameAssembler {
         return Int(length)
     }
 
-    /// True if `storage` has too little room left. Its used part cannot be filled again: frames are slices of it.
+    /// True if `storage` has too little free space. Its used part cannot be filled again: frames are slices of it.
     private var needsNewStorage: Bool {
         storage.capacity - tail < min(4096, bufferSize / 4)
     }

@@ -6,7 +6,7 @@ package struct JSONError: Error, Equatable, Sendable, CustomStringConvertible {
 }
 
 extension JSONValue {
-    /// Parses a JSON text. Throws if values are nested deeper than 32 levels.
+    /// Parses a JSON text. Throws if values are nested too deeply (`JSONParser.maximumDepth`).
     package init(parsing text: String) throws(JSONError) {
         var parser = JSONParser(bytes: Array(text.utf8))
         self = try parser.document()

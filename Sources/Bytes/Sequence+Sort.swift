@@ -1,6 +1,6 @@
-// These functions take the place of the standard library's in all modules that import this one, and give the same
-// results. The compiler copies the standard library's whole merge sort for each call, which took 7 % of a build.
-// Here all calls share one copy, which sorts positions.
+// These functions shadow those of the standard library in all modules that import this one, and give the same results.
+// The compiler copies the standard library's whole merge sort for each call, which took 7 % of a build. Here all calls
+// share one copy, which sorts positions.
 
 extension Sequence {
     /// Elements in ascending order. Equal elements keep their order.
@@ -21,7 +21,7 @@ extension Array {
 
 @usableFromInline @inline(never)
 func sortedPositions(count: Int, _ isBefore: (Int, Int) -> Bool) -> ContiguousArray<Int> {
-    // Not an `Array`, whose `sort` is the one above.
+    // `ContiguousArray` still has the standard `sort`. On an `Array`, this call would recurse.
     var positions = ContiguousArray(0..<count)
     positions.sort(by: isBefore)
     return positions

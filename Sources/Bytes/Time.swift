@@ -53,7 +53,7 @@ extension FixedWidthInteger {
     @inlinable package var wholeMilliseconds: Int64 { wholeNanoseconds / TimeUnit.milliseconds.inNanoseconds }
     @inlinable package var wholeSeconds: Int64 { wholeNanoseconds / TimeUnit.seconds.inNanoseconds }
 
-    /// For a timeout that must not end early.
+    /// Length in milliseconds, rounded up, for a timeout that must not end early.
     @inlinable package var millisecondsRoundedUp: Int64 {
         wholeMilliseconds + (wholeNanoseconds % TimeUnit.milliseconds.inNanoseconds > 0 ? 1 : 0)
     }
@@ -81,7 +81,7 @@ extension FixedWidthInteger {
         return Self(nanoseconds: overflow ? ((a.wholeNanoseconds < 0) == (factor < 0) ? .max : .min) : product)
     }
 
-    /// `divisor` must be positive.
+    /// Divides the length. `divisor` must be positive.
     @inlinable package static func / (a: Self, divisor: Int) -> Self {
         Self(nanoseconds: a.wholeNanoseconds / Int64(divisor))
     }
@@ -104,6 +104,6 @@ extension FixedWidthInteger {
     @inlinable package static func < (a: Self, b: Self) -> Bool { a.sinceStart < b.sinceStart }
     @inlinable package static func + (a: Self, b: Duration) -> Self { Self(sinceStart: a.sinceStart + b) }
     @inlinable package static func += (a: inout Self, b: Duration) { a = a + b }
-    /// Negative if `b` is later than `a`.
+    /// Time from `b` to `a`; negative if `b` is later.
     @inlinable package static func - (a: Self, b: Self) -> Duration { a.sinceStart - b.sinceStart }
 }

@@ -16,7 +16,7 @@ package struct CleaningRules: Sendable {
         }
     }
 
-    /// Delete markers (records without a value) before this offset are removed.
+    /// Tombstones (records without a value) before this offset are removed.
     let tombstonesBefore: Int64
     let aborted: [Aborted]
     /// Offset of the last record or transaction marker before the last stable offset. That record or marker is never
@@ -47,9 +47,9 @@ package struct BatchCleaner: Sendable {
 
     private let keys: KeyMap
     private let rules: CleaningRules
-    /// True if a delete marker (a record without a value) is left that a later compaction may remove.
+    /// True if a tombstone (a record without a value) is left that a later compaction may remove.
     package private(set) var hasTombstones = false
-    /// True if a batch could not be read. Later delete markers may delete records of this batch, so they are kept.
+    /// True if a batch could not be read. Later tombstones may delete records of this batch, so they are kept.
     package private(set) var hasUnreadable: Bool
 
     /// `hasUnreadable` is true if a batch before the first one to clean could not be read.
@@ -59,7 +59,8 @@ package struct BatchCleaner: Sendable {
         self.hasUnreadable = hasUnreadable
     }
 
-    /// Adds the keys of a batch to `keys`, except for transaction markers and aborted batches. False if `keys` is full.
+    /// Adds the keys of a batch to `keys`, except for transaction markers and aborted batches. Returns false if `keys`
+    /// is full.
     package static func note(_ batch: ByteSlice, in keys: KeyMap, _ rules: CleaningRules) -> Bool {
         do {
             let header = try RecordBatch.framedHeader(batch)

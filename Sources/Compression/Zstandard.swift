@@ -18,7 +18,8 @@ enum Zstandard {
         withExtendedLifetime(body) {}
     }
 
-    /// Window of the frame: how many bytes of output a decoder must keep; 0 if not given (RFC 8878, 3.1.1.1.2).
+    /// Window size of the frame: the number of output bytes that a decoder must keep; 0 if not given (RFC 8878,
+    /// 3.1.1.1.2).
     private static func window(of frame: ByteSlice) -> UInt64 {
         let isSkippable = frame[0] != 0x28
         guard !isSkippable, frame[4] & 0x20 == 0 else { return 0 }

@@ -11,7 +11,7 @@ package enum Base64 {
         }
     }
 
-    /// Nil if `text` is not Base64 with padding.
+    /// Decodes `text`; nil if it is not Base64 with padding.
     package static func decode(_ text: some StringProtocol) -> ByteSlice? {
         let characters = Array(text.utf8)
         let padding = characters.reversed().prefix { $0 == UInt8(ascii: "=") }.count

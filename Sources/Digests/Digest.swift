@@ -47,7 +47,7 @@ package enum Digest: Sendable {
         }
     }
 
-    /// PBKDF2 of a password. The duration is proportional to `iterations`: some microseconds for ten.
+    /// PBKDF2 of a password. The run time is proportional to `iterations`; ten take a few microseconds.
     package func pbkdf2(_ password: ByteSlice, salt: ByteSlice, iterations: UInt32) -> ByteSlice {
         make { result in
             password.withUnsafeBytes { password in

@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastPorts
 
-/// Requests that this node has passed on to the leader and that are not answered yet, oldest first.
+/// Requests that this node has forwarded to the leader and that are not answered yet, oldest first.
 struct Forwards {
     private struct Pending {
         let id: UInt64

@@ -2,8 +2,8 @@ import HoldfastBytes
 import HoldfastPorts
 import HoldfastRaft
 
-/// One node: its replica, its links to the other nodes, and the requests that it passes on to the leader.
-/// The event loop calls `tick` every `tickMilliseconds`, and `endTurn` after each burst of events.
+/// One node: its replica, its links to the other nodes, and the requests that it forwards to the leader. The event loop
+/// calls `tick` every `tickMilliseconds`, and `endTurn` after each burst of events.
 package final class Node {
     package let identity: NodeIdentity
     package let settings: NodeSettings
@@ -51,8 +51,8 @@ package final class Node {
     /// the queues do their work.
     package func endTurn() { replica.endTurn() }
 
-    /// Gives the queues a new budget, and returns their work in the turn that has ended. Call it once in each turn of
-    /// the event loop, after the last `endTurn`.
+    /// Resets the queues' work budget, and returns the work that they did in the last turn. Call it once in each turn
+    /// of the event loop, after the last `endTurn`.
     package func renewBudget() -> TurnWork {
         var work = replica.leader?.queueService?.renewBudget() ?? TurnWork()
         if replica.applier.isPaused { work.isCutShort = true }
@@ -110,7 +110,7 @@ package final class Node {
         }
     }
 
-    /// Sets the handler for the requests on `channel` that other nodes pass on to this node.
+    /// Sets the handler for the requests on `channel` that other nodes forward to this node.
     package func serve(_ channel: ForwardChannel, _ handler: @escaping ForwardHandler) {
         forwardHandlers[channel] = handler
     }
@@ -126,8 +126,8 @@ package final class Node {
         }
     }
 
-    /// `answer` gets the reply. It gets nil if the link breaks, or if `deadline` passes first.
-    /// The leader may then still have carried the request out.
+    /// Forwards a request to the leader. `answer` gets the reply, or nil if the link breaks or `deadline` passes first.
+    /// The leader may still have executed the request.
     /// - Returns: false if no leader is connected, or if too many bytes are on their way to it.
     package func forwardToLeader(
         _ request: ByteSlice, on channel: ForwardChannel, deadline: Instant, _ answer: @escaping (ByteSlice?) -> Void
@@ -147,7 +147,7 @@ package final class Node {
         return true
     }
 
-    /// Begins to hand leadership to another voter. When that has succeeded, `replica.isLeader` is false.
+    /// Begins to transfer leadership to another voter. When that has succeeded, `replica.isLeader` is false.
     package func beginHandOver() {
         guard replica.isLeader else { return }
         let others = replica.raft.membership.voters.filter { $0 != identity.node.rawValue }
@@ -162,7 +162,7 @@ package final class Node {
     }
 }
 
-/// Protocol of the requests that nodes pass on to the leader.
+/// Protocol of a request that a node forwards to the leader.
 package struct ForwardChannel: RawRepresentable, Hashable, Sendable {
     package let rawValue: UInt8
 
@@ -175,7 +175,7 @@ package struct ForwardChannel: RawRepresentable, Hashable, Sendable {
     package static let api = ForwardChannel(rawValue: 3)
 }
 
-/// Answers one request that another node passed on. An empty reply ends the client's connection.
+/// Answers one request that another node has forwarded. An empty reply ends the client's connection.
 package typealias ForwardHandler = (_ request: ByteSlice, _ answer: @escaping (ByteSlice) -> Void) -> Void
 
 package enum PeerEvent {

@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
 
-/// Why a node must stop. A fault is final: the process ends, with the description as its message.
+/// Reason why a node must stop. The error is fatal: the process ends, with the description as its message.
 package enum NodeFault: Error, Sendable {
     /// A write or sync failed, so the contents of the disk are unknown.
     case disk(DiskFailure)
@@ -24,7 +24,7 @@ package enum NodeFault: Error, Sendable {
     /// The segment that begins with entry `first` has damaged entry headers, and no intact index file. Only the
     /// recovery at the next start can tell which entries need copies.
     case damageWithoutIndex(first: UInt64)
-    /// The only snapshot was damaged. A peer's snapshot, which covers all entries up to `index`, has taken its place.
+    /// The only snapshot was damaged. A peer's snapshot, which covers all entries up to `index`, has replaced it.
     case stateFetched(index: UInt64)
     /// There is no identity file. The directory was never formatted, or has lost its files.
     case notFormatted

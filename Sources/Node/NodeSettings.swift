@@ -11,7 +11,7 @@ package struct NodeSettings: Sendable {
     package var log = LogStoreSettings()
     package var duties = DutySettings()
     package var tickMilliseconds = 10
-    /// Records begin a new log entry if the current entry would become larger than this.
+    /// Target size of a log entry. Records begin a new entry if the current one would become larger.
     package var maximumEntryBytes = 1 << 20
     /// Maximum size of a command, and of a produce request's batches for one partition. Each must fit into one message.
     package var maximumProposalBytes = 32 << 20
@@ -25,44 +25,45 @@ package struct NodeSettings: Sendable {
     /// After a large snapshot, the interval is longer: see `SnapshotSchedule`.
     package var snapshotIntervalBytes = 256 << 20
     package var snapshotIntervalEntries = 200_000
-    /// Segments are kept for followers that lag by at most this many entries. Other followers get a snapshot instead.
+    /// Maximum lag, in entries, of a follower for which segments are kept. Other followers get a snapshot instead.
     package var followerReachEntries: UInt64 = 1_000_000
     /// Maximum size of one read from the log's files, to send or apply entries that memory no longer holds.
     package var coldReadBytes = 4 << 20
-    /// Memory for cached parts of index files, which tell where a partition's batches are in the log.
+    /// Memory for the cache of offset index files, which map offsets to the locations of batches.
     package var rowCacheBytes = 16 << 20
-    /// Number of fences above which a partition merges some; at least 4. A fence stands for index rows on disk.
+    /// Maximum number of index checkpoints per partition; at least 4. Above it, some are merged.
     package var maximumFences = 512
-    /// Bytes of entries that the background check reads every `scrubMilliseconds`.
+    /// Number of bytes that the scrubber checks every `scrubMilliseconds`.
     package var scrubBytes = 4 << 20
     package var scrubMilliseconds = 1_000
-    /// How often replicas compare the chain checksums of their logs.
+    /// Interval at which replicas compare the chain checksums of their logs.
     package var chainMilliseconds = 5_000
-    /// How often a running node takes a new start number. Peers recognise any copy that is older than this.
+    /// Interval at which a running node takes a new boot epoch. Peers detect any copy of its data that is older than
+    /// this.
     package var startRenewalMilliseconds = 10_000
-    /// How often a follower sends the leader the time, and nodes report their free space.
+    /// Interval at which followers send their time to the leader, and nodes report their free space.
     package var clockMilliseconds = 1_000
-    /// How often a node reads the free space of its disk; 0 for never.
+    /// Interval at which a node reads the free space of its disk; 0 for never.
     package var spaceMilliseconds = 250
-    /// While less disk space than this is free, records are refused. With 0, a full disk stops the node instead.
+    /// Low watermark of free disk space: below it, records are refused. With 0, a full disk stops the node instead.
     package var minimumFreeBytes: UInt64 = 0
-    /// The node behaves as if its disk had only this size for the log's files. With 0, the real size counts alone.
+    /// Maximum size of the log's files: the node treats its disk as if it had this size. 0 means no limit.
     package var maximumLogBytes: UInt64 = 0
     /// Whether this node is the store of a spool. It then never has peers. It fsyncs every record and keeps it until a
     /// command deletes it, whatever its topic's settings say about flushing, retention and compaction.
     package var isSpool = false
     /// Maximum size of one answer with copies of damaged entries.
     package var maximumRepairBytes = 32 << 20
-    /// How often the leader looks for old segments with few needed batches, and for partitions to compact.
+    /// Interval at which the leader scans for old segments with few live batches, and for partitions to compact.
     package var rewriteCheckMilliseconds = 15_000
-    /// The oldest segments are emptied, to be deleted, if at most this percentage of their bytes is still needed.
+    /// Maximum percentage of live bytes at which the oldest segments are rewritten, so that they can be deleted.
     package var rewriteLivePercent = 25
     /// Approximate size of each log entry with moved or compacted batches.
     package var rewriteStepBytes = 1 << 20
     package var rewriteBytesPerSecond = 16 << 20
     /// Memory for the record keys of a partition that is compacted. If they need more, several passes are made.
     package var cleaningKeyBytes = 64 << 20
-    /// Largest body of a message that a queue client publishes. Half of `maximumQueueEntryBytes` is a limit, too.
+    /// Maximum body size of a message that a queue client publishes. Half of `maximumQueueEntryBytes` is a limit, too.
     package var maximumQueueMessageBytes = 16 << 20
     /// Maximum size of all copies of one published message, and of one transaction of a queue client.
     package var maximumQueueEntryBytes = 32 << 20

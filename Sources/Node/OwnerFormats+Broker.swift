@@ -3,7 +3,7 @@ import HoldfastLogStore
 import HoldfastPorts
 
 extension OwnerFormats {
-    /// Version checks for the broker's state and index rows.
+    /// Version checks for the broker's state and the offset index files.
     package static var broker: OwnerFormats {
         var formats = OwnerFormats()
         formats.unknownStateVersion = Broker.unknownSnapshotVersion

@@ -13,7 +13,7 @@ enum PeerFrame {
     /// A client's request that only the leader can answer. The reply carries the same id.
     case forward(ForwardChannel, id: UInt64, request: ByteSlice)
     case forwardReply(id: UInt64, reply: ByteSlice)
-    /// Asks for a part of the snapshot whose last entry is `snapshot`. At offset 0, a newer snapshot will do, too.
+    /// Asks for a part of the snapshot whose last entry is `snapshot`. At offset 0, a newer snapshot is accepted, too.
     case snapshotRead(snapshot: UInt64, offset: UInt64, length: UInt32)
     /// Part of the snapshot whose last entry is at `source`. `total` is the size of the whole snapshot; 0 if the sender
     /// does not have it. All entries that it covers were committed in the sender's `term` or earlier.
@@ -28,7 +28,7 @@ enum PeerFrame {
     case space(SpaceReport)
     /// The leader's view of the voters. Only builds that support `ClusterLevel.fourth` get this frame.
     case voters(VoterStatus)
-    /// The first frame on a link. It tells which data directory the sender has, and its addresses for clients.
+    /// The first frame on a link. It has the id of the sender's data directory, and its addresses for clients.
     case introduction(Introduction)
     /// The receiver is not a member, by the committed configuration at this log index.
     case notMember(configuration: UInt64)
@@ -37,7 +37,7 @@ enum PeerFrame {
     case starts(StartReport)
     /// The cluster's level, for a receiver that does not support it.
     case level(ClusterLevel)
-    /// The relay belongs to no group, so `position` takes the place of the group in the frame.
+    /// Message of the relay. It belongs to no Raft group, so `position` uses the frame's group field.
     case relay(RelayMessage, position: RelayPosition)
 
     /// Term that the receiver may enter because of this frame; 0 if the frame has none.

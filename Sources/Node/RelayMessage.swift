@@ -6,7 +6,7 @@ import HoldfastPorts
 package enum RelayMessage: Equatable {
     /// Asks the leader of `term` to serve a client. The leader accepts with `credit`, or refuses with `close`.
     case open(stream: UInt64, term: UInt64, RelayedIdentity)
-    /// Next bytes of the stream. The pieces arrive as one.
+    /// Next bytes of the stream. The receiver gets them as one slice.
     case bytes(stream: UInt64, [ByteSlice])
     /// Allows the receiver to send `count` more bytes of the stream.
     case credit(stream: UInt64, count: UInt32)
@@ -26,8 +26,8 @@ package enum RelayMessage: Equatable {
     }
 }
 
-/// Place of a message among those that one side of a stream sends, counted from 1. It shows the receiver whether a
-/// message was lost, repeated or overtaken.
+/// Sequence number of a message in one direction of a stream, from 1. The receiver uses it to detect lost, duplicated
+/// and reordered messages.
 package struct RelayPosition: RawRepresentable, Equatable {
     package let rawValue: UInt32
 
@@ -40,7 +40,7 @@ package struct RelayPosition: RawRepresentable, Equatable {
     package var next: Self { rawValue == .max ? .first : Self(rawValue: rawValue + 1) }
 }
 
-/// Facts about a client that only the node with its socket knows.
+/// Identity and connection details of a client, from the node that has its socket.
 package struct RelayedIdentity: Equatable {
     package let channel: ForwardChannel
     package let host: String
@@ -124,7 +124,7 @@ extension RelayMessage {
     }
 }
 
-/// Receives what other nodes send to the relay.
+/// Receiver of the relay messages from other nodes.
 package protocol RelayReceiver: AnyObject {
     func receive(_ message: RelayMessage, at position: RelayPosition, from peer: NodeID)
     /// Called when the link to `peer` has broken. Messages may be lost in both directions.

@@ -4,7 +4,7 @@ import HoldfastBytes
 package protocol Clock: AnyObject {
     /// Monotonic time: it never goes back.
     var now: Instant { get }
-    /// Milliseconds since 1970-01-01T00:00Z. This clock may jump forwards and back.
+    /// Time in milliseconds since 1970-01-01T00:00Z. This clock may jump forwards and back.
     var wallMilliseconds: Int64 { get }
 }
 

@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Id of an open file. Only the `Disk` that has opened the file knows it.
+/// Id of an open file. It is valid only for the `Disk` that has opened the file.
 package struct DiskFile: Hashable, Sendable {
     package let id: Int64
     package init(id: Int64) { self.id = id }
@@ -68,7 +68,8 @@ package protocol Disk: AnyObject, Sendable {
     /// Never blocks. Call it on the event loop, after all operations with the old id have finished.
     func renumber(_ file: DiskFile) -> DiskFile?
     func size(_ file: DiskFile) throws(DiskFailure) -> UInt64
-    /// Time at which the file was created, in nanoseconds; 0 if the system does not tell. A copy has another time.
+    /// Time at which the file was created, in nanoseconds; 0 if the file system does not store it. A copy has another
+    /// time.
     func creationTime(_ file: DiskFile) -> UInt64
     /// Reads `count` bytes, or fewer if the file ends earlier.
     func read(_ file: DiskFile, offset: UInt64, count: Int) throws(DiskFailure) -> ByteSlice
@@ -115,7 +116,7 @@ package enum DiskCompletion: Sendable {
     case failed(token: UInt64, DiskFailure)
     case read(token: UInt64, ByteSlice)
     case readFailed(token: UInt64, DiskFailure)
-    /// The failure is nil if the job succeeded.
+    /// A job has ended. The error is nil if it succeeded.
     case job(token: UInt64, DiskFailure?)
 }
 

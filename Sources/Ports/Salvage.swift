@@ -8,7 +8,7 @@ package struct Salvage {
     /// Number of attempts to read a block: a failing device often returns it at a later attempt.
     fileprivate static let attempts = 3
 
-    /// The bytes read. Filler bytes stand for the unreadable blocks, so that every checksum over them fails.
+    /// The bytes read. Filler bytes replace the unreadable blocks, so that every checksum over them fails.
     package let bytes: ByteSlice
     /// Unreadable blocks, as ranges of offsets in the file, ascending.
     package let lost: [Range<UInt64>]

@@ -75,7 +75,7 @@ package struct MembershipEntry: Hashable, Sendable {
     }
 }
 
-/// Answer to an append, or news that more of the leader's entries are on the follower's disk.
+/// Reply to an append, or a notification that more of the leader's entries are on the follower's disk.
 package struct AppendReply: Hashable, Sendable {
     package enum Outcome: Hashable, Sendable {
         /// The follower has the leader's entries up to this index on disk.
@@ -124,8 +124,8 @@ package struct Heartbeat: Hashable, Sendable {
     }
 }
 
-/// Goal for a member that has lost entries: to have all entries through `commit` committed and on its disk. The member
-/// ignores a goal for an earlier loss, which has a lower `lossCount`.
+/// Catch-up target of a member that has lost entries: it must have all entries through `commit` committed and on its
+/// disk. The member ignores a goal for an earlier loss, which has a lower `lossCount`.
 package struct RejoinGoal: Hashable, Sendable {
     package var lossCount: UInt64
     package var commit: LogIndex

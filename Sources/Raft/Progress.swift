@@ -1,4 +1,4 @@
-/// The leader's knowledge of one follower's log, and of the appends in flight to that follower.
+/// Replication progress of one follower, as the leader knows it, and the appends in flight to that follower.
 package struct Progress: Hashable, Sendable {
     package enum State: Hashable, Sendable {
         /// The leader does not know up to which entry both logs are equal. It sends one append and awaits the reply.
@@ -29,7 +29,7 @@ package struct Progress: Hashable, Sendable {
     package var isActive = false
     /// Value of `isActive` that the last `Raft.checkQuorum` found, before it cleared the flag.
     package var wasActive = false
-    /// Highest `Heartbeat.round` that the follower has answered.
+    /// Highest heartbeat round (`Heartbeat.round`) that the follower has answered.
     package var confirmedRound: UInt64 = 0
     /// In state `snapshot`: position of the snapshot that was offered last.
     package private(set) var offered: Position = .zero
@@ -138,8 +138,8 @@ extension Progress {
         }
     }
 
-    /// Sends nothing until the follower has answered a heartbeat. Used if the leader has neither the next entries nor a
-    /// snapshot that covers them.
+    /// Pauses replication until the follower has answered a heartbeat. Used if the leader has neither the next entries
+    /// nor a snapshot that covers them.
     package mutating func holdProbe() {
         becomeProbe(keepingNext: next)
         isProbeSent = true

@@ -23,10 +23,10 @@ extension Raft {
     ///   If the term of its last entry is a guess, it grants no vote;
     /// - removes entries from its log only if a leader replaces them, because a leader has every committed entry.
     ///
-    /// `guessed` are the indexes of entries whose terms the disk has lost and this member has guessed. After a wrong
-    /// guess, the leader seems to have another entry at that index. To replace the log from that index on could drop
-    /// intact entries that this member has acknowledged. So it replaces none until the leader's log is known to lack
-    /// the damaged entries (`isReplaceable`).
+    /// `guessed` has the indexes whose terms were lost on disk, so that this member has guessed them. After a wrong
+    /// guess, the leader seems to have another entry there. Truncating the log at that index could drop intact,
+    /// acknowledged entries. So the log is truncated only if the leader is known to lack the damaged entries
+    /// (`isReplaceable`).
     package mutating func onDamage(
         from index: LogIndex?, isReplaceable: Bool = false, guessed: ClosedRange<LogIndex>? = nil
     ) {

@@ -10,7 +10,7 @@ extension Raft {
     ///   that made it a voter. This is safe, because it needs a majority of the voters that its own log names. Example:
     ///
     /// 1. Node 2 leads voters 1, 2 and 3. It promotes learner 4, but is cut off before anybody else has that entry.
-    /// 2. Node 1 leads the next term. It reaches only node 4, and goes down for good.
+    /// 2. Node 1 leads the next term. It reaches only node 4, and goes down permanently.
     /// 3. Node 2 now counts four voters, so it needs the vote of node 4. Node 4 refuses, because its own log is newer.
     /// 4. Node 3 needs the vote of node 2. Node 2 refuses, because its own log is longer. Only node 4 can win.
     var isPromotable: Bool {

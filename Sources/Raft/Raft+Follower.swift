@@ -38,7 +38,8 @@ extension Raft {
         if request.last <= log.written { acknowledge() }
     }
 
-    /// Ends the process if the leader's log contradicts a committed entry. This is a bug, and to go on could lose data.
+    /// Ends the process if the leader's log contradicts a committed entry. This is a bug, and continuing could lose
+    /// data.
     private func checkCommitted(against request: AppendRequest) {
         let committed = machine.committed
         // Damaged entries may have guessed terms, so a difference proves nothing.

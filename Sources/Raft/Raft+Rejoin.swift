@@ -32,7 +32,7 @@ extension Raft {
     /// leader has committed an entry of its own term: earlier leaders may have committed more than it knows.
     func rejoinGoal(of number: Int) -> RejoinGoal? {
         let progress = peers[number].progress
-        // No goal before a probe was answered: until then, this leader may count copies that the follower has lost.
+        // The goal waits for the reply to a probe: until then, this leader may count copies that the follower has lost.
         guard progress.state == .replicate, let known = progress.lossCount, known > 0, isCommitCurrent else {
             return nil
         }
@@ -43,8 +43,8 @@ extension Raft {
         return machine.committed >= noop
     }
 
-    /// Called on a member that has lost entries, when a heartbeat tells it how far it must catch up (`RejoinGoal`).
-    /// Ignores a goal that the leader has set for an earlier loss.
+    /// Sets the catch-up target (`RejoinGoal`) from a heartbeat. Ignores a target that the leader has set for an
+    /// earlier loss.
     mutating func aim(at goal: RejoinGoal) {
         guard isRejoining, rejoinGoal == nil, goal.lossCount == lossCount else { return }
         rejoinGoal = goal.commit

@@ -82,9 +82,9 @@ extension Raft {
         if role == .follower && leader == sender { reply(installed: 0, to: sender) }
     }
 
-    // MARK: Everyone
+    // MARK: All roles
 
-    /// Enters the term of a peer that has sent a part of a snapshot. Otherwise, a leader of an older term could still
+    /// Enters the term of a peer that has sent a part of a snapshot. Otherwise a leader of an older term could still
     /// write uncommitted entries at indexes that the snapshot covers. They would then count as committed.
     package mutating func onCommitted(inTerm newTerm: Term) {
         defer { settle() }

@@ -1,7 +1,7 @@
 // Leadership transfer (thesis §3.10).
 
 extension Raft {
-    /// Hands leadership to `target`. The leader refuses proposals, completes the target's log, and tells it to
+    /// Transfers leadership to `target`. The leader refuses proposals, completes the target's log, and tells it to
     /// campaign. It gives up after an election timeout.
     package mutating func transferLeadership(to target: MemberID) -> TransferResult {
         defer { settle() }

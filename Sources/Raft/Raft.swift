@@ -26,7 +26,7 @@ package struct Raft: ~Copyable, Sendable {
     /// Ticks since the election timer was restarted. On a leader: ticks since the last `checkQuorum`.
     var electionElapsed = 0
     var electionTimeout = 0
-    /// Number of elections that this member has started since it last knew a leader.
+    /// Number of elections that this member has started since it last had a leader.
     var candidacies = 0
     var tally = VoteTally()
     /// Set when a candidate with an older log asks for a pre-vote. Cleared when a leader is known. See `isPromotable`.
@@ -49,7 +49,8 @@ package struct Raft: ~Copyable, Sendable {
     /// True if the log may lack entries that this member has reported as written. See `Raft+Rejoin.swift`.
     package internal(set) var isRejoining: Bool
     package internal(set) var lossCount: UInt64
-    /// Rejoining ends when all entries up to this index are committed and on disk here. Nil until the leader names it.
+    /// Catch-up target: rejoining ends when all entries up to this index are committed and on disk here. Nil until the
+    /// leader sends it.
     package internal(set) var rejoinGoal: LogIndex?
 
     // Follower.
@@ -103,8 +104,8 @@ struct Peer: Hashable, Sendable {
     var progress: Progress
 }
 
-/// Unanswered `.loadEntries`. It is kept when the leadership ends. Otherwise, its late answer could be mistaken for the
-/// answer to a newer one.
+/// Pending `.loadEntries` request. It outlives the leadership, so that a late answer is not mistaken for the answer to
+/// a newer request.
 struct Load: Hashable, Sendable {
     let peer: MemberID
     let first: LogIndex

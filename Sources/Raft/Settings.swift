@@ -15,7 +15,8 @@ package struct RaftSettings: Hashable, Sendable {
 
     package enum CommitUpdate: Hashable, Sendable {
         case atOnce
-        /// Makes requests that come one at a time 10 % faster than `atOnce`, which wakes all followers at every commit.
+        /// Sends the commit index with the next tick. Sequential requests are 10 % faster than with `atOnce`, which
+        /// wakes all followers at every commit.
         case atNextTick
     }
 

@@ -2,7 +2,7 @@ import HoldfastBytes
 
 package struct RecordHeader: Equatable, Sendable {
     package var name: String
-    /// Nil for a null value, which differs from an empty one.
+    /// Value of the header; nil for a null value, which differs from an empty one.
     package var value: ByteSlice?
 
     package init(name: String, value: ByteSlice?) {
@@ -14,7 +14,8 @@ package struct RecordHeader: Equatable, Sendable {
 /// One record with its absolute offset and timestamp. Key and value refer to the bytes of the batch.
 package struct Record: Equatable, Sendable {
     package var offset: Int64
-    /// Milliseconds since 1970; -1 if there is none. With log-append time, it is the same in the whole batch.
+    /// Timestamp in milliseconds since 1970; -1 if there is none. With log-append time, it is the same in the whole
+    /// batch.
     package var timestamp: Int64
     package var key: ByteSlice?
     package var value: ByteSlice?

@@ -23,7 +23,7 @@ extension RecordBatch {
         return finish(&writer, recordCount: 0, maxTimestamp: -1)
     }
 
-    /// Returns a batch without records that ends before `nextOffset`. It stands for batches that were not kept.
+    /// Returns a batch without records that ends before `nextOffset`. It replaces batches that were removed.
     package static func empty(before nextOffset: Int64) -> ByteSlice {
         var builder = RecordBatchBuilder(capacity: 80)
         builder.append(key: nil, value: nil, timestamp: -1)

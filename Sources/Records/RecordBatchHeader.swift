@@ -20,7 +20,7 @@ package struct RecordBatchHeader: Equatable, Sendable {
     package var baseTimestamp: Int64
     /// Largest timestamp of the records. With log-append time, it is the timestamp of every record.
     package var maxTimestamp: Int64
-    /// -1 if the producer is not idempotent.
+    /// Id of the producer; -1 if it is not idempotent.
     package var producerId: Int64
     package var producerEpoch: Int16
     package var baseSequence: Int32

@@ -9,11 +9,11 @@ package struct RecordIterator {
     private var lastDelta: Int64 = -1
     /// Position of the record that was returned last: its range of bytes in the body, with the length prefix.
     package private(set) var extent = 0..<0
-    /// Size of that record's key and headers in bytes, with four more for each header. As AMQP headers they take at
-    /// most this much.
+    /// Size of the last record's key and headers in bytes, plus four for each header. This is an upper bound for their
+    /// size as AMQP headers.
     package private(set) var headerBytes = 0
-    /// A record with a larger `headerBytes` is returned without its headers, and they are not checked. A record can
-    /// have millions of them.
+    /// Maximum `headerBytes`. A larger record is returned without its headers, which are not checked. A record can have
+    /// millions of headers.
     package var maximumHeaderBytes = Int.max
 
     /// `body` has the decompressed records. With `skipsHeaders`, the records are returned without their headers, and

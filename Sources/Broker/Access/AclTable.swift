@@ -4,7 +4,7 @@ import HoldfastBytes
 package struct AclTable: Sendable {
     package struct Entry: Hashable, Sendable {
         package let resource: AclResource
-        /// Sorted, without duplicates; never empty.
+        /// Rules for the resource, sorted, without duplicates; never empty.
         package internal(set) var rules: [AclRule]
     }
 
@@ -48,7 +48,7 @@ package struct AclTable: Sendable {
     }
 }
 
-// MARK: - Judging
+// MARK: - Authorization
 
 extension AclTable {
     package enum Verdict: Equatable, Sendable {
@@ -62,8 +62,8 @@ extension AclTable {
     package struct Rules: Sendable {
         let entries: [Entry]
 
-        /// Tells whether the rules allow an operation. One rule that denies wins over all rules that allow (KIP-11).
-        /// If `host` is nil, the user may be at any host that the rules allow.
+        /// Authorizes an operation. A deny rule takes precedence over all allow rules (KIP-11). If `host` is nil, the
+        /// user may be at any host that the rules allow.
         package func verdict(_ operation: AclOperation, by principal: String, at host: String?) -> Verdict {
             if denies(operation, by: principal, at: host ?? "") { return .denied }
             let isAllowed = entries.contains { entry in
@@ -80,7 +80,7 @@ extension AclTable {
         }
     }
 
-    /// Judges by the rules that cover `name` itself. Clients are judged by `Broker.rules(for:_:)`.
+    /// Authorizes by the rules that cover `name` itself. Requests of clients use `Broker.rules(for:_:)` instead.
     func verdict(
         _ operation: AclOperation, on type: AclResourceType, _ name: String, by principal: String, at host: String
     ) -> Verdict {

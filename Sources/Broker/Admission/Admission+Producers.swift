@@ -48,8 +48,9 @@ extension Admission {
     /// 2. Node 2 accepts batch 2 as the first batch of the producer. Node 1 refuses batch 1.
     /// 3. The client sends batch 1 to node 2, which refuses it, too: its sequence is now out of order.
     ///
-    /// So all earlier batches must be refused for good. If the gateway cannot tell, the producer may begin only if the
-    /// partition may have forgotten it: its id has expired, or the topic was created again after it got the id.
+    /// So all earlier batches must have been refused permanently. If the gateway does not know that, any sequence is
+    /// allowed only if the partition may have forgotten the producer. That is so if its id has expired, or if the topic
+    /// was recreated after the id was assigned.
     private func mayBegin(
         behind earlier: EarlierBatches, _ registered: ProducerRegistry.Entry?, _ topic: Topic
     ) -> Bool {
@@ -75,9 +76,9 @@ extension Admission {
             index: tail.flatMap { tails[$0].entry(holding: batch.baseOffset) })
     }
 
-    /// Answers a repeated batch that is older than its producer's last five. Clients take the error `duplicateSequence`
-    /// for success, so the batch must be applied first. It is not known which log entry contains the batch. So the
-    /// answer waits until all accepted batches of the partition are applied.
+    /// Answers a repeated batch that is older than its producer's last five. Clients treat the error
+    /// `duplicateSequence` as success, so the batch must be applied first. It is not known which log entry contains the
+    /// batch. So the answer waits until all accepted batches of the partition are applied.
     private func answerBeyondWindow(
         _ header: RecordBatchHeader, stored: ProducerState?, tail: Int?, _ partition: PartitionState
     ) -> AdmissionOutcome {

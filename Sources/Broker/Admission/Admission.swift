@@ -21,7 +21,7 @@ package struct Admission: Sendable {
     private(set) var clock: Int64
     var tails: [TailPartition] = []
     private var tailOfKey: [PartitionKey: Int] = [:]
-    /// Unused positions in `tails`, and the size of `tails` at which more are looked for.
+    /// Unused positions in `tails`. More are freed when `tails` reaches the size `tailLimit`.
     private var freeTails: [Int] = []
     var tailLimit = 16_384
     /// Position in `tails` of the partition that got the last batch. Often, the next batch is for this partition, too.
@@ -107,7 +107,8 @@ package struct Admission: Sendable {
         return place
     }
 
-    /// Frees the places of partitions whose batches are all applied. Queues come and go, and would fill the memory.
+    /// Frees the slots of partitions whose batches are all applied. Otherwise, short-lived queues would fill the
+    /// memory.
     private mutating func freeIdleTails() {
         freeTails = tails.indices.filter { !tails[$0].isCurrent }
         for place in freeTails {

@@ -7,7 +7,7 @@ struct OpenRun: Sendable {
     /// Batches with fewer bytes are copied into a shared buffer: one large write is cheaper than many small ones.
     static let copiedBelow = 16 << 10
 
-    /// Size in bytes of the buffers for copied batches. A single growing buffer would be copied again and again.
+    /// Size in bytes of the buffers for copied batches. A single growing buffer would be copied repeatedly.
     static let pieceBytes = 64 << 10
 
     private(set) var items: [ProduceItem] = []

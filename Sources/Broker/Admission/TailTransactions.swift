@@ -12,9 +12,9 @@ struct TailTransactions: Sendable {
 
     /// Entries that end the transaction of a producer.
     private var ending: [(producer: Int64, index: UInt64)] = []
-    /// Entries that may take a transactional id from its producer. Without a name, they may take any id.
+    /// Entries that may fence the producer of a transactional id. A nil name stands for any id.
     private var renewing: [(name: String?, index: UInt64)] = []
-    /// In the order of the log.
+    /// Partitions that are being added to transactions, in log order.
     private var joins: [Join] = []
     /// The partitions of `joins` by producer, sorted.
     private var joined: [Int64: [PartitionKey]] = [:]

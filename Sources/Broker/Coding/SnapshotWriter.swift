@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Collects a snapshot in pieces of about 1 MiB. One growing buffer would be copied each time it is full.
+/// Collects a snapshot in chunks of about 1 MiB. One growing buffer would be copied each time it is full.
 struct SnapshotWriter {
     static let pieceBytes = 1 << 20
 

@@ -19,7 +19,7 @@ package struct ConfigDefinition: Hashable, Sendable {
     }
 }
 
-/// Look-ups in definitions that are sorted by name.
+/// Lookups in definitions that are sorted by name.
 extension [ConfigDefinition] {
     package func definition(of name: String) -> ConfigDefinition? {
         let position = lowerBound { $0.name < name }

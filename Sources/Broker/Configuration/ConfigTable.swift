@@ -12,7 +12,7 @@ package enum ConfigOwner: Hashable, Sendable {
 package struct ConfigTable: Sendable {
     package struct Group: Hashable, Sendable {
         package let name: String
-        /// Never empty: a group without settings of its own is not in the table.
+        /// Settings of the group; never empty, because a group without settings is not in the table.
         fileprivate(set) var entries: [ConfigEntry]
     }
 

@@ -11,7 +11,7 @@ package struct ConsumerGroup: Equatable, Sendable, Named {
 
     package var name: String { generation.group }
     package var memberCount: Int { membership?.members.count ?? generation.members.count }
-    /// Members do not count: they end with their sessions.
+    /// Approximate size in memory, in bytes. Members are not counted, because they are removed when their sessions end.
     var memoryBytes: Int { name.utf8.count + 512 }
 
     init(name: String, emptySince: Int64) {

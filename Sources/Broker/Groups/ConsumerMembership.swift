@@ -6,7 +6,7 @@ package struct ConsumerMembership: Equatable, Sendable {
     package var epoch: Int32
     /// Name of the assignor that made the current assignment; empty before the first one.
     package var assignor: String
-    /// Sorted by id.
+    /// Members, sorted by id.
     package private(set) var members: [ConsumerMember] = []
 
     package init(epoch: Int32, assignor: String = "") {
@@ -75,7 +75,8 @@ package struct ConsumerMember: Equatable, Sendable {
     package var pattern: String?
     /// Name of the assignor that the member asks for; nil if it does not ask for one.
     package var assignor: String?
-    /// Last epoch of the group that the member has reached; 0 if none, `awayEpoch` while a static member is away.
+    /// Last epoch of the group that the member has reached; 0 if none, `awayEpoch` while a static member has left
+    /// temporarily.
     package var epoch: Int32
     package var previousEpoch: Int32
     /// Partitions that the member may read, sorted.
@@ -87,7 +88,8 @@ package struct ConsumerMember: Equatable, Sendable {
     /// Epochs in which the member got its partitions, sorted by partition (KIP-1251). A partition that is not listed
     /// counts as assigned in `epoch`. Partitions that the member has given up may still be listed.
     package var assignmentEpochs: [AssignmentEpoch] = []
-    /// Nil if the member uses the consumer protocol. While the group changes its protocol, members may use either one.
+    /// Metadata of a member that uses the classic protocol; nil for the consumer protocol. During a migration, a group
+    /// has both kinds.
     package var classic: ClassicTraits?
 
     package static let awayEpoch: Int32 = -2
@@ -197,7 +199,7 @@ package struct ConsumerMembershipChange: Equatable, Sendable {
             removed: old.members.map(\.id).filter { new.position(of: $0) == nil })
     }
 
-    /// Makes the change that replaces all members by those of `new`.
+    /// Creates the change that replaces all members by those of `new`.
     package init(group: String, to new: ConsumerMembership) {
         self.init(
             group: group, epoch: new.epoch, assignor: new.assignor, changed: new.members, removed: [],

@@ -31,7 +31,7 @@ extension BrokerState {
 
     func hasGroup(_ name: String) -> Bool { groups.slot(name) != nil || offsets.slot(name) != nil }
 
-    /// See `OffsetCommand.expire` (KIP-211).
+    /// Removes expired offsets and groups; see `OffsetCommand.expire` (KIP-211).
     private mutating func expireOffsets(before time: Int64) {
         for slot in offsets.elements.indices.reversed() where isUnused(offsets[slot], since: time) {
             offsets[slot].offsets.removeAll { $0.committedAt < time }

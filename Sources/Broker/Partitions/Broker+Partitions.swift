@@ -9,8 +9,8 @@ extension Broker {
         return directory.topics[slot].partitions[Int(key.partition)]
     }
 
-    /// Finds the batches from `offset` on in the log, and appends their places to `ranges`. The first range may begin
-    /// before `offset`: `RecordBatch.window` cuts it.
+    /// Finds the batches from `offset` on in the log, and appends their locations to `ranges`. The first range may
+    /// begin before `offset`: `RecordBatch.window` cuts it.
     ///
     /// Together, the ranges have at most `maximumBytes`, but the first one is always added: it has up to 128 KiB, or
     /// one larger batch. No range begins at or after `limit`. If `limit` is the last stable offset, none ends after it.
@@ -27,13 +27,13 @@ extension Broker {
             from: offset, before: limit, maximumBytes: maximumBytes, into: &ranges)
     }
 
-    /// Log index of the oldest entry with batches that a partition needs; nil if none. Looks at all partitions.
+    /// Log index of the oldest entry with batches that a partition needs; nil if none. Scans all partitions.
     package var lowestLiveIndex: UInt64? {
         directory.topics.lazy.compactMap { topic in topic.partitions.lazy.compactMap(\.lowestLiveIndex).min() }.min()
     }
 
-    /// Records that may be stored in one of the log entries `indexes`, which ascend. Each result names the entries that
-    /// have its batches. The results of a partition ascend.
+    /// Finds records that may be stored in one of the log entries `indexes`, which must be ascending. Each result names
+    /// the entries with its batches. The results of a partition are ascending.
     package func records(near indexes: [UInt64]) -> [(records: PartitionOffsets, entries: ClosedRange<UInt64>)] {
         var found: [(records: PartitionOffsets, entries: ClosedRange<UInt64>)] = []
         for topic in directory.topics {
@@ -53,8 +53,8 @@ extension Broker {
         return found
     }
 
-    /// Removes index rows (`PartitionIndex`) for log entries up to `index` from memory. They must be on disk.
-    /// A partition with more than `maximumFences` merges some of them; the least value is 4.
+    /// Removes the offset index for log entries up to `index` from memory. It must be on disk. A partition with more
+    /// than `maximumFences` checkpoints merges some of them; the minimum is 4.
     package mutating func seal(through index: UInt64, maximumFences: Int = .max) {
         state.directory.seal(through: index, maximumFences: maximumFences)
     }
@@ -63,7 +63,7 @@ extension Broker {
         directory.unsealed.lazy.compactMap { partition($0)?.lowestRowIndex }.min()
     }
 
-    /// Number of index rows in memory (`PartitionIndex`), and of fences, which stand for index rows on disk (`Fence`).
+    /// Number of offset index rows in memory (`PartitionIndex`), and of checkpoints for the rows on disk (`Fence`).
     package var indexSize: (rows: Int, fences: Int) {
         var size = (rows: 0, fences: 0)
         for topic in directory.topics {

@@ -58,7 +58,7 @@ extension PartitionState {
         forEachPiece { piece in
             let byteCount = piece.baseOffset < before ? 0 : piece.byteCount
             before = piece.endOffset
-            // Records do not become younger if they are moved in the log: the time when they were first stored counts.
+            // A move in the log does not reset the age of records: the time when they were first stored counts.
             let stored = storedBefore.index(before: piece.endOffset) ?? piece.lastIndex
             guard limit.isTooOld(piece.maxTimestamp, through: stored) || kept - byteCount >= limit.bytes else {
                 start = piece.baseOffset

@@ -12,8 +12,8 @@ package struct PartitionOffsets: Equatable, Sendable {
     }
 }
 
-/// Makes payloads that take the place of damaged ones in a new log. Batches without records stand for the lost ones, so
-/// all other records keep their offsets.
+/// Builds payloads that replace damaged ones in a new log. Empty batches replace the lost ones, so all other records
+/// keep their offsets.
 package enum DamagedCommand {
     /// Replaces the damaged batches of `payload`, whose CRC-32C should be `checksum`. Returns nil if anything else is
     /// damaged.
@@ -74,7 +74,7 @@ package enum DamagedCommand {
         return joined(table.encode(), batches.finish())
     }
 
-    /// The command has all that a marker says, so a damaged marker loses nothing.
+    /// Rebuilds a transaction marker. The command contains all of its fields, so a damaged marker loses no data.
     private static func marker(_ item: ProduceItem, commits: Bool, epoch: Int32) -> ByteSlice {
         RecordBatch.marker(
             commits: commits, producerId: item.producerId, producerEpoch: item.producerEpoch,

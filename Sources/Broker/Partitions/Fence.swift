@@ -1,6 +1,7 @@
-/// Fence: takes the place of a partition's index rows (`PartitionIndex`) for one old log segment, to save memory. The
-/// rows are on disk, in the index files of the segments with the log entries `index ... lastIndex`. These can be
-/// several segments: fences are merged when there are many, and a snapshot may come from a node with other segments.
+/// Summary of a partition's offset index (`PartitionIndex`) for one old log segment. It replaces the rows in memory.
+/// The rows stay on disk, in the index files of the segments with the log entries `index ... lastIndex`. These can be
+/// several segments: checkpoints are merged when there are many, and a snapshot may come from a node with other
+/// segments.
 struct Fence: Hashable, Sendable {
     var baseOffset: Int64
     /// Log indexes of the entries with the first and the last batch.
@@ -20,7 +21,7 @@ struct Fence: Hashable, Sendable {
 
     func place(of offset: Int64) -> SealedPlace { SealedPlace(index: index, lastIndex: lastIndex, offset: offset) }
 
-    /// Merges the next fence into this one.
+    /// Merges the next checkpoint into this one.
     mutating func add(_ next: Fence) {
         lastIndex = next.lastIndex
         maxTimestamp = max(maxTimestamp, next.maxTimestamp)

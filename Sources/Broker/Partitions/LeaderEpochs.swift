@@ -7,7 +7,7 @@ package struct LeaderEpochs: Hashable, Sendable {
         package var offset: Int64
     }
 
-    /// Sorted by epoch, and so by offset.
+    /// First offsets of the epochs, sorted by epoch, and so by offset.
     package private(set) var starts: [Start] = []
 
     /// Kafka's leader epoch for a Raft term: the same number, but at most `Int32.max`.

@@ -21,8 +21,9 @@ extension PartitionIndex {
         fences.append(fence)
     }
 
-    /// Merges neighbouring fences if there are more than `maximum`, which is at least 4. A merged fence has at most
-    /// 4 / `maximum` of all bytes and of all log entries. Retention deletes whole fences, so it is late by that share.
+    /// Merges adjacent checkpoints if there are more than `maximum`, which is at least 4. A merged checkpoint has at
+    /// most 4 / `maximum` of all bytes and of all log entries. Retention deletes whole checkpoints, so it may be late
+    /// by that fraction.
     mutating func mergeFences(maximum: Int) {
         guard fences.count > maximum else { return }
         let bytes = byteCount / Int64(maximum / 4)
@@ -53,7 +54,7 @@ extension PartitionIndex {
         fences.removeFirst(gone)
     }
 
-    /// Tells where on disk to look for the index row for `offset`; nil if the row is in memory.
+    /// Location on disk of the index row for `offset`; nil if the row is in memory.
     func sealedPlace(of offset: Int64) -> SealedPlace? {
         if let first, first.baseOffset <= offset { return nil }
         let position = fences.lowerBound { $0.baseOffset <= offset } - 1

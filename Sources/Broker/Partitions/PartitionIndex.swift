@@ -1,10 +1,10 @@
 import HoldfastBytes
 
-/// Index of a partition: tells where in the log its batches are stored. Each row (`Item`) stands for neighbouring
+/// Offset index of a partition: maps offsets to the locations of batches in the log. Each row (`Item`) covers adjacent
 /// batches. Only the rows for the newest log segments are in memory; each older segment has a `Fence` instead. Rows are
-/// kept in chunks: after a copy of the index, a change copies only one chunk.
+/// kept in chunks, so that copy-on-write copies only one chunk.
 package struct PartitionIndex: Sendable {
-    /// Row of the index: place of neighbouring batches in a log entry. Their offsets end where the next row begins.
+    /// Row of the index: location of adjacent batches in a log entry. Their offsets end where the next row begins.
     struct Item: Hashable, Sendable {
         var index: UInt64
         var baseOffset: Int64
@@ -18,12 +18,12 @@ package struct PartitionIndex: Sendable {
         var maxTimestamp: Int64
     }
 
-    /// Neighbouring batches share an index row up to this total size, in bytes. With a larger size, fetches would read
-    /// more than they need. With a smaller one, there would be more rows.
+    /// Adjacent batches share an index row up to this total size, in bytes. With a larger size, fetches would read more
+    /// than they need. With a smaller one, there would be more rows.
     package static let mergedBytes = 128 << 10
     static let chunkItems = 512
 
-    /// Fences for old log segments, sorted by offset. Their batches come before those of the rows in `chunks`.
+    /// Checkpoints for old log segments, sorted by offset. Their batches come before those of the rows in `chunks`.
     var fences: [Fence] = []
     var chunks: [Chunk] = []
     var itemCount = 0
@@ -73,7 +73,7 @@ package struct PartitionIndex: Sendable {
         chunks[last].maxTimestamp = max(chunks[last].maxTimestamp, item.maxTimestamp)
     }
 
-    /// Removes rows and fences that have no records from `offset` on. `end` is the offset after the last record.
+    /// Removes rows and checkpoints that have no records from `offset` on. `end` is the offset after the last record.
     mutating func trim(before offset: Int64, end: Int64) {
         if offset >= end {
             self = PartitionIndex()

@@ -1,5 +1,5 @@
-/// Index rows (`PartitionIndex`) of one partition for one log segment. A slice is a list of rows without a gap between
-/// their offsets. Batches that replace others have slices of their own, so slices may overlap.
+/// Offset index (`PartitionIndex`) of one partition for one log segment, in slices. A slice covers consecutive offsets.
+/// Batches that replace others have their own slices, so slices may overlap.
 package struct PartitionSlices: Sendable {
     let slices: [PartitionRows]
 
@@ -16,7 +16,7 @@ package struct PartitionSlices: Sendable {
     package var memoryBytes: Int { slices.reduce(64) { $0 + $1.memoryBytes } }
 }
 
-/// Index rows (`PartitionIndex`) of one partition for one log segment, without a gap between their offsets.
+/// Offset index (`PartitionIndex`) for consecutive offsets of one partition in one log segment.
 package struct PartitionRows: Sendable {
     var index = PartitionIndex()
     /// Offset after the last record.

@@ -9,12 +9,13 @@ package struct PartitionState: Sendable {
     var rowDigest = StateDigest()
     /// Index of the partition's last part, to which new batches are appended.
     var index = PartitionIndex()
-    /// Indexes of the parts before the last one. Their batches were moved to a later place in the log, or compacted.
+    /// Indexes of the parts before the last one. Their batches were moved to a later log entry, or compacted.
     var moved: [MovedRun] = []
-    /// Grows with each replacement of batches. A replacement is refused if this number has changed since the leader
+    /// Counter that grows with each replacement of batches. A replacement is refused if it has changed since the leader
     /// read the batches.
     package internal(set) var generation: UInt64 = 0
-    /// Tells when moved records were first stored. Retention and compaction use this time, not that of the move.
+    /// Log indexes at which moved records were first stored. Retention and compaction use this time, not that of the
+    /// move.
     var storedBefore = StorageMarks()
     package internal(set) var cleaning = CleaningState()
     /// True if this partition is in `TopicDirectory.unsealed`, because it may have index rows in memory.
@@ -39,7 +40,8 @@ package struct PartitionState: Sendable {
         }
     }
 
-    /// Fences are merged only while no batch was ever replaced. Only then can a binary search find a row's segment.
+    /// Checkpoints are merged only while no batch was ever replaced. Only then can a binary search find a row's
+    /// segment.
     mutating func seal(through entry: UInt64, maximumFences: Int) {
         for run in moved.indices { moved[run].index.seal(through: entry) }
         index.seal(through: entry)

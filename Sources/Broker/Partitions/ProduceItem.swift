@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Row of a `ProduceTable`. It describes neighbouring batches of one partition, or one batch of an idempotent producer.
+/// Row of a `ProduceTable`. It describes adjacent batches of one partition, or one batch of an idempotent producer.
 package struct ProduceItem: Hashable, Sendable {
     /// Size of an encoded row, in bytes.
     package static let encodedSize = 51

@@ -1,6 +1,7 @@
 import HoldfastBytes
 
-/// Table before the batches in a log entry. It tells their partitions and places, so `apply` need not read the batches.
+/// Table before the batches in a log entry. It lists their partitions and positions, so `apply` need not read the
+/// batches.
 ///
 /// Layout: kind (u8), version (u8), length of everything before the first batch (u32), row count (u32), rows, batches.
 /// `TransactionEnd`, `Replacement` and `QueueUpdate` have more fields between the rows and the batches.

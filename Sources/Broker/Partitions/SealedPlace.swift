@@ -1,4 +1,4 @@
-/// Place on disk of the index row (`PartitionIndex`) for the record at `offset`. The row is in the index file of a
+/// Location on disk of the index row (`PartitionIndex`) for the record at `offset`. The row is in the index file of a
 /// segment that has some of the log entries `index ... lastIndex`. If there are several such rows, the last one counts:
 /// its batches have replaced the others.
 package struct SealedPlace: Hashable, Sendable {

@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Index of a log segment: tells where its batches are. It can be made again from the log entries of the segment.
+/// Offset index of a log segment: the locations of its batches. It can be rebuilt from the segment's log entries.
 package struct SegmentRows: Sendable {
     package let first: UInt64
     package let last: UInt64

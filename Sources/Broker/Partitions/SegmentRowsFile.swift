@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// File with the index of a log segment (`SegmentRows`). Numbers are big-endian:
+/// File with the offset index of a log segment (`SegmentRows`). Numbers are big-endian:
 ///
 ///      0 magic u32 | 4 CRC-32C of bytes 8 up to the end of the slice table | 8 version u32 | 12 number of slices u32
 ///     16 first entry u64 | 24 last entry u64 | 32 checksum of all log entries up to the last entry u64
@@ -9,7 +9,7 @@ import HoldfastBytes
 ///        CRC-32C of its rows u32, zero u32
 ///     rows, 32 bytes each: log index u64, base offset i64, max timestamp i64, position u32, length u32
 package enum SegmentRowsFile {
-    /// Place of one slice (`PartitionSlices`) in the file.
+    /// Location of one slice (`PartitionSlices`) in the file.
     package struct Extent: Equatable, Sendable {
         package let offset: UInt64
         package let byteCount: Int
@@ -90,8 +90,8 @@ package enum SegmentRowsFile {
             && CRC32C.checksum(head.dropFirst(8)) == head.uint32(at: 4)
     }
 
-    /// Places of a partition's rows in a file of `size` bytes; nil if the file is too short. `head` has the header and
-    /// the slice table, which must be intact.
+    /// Locations of a partition's rows in a file of `size` bytes; nil if the file is too short. `head` has the header
+    /// and the slice table, which must be intact.
     package static func extents(of key: PartitionKey, head: ByteSlice, size: UInt64) -> [Extent]? {
         var low = 0
         var high = (head.count - headerSize) / slotSize
@@ -103,7 +103,7 @@ package enum SegmentRowsFile {
         return fitting((low..<end).prefix { self.key(head, slot: $0) == key }, head, size)
     }
 
-    /// Places of the rows of all partitions in a file of `size` bytes; nil if the file is too short.
+    /// Locations of the rows of all partitions in a file of `size` bytes; nil if the file is too short.
     package static func extents(head: ByteSlice, size: UInt64) -> [Extent]? {
         fitting(0..<(head.count - headerSize) / slotSize, head, size)
     }

@@ -1,6 +1,6 @@
 /// Nodes may remove index rows from memory at different times. This changes no answer of `apply`, and no digest.
 extension TopicDirectory {
-    /// Removes the index rows for log entries up to `index` from memory. In each partition, a `Fence` stands for them.
+    /// Removes the index rows for log entries up to `index` from memory. In each partition, a `Fence` replaces them.
     mutating func seal(through index: UInt64, maximumFences: Int) {
         let listed = unsealed
         unsealed = []

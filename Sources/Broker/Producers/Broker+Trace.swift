@@ -1,4 +1,4 @@
-/// Tells whether a record was committed, as far as the state of its producer shows it.
+/// Finds out from the producer's state whether a record was committed.
 extension Broker {
     /// Searches for the record; nil if its partition does not exist. The search relies on two guarantees of `apply`: in
     /// a partition, the epochs of a known producer never decrease, and the sequences of an epoch have no gap.

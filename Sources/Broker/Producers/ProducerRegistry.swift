@@ -1,15 +1,15 @@
 import HoldfastBytes
 
-/// Producer ids that were given out, and have not expired yet. The first id is 0.
+/// Producer ids that were assigned, and have not expired yet. The first id is 0.
 struct ProducerRegistry: Sendable {
     struct Entry: Hashable, Sendable {
         var epoch: Int16
-        /// Log index of the entry that gave out the id.
+        /// Log index of the entry that assigned the id.
         var allocatedAt: UInt64
     }
 
     private(set) var nextId: Int64 = 0
-    /// Entries of the newest ids. The last one belongs to the id `nextId - 1`.
+    /// Entries of the newest ids. The last entry belongs to the id `nextId - 1`.
     private(set) var entries: [Entry] = []
 
     private var firstId: Int64 { nextId - Int64(entries.count) }
@@ -33,7 +33,7 @@ struct ProducerRegistry: Sendable {
         if entry(of: identity.id) != nil { entries[Int(identity.id - firstId)].epoch = identity.epoch }
     }
 
-    /// Forgets ids that were given out by entries up to `index`.
+    /// Forgets ids that were assigned by entries up to `index`.
     mutating func expire(through index: UInt64) {
         entries.removeFirst(entries.lowerBound { $0.allocatedAt <= index })
     }

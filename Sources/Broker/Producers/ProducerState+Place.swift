@@ -10,7 +10,7 @@ extension ProducerState {
         case unseen
     }
 
-    /// Finds the record with this sequence. Sequences begin again at 0 after 2^31 records. So a sequence counts as
+    /// Finds the record with this sequence. Sequences wrap around to 0 after 2^31 records. So a sequence counts as
     /// later only if it is at most 2^30 steps ahead.
     func place(of sequence: Int32) -> Place {
         for position in 0..<count {

@@ -17,12 +17,12 @@ extension ProducerState {
                 ? .duplicateSequence : .outOfOrderSequence(expected: nextSequence))
     }
 
-    /// True if the batch is older than the remembered ones, and all its records are certainly stored. If in doubt,
-    /// false: a new batch that is taken for a duplicate would be acknowledged, but never stored.
+    /// True if the batch is older than the remembered ones, and all its records are certainly stored. False if this is
+    /// uncertain: a new batch that is mistaken for a duplicate would be acknowledged, but never stored.
     private func isOlderThanWindow(_ firstSequence: Int32, _ recordCount: Int32) -> Bool {
         let last = Sequence.advance(firstSequence, by: recordCount - 1)
         if last < firstSequence || firstSequence < firstStored || last > lastSequence { return false }
-        // Sequences begin again at 0 after 2^31 records. So a sequence that seems to be more than 2^30 records older
+        // Sequences wrap around to 0 after 2^31 records. So a sequence that seems to be more than 2^30 records older
         // than the next one is in fact newer.
         if (nextSequence &- firstSequence) & Int32.max > Int32.max / 2 { return false }
         for position in 0..<count {

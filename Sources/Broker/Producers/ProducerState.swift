@@ -23,13 +23,14 @@ package struct ProducerState: Sendable {
     package internal(set) var lastTimestamp: Int64
     /// Log index of the entry with the last batch.
     private(set) var lastIndex: UInt64
-    /// From this sequence on, all records of this epoch are stored, up to the last batch. It is not 0 if the partition
-    /// does not know the epoch's first batches. It becomes 0 when the sequences begin again at 0, after `Int32.max`.
+    /// First sequence from which all records of this epoch are stored, up to the last batch. It is not 0 if the
+    /// partition does not know the epoch's first batches. It becomes 0 when the sequences wrap around to 0, after
+    /// `Int32.max`.
     var firstStored: Int32
     private(set) var count: Int
     private var window: InlineArray<5, Batch>
 
-    /// Makes the state of a producer that the partition does not know. `batch` is its first batch.
+    /// Creates the state of a producer that the partition does not know. `batch` is its first batch.
     init(id: Int64, epoch: Int16, batch: Batch, index: UInt64, at timestamp: Int64) {
         self.id = id
         self.epoch = epoch
@@ -41,7 +42,7 @@ package struct ProducerState: Sendable {
         append(batch, epoch: epoch, index: index, at: timestamp)
     }
 
-    /// Remembered batch number `position`. The oldest one has number 0.
+    /// The cached batch at `position`; 0 is the oldest.
     func batch(_ position: Int) -> Batch { window[position] }
 
     package var lastSequence: Int32 { window[count - 1].lastSequence }

@@ -1,4 +1,4 @@
-/// Tells whether a record is committed, as far as the broker knows it without reading the log.
+/// Commit status of a record, as far as the broker knows it without reading the log.
 package enum RecordTrace: Hashable, Sendable {
     /// Committed at this offset.
     case stored(at: Int64)
@@ -9,6 +9,7 @@ package enum RecordTrace: Hashable, Sendable {
     case inFlight(index: UInt64?)
     /// Not committed. If `isExcluded` is true, it cannot be committed later, as long as the producer is remembered.
     case absent(isExcluded: Bool)
-    /// Perhaps committed at an offset below `before`: only the log can tell. For `isExcluded`, see `absent`.
+    /// Perhaps committed at an offset below `before`: only a search in the log can decide. For `isExcluded`, see
+    /// `absent`.
     case forgotten(before: Int64, isExcluded: Bool)
 }

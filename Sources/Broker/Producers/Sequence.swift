@@ -1,4 +1,4 @@
-/// Arithmetic of sequence numbers, which begin again at 0 after `Int32.max`.
+/// Arithmetic of sequence numbers, which wrap around to 0 after `Int32.max`.
 package enum Sequence {
     static func advance(_ sequence: Int32, by count: Int32) -> Int32 {
         let (sum, overflow) = sequence.addingReportingOverflow(count)

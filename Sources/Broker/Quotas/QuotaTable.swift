@@ -9,7 +9,7 @@ package struct QuotaTable: Sendable {
 
     package struct Entry: Hashable, Sendable {
         package let entity: QuotaEntity
-        /// Sorted by kind; never empty.
+        /// Quotas of the entity, sorted by kind; never empty.
         package internal(set) var values: [Value]
     }
 

@@ -4,10 +4,10 @@ extension Broker {
         package let key: PartitionKey
         package let generation: UInt64
         package let from: Int64
-        /// Records at or after this offset were never compacted.
+        /// First dirty offset: records from here on were never compacted.
         package let dirtyFrom: Int64
         package let end: Int64
-        /// Delete markers (records without a value) before this offset may be removed; 0 if none may.
+        /// Tombstones (records without a value) before this offset may be removed; 0 if none may.
         package let tombstonesBefore: Int64
         /// Time when the plan was made, in milliseconds since 1970.
         package let time: Int64
@@ -19,7 +19,7 @@ extension Broker {
     ///
     /// - More than `min.cleanable.dirty.ratio` of its bytes were never compacted.
     /// - Some records that were never compacted are older than `max.compaction.lag.ms`.
-    /// - Old delete markers may now be removed.
+    /// - Old tombstones may now be removed.
     ///
     /// Three kinds of records are not compacted yet: those from the first open transaction on, those younger than
     /// `min.compaction.lag.ms`, and the newest ones (`TopicSettings.activeMilliseconds`).
@@ -52,13 +52,13 @@ extension Broker {
 private struct CleaningLimits {
     let settings: TopicSettings
     let time: Int64
-    /// Log index. Later entries are compacted only if `segment.bytes` of newer data follow in the partition. See
-    /// `TopicSettings.activeMilliseconds`.
+    /// Last log index outside the active part. Later entries are compacted only if `segment.bytes` of newer data follow
+    /// in the partition. See `TopicSettings.activeMilliseconds`.
     var activeIndex: UInt64 = 0
-    /// Log index. Later entries, and records after `newestTimestamp`, are too young for `min.compaction.lag.ms`.
+    /// Last log index that is old enough for `min.compaction.lag.ms`. Records after `newestTimestamp` are too new, too.
     var newestIndex = UInt64.max
     var newestTimestamp = Int64.max
-    /// Log index. The entries up to this one are older than `max.compaction.lag.ms`.
+    /// Last log index that is older than `max.compaction.lag.ms`.
     var lateIndex: UInt64 = 0
 }
 
@@ -91,8 +91,8 @@ extension PartitionState {
         let isDirty = dirtyBytes > 0
             && UInt64(dirtyBytes).multipliedFullWidth(by: 1_000_000)
                 > UInt64(bytes).multipliedFullWidth(by: UInt64(limits.settings.minimumDirtyMillionths))
-        // Before `cleaning.through`, each key has only one record, so a compaction must go further. Only for the
-        // removal of old delete markers, it is enough to reach this offset.
+        // Before `cleaning.through`, each key has only one record, so a compaction must go beyond this offset. To
+        // remove old tombstones, it is enough to reach it.
         let isDue = (isDirty || isLate) && end > cleaning.through || mayForget && end >= cleaning.through
         guard end > logStartOffset, isDue else { return nil }
         return Broker.CleaningPlan(

@@ -11,8 +11,8 @@ extension Broker {
         package let generation: UInt64
     }
 
-    /// For each log segment, adds to `bytes` how many of its bytes these partitions still need. `lastIndexes` has the
-    /// last log index of each segment, ascending. Returns how many groups of batches were looked at.
+    /// Adds to `bytes`, for each log segment, the number of bytes that these partitions still need. `lastIndexes` has
+    /// the last log index of each segment, ascending. Returns the number of batch groups scanned.
     package func addLiveBytes(
         ofTopic number: UInt32, _ partitions: Range<Int>, by lastIndexes: [UInt64], to bytes: inout [Int64]
     ) -> Int {
@@ -52,7 +52,7 @@ extension Broker {
         return nil
     }
 
-    /// Returns those of the topic's `partitions` that are scattered over too many parts of the log (`MovedRun`).
+    /// Returns those of the topic's `partitions` that are fragmented into too many runs (`MovedRun`).
     package func scattered(ofTopic number: UInt32, _ partitions: Range<Int>) -> [PartitionKey] {
         guard let slot = directory.slot(number) else { return [] }
         return directory.topics[slot].partitions.indices.clamped(to: partitions).compactMap { position in

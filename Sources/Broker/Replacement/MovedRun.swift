@@ -12,8 +12,8 @@ struct MovedRun: Sendable {
     var endOffset: Int64
 }
 
-/// Tells when the records of moved runs were first stored. For each mark, all records before `endOffset` were first
-/// stored in log entry `index` or an earlier one.
+/// Log indexes at which the records of moved runs were first stored. For each mark, all records before `endOffset` were
+/// first stored in log entry `index` or an earlier one.
 struct StorageMarks: Equatable, Sendable {
     struct Mark: Equatable, Sendable {
         var endOffset: Int64
@@ -43,18 +43,19 @@ struct StorageMarks: Equatable, Sendable {
     }
 }
 
-/// Tells how far a partition is compacted.
+/// Progress of a partition's compaction.
 package struct CleaningState: Equatable, Sendable {
-    /// Before this offset, each key has only one record; 0 if no compaction of the partition was ever completed.
+    /// End of the clean part, in which each key has only one record; 0 if no compaction of the partition was ever
+    /// completed.
     package var through: Int64 = 0
-    /// Before this offset, compactions may have removed records. It is above `through` if a compaction was abandoned.
+    /// Offset before which compactions may have removed records. It is above `through` if a compaction was abandoned.
     package var begun: Int64 = 0
-    /// Delete markers (records without a value) before `markOffset` may be removed `delete.retention.ms` after
-    /// `markTime`, which is in milliseconds since 1970. Both are -1 if there are none.
+    /// Tombstones (records without a value) before `markOffset` may be removed `delete.retention.ms` after `markTime`,
+    /// which is in milliseconds since 1970. Both are -1 if there are none.
     package var markOffset: Int64 = -1
     package var markTime: Int64 = -1
 
-    /// Called when the records before `offset` are deleted. Resets `markOffset` if its delete markers were among them.
+    /// Called when the records before `offset` are deleted. Resets `markOffset` if its tombstones were among them.
     mutating func trim(before offset: Int64) {
         if markOffset > offset { return }
         markOffset = -1

@@ -35,8 +35,8 @@ extension PartitionState {
         return nil
     }
 
-    /// `target` is the run before `runs`, with the new batches added. It takes the place of that run and of `runs`. If
-    /// it ends inside the last one of `runs`, the rest of this last run stays.
+    /// Replaces `runs` and the run before them by `target`, which is that earlier run with the new batches added. If
+    /// `target` ends inside the last of `runs`, the rest of that run stays.
     private mutating func put(_ target: MovedRun, inPlaceOf runs: ClosedRange<Int>) {
         let last = runs.upperBound
         let end = runEnd(last)

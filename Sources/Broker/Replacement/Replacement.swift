@@ -43,14 +43,14 @@ package struct Replacement: Equatable, Sendable {
 
     /// Result of a compaction. It is stored with the last part.
     package struct Cleaning: Equatable, Sendable {
-        /// Before this offset, each key has only one record.
+        /// End of the clean part, in which each key has only one record.
         package let through: Int64
         /// Time when the compaction ended, in milliseconds since 1970. The clocks of a majority of the voters showed
         /// this time or a later one.
         package let time: Int64
-        /// True if the compaction has kept delete markers that can be removed later.
+        /// True if the compaction has kept tombstones that can be removed later.
         package let hasTombstones: Bool
-        /// True if the compaction has removed the delete markers before `CleaningState.markOffset`.
+        /// True if the compaction has removed the tombstones before `CleaningState.markOffset`.
         package let usedMark: Bool
 
         package init(through: Int64, time: Int64, hasTombstones: Bool, usedMark: Bool) {

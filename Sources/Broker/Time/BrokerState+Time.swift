@@ -1,11 +1,11 @@
 /// If the leader's clock is slow, its timestamps are too early, and records, offsets and producers would expire too
-/// early. So timestamps are in doubt until the leader has compared its clock with those of the other nodes:
+/// early. So timestamps are unconfirmed until the leader has compared its clock with those of the other nodes:
 ///
-/// 1. Node 1 begins to lead. Timestamps from its first entry on are in doubt.
-/// 2. Node 1 finds that its clock is right, and proposes `confirm`. Everything with a timestamp in doubt now counts as
-///    stored at this moment.
-/// 3. The clock of node 1 falls behind. Node 1 proposes `doubt`. Timestamps are in doubt again, from the last time when
-///    the clock was right.
+/// 1. Node 1 begins to lead. Timestamps from its first entry on are unconfirmed.
+/// 2. Node 1 finds that its clock is right, and proposes `confirm`. Everything with an unconfirmed timestamp now counts
+///    as stored at this moment.
+/// 3. The clock of node 1 falls behind. Node 1 proposes `reportSkew`. Timestamps are unconfirmed again, from the last
+///    time when the clock was right.
 extension BrokerState {
     mutating func apply(_ command: ClockCommand) -> ApplyResult {
         switch command {

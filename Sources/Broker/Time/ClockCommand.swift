@@ -1,10 +1,10 @@
 import HoldfastBytes
 
-/// Commands by which the leader tells whether its clock is right. Times are in milliseconds since 1970.
+/// Commands by which the leader reports whether its clock is right. Times are in milliseconds since 1970.
 package enum ClockCommand: Equatable, Sendable {
-    /// The leader's clock is not behind those of the other nodes. Times in doubt are raised to the given time.
+    /// The leader's clock is not behind those of the other nodes. Unconfirmed timestamps are raised to the given time.
     case confirm(Int64)
-    /// The leader's clock is too slow. It was last found right at `since`. All later timestamps are in doubt.
+    /// The leader's clock is too slow. It was last verified at `since`. All later timestamps are unconfirmed.
     case doubt(since: Int64)
 }
 

@@ -1,10 +1,10 @@
 import HoldfastBytes
 
-/// Tells when log entries were stored, by the log's clock (`Broker.clock`). The timestamps of records do not tell this,
-/// because producers choose them. Only some entries have a `Mark`. In an old log, there are fewer marks per hour, to
-/// limit their number.
+/// Sparse (index, time) marks that record when log entries were stored, by the log's clock (`Broker.clock`). Record
+/// timestamps cannot serve for this, because producers choose them. Every second mark is dropped when the table is
+/// full.
 struct StorageTimes: Equatable, Sendable {
-    /// When log entry `index` was applied, `Broker.clock` was `time`, in milliseconds since 1970.
+    /// Value of `Broker.clock`, in milliseconds since 1970, when log entry `index` was applied.
     struct Mark: Equatable, Sendable {
         let index: UInt64
         let time: Int64
@@ -13,7 +13,7 @@ struct StorageTimes: Equatable, Sendable {
     private static let maximumMarks = 2_048
 
     private(set) var marks: [Mark] = []
-    /// Smallest time between two marks, in milliseconds.
+    /// Minimum time between two marks, in milliseconds.
     private(set) var distance: Int64 = 1_000
 
     init() {}

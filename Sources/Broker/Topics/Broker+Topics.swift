@@ -6,7 +6,7 @@ extension Broker {
     package func topic(id: TopicID) -> Topic? { topicNumber(id: id).flatMap(topic(number:)) }
     package func topic(number: UInt32) -> Topic? { directory.slot(number).map { directory.topics[$0] } }
 
-    // Cheaper look-ups, which do not copy the topic.
+    // Cheaper lookups, which do not copy the topic.
 
     package func hasTopic(_ number: UInt32) -> Bool { directory.slot(number) != nil }
     package func topicNumber(named name: String) -> UInt32? { directory.number(named: name) }
@@ -21,7 +21,7 @@ extension Broker {
         directory.slot(number).map { directory.topics[$0].queue != nil }
     }
 
-    /// Offsets from the start to the end of all partitions, without the settled ones of a queue, and their bytes.
+    /// Number of records in all partitions, without the settled messages of a queue, and their size in bytes.
     package func size(ofTopic number: UInt32) -> (records: Int64, bytes: Int64) {
         guard let slot = directory.slot(number) else { return (0, 0) }
         var size = (records: -(directory.topics[slot].queue?.settled.count ?? 0), bytes: Int64(0))

@@ -1,4 +1,4 @@
-/// Maximum distances of a record's timestamp from the present time, in milliseconds (KIP-937).
+/// Maximum distances of a record's timestamp from the current time, in milliseconds (KIP-937).
 package struct TimestampLimits: Hashable, Sendable {
     /// `message.timestamp.before.max.ms`
     var before = Int64.max

@@ -2,12 +2,13 @@ import HoldfastBytes
 
 /// Commands that change topics and their settings. Topics are identified by number.
 package enum TopicCommand: Equatable, Sendable {
-    /// `partitionCount` is at least 1. `configs` must not contain a name twice.
+    /// Creates a topic. `partitionCount` is at least 1. `configs` must not contain a name twice.
     case create(name: String, id: TopicID, partitionCount: UInt32, configs: [ConfigEntry])
     case delete(UInt32)
-    /// `total` is the new number of partitions.
+    /// Adds partitions to a topic. `total` is the new number of partitions.
     case addPartitions(topic: UInt32, total: UInt32)
-    /// If `replacesAll` is true, settings that are not in `changes` return to their defaults.
+    /// Changes a topic's settings. If `replacesAll` is true, settings that are not in `changes` return to their
+    /// defaults.
     case configure(topic: UInt32, changes: [ConfigChange], replacesAll: Bool)
 }
 

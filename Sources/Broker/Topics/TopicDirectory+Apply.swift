@@ -1,5 +1,5 @@
 extension TopicDirectory {
-    /// `defaults` has values for the settings that a topic does not set itself.
+    /// Applies a command. `defaults` has values for the settings that a topic does not set itself.
     mutating func apply(_ command: TopicCommand, index: UInt64, defaults: [ConfigEntry]) -> ApplyResult {
         switch command {
         case .create(let name, let id, let partitionCount, let configs):

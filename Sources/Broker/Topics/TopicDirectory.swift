@@ -17,12 +17,12 @@ struct TopicDirectory: Sendable {
         var topics = 100_000
         var partitionsPerTopic = 10_000
         var partitions = 200_000
-        /// Queues count neither as topics nor as partitions.
+        /// Maximum number of queues. Queues count neither as topics nor as partitions.
         var queues = 250_000
     }
 
     var limits = Limits()
-    /// Not sorted: the last topic takes the place of a deleted one.
+    /// Topics in no fixed order: a deletion moves the last topic into the free slot.
     var topics: [Topic] = []
     /// Partitions that may have index rows (`PartitionIndex`) in memory. Nodes may differ in this list.
     var unsealed: [PartitionKey] = []
@@ -45,7 +45,7 @@ struct TopicDirectory: Sendable {
 
     func slot(_ number: UInt32) -> Int? { slots[number] }
 
-    /// Number of the topic with this name. Longer names than a topic may have are not hashed, because that takes time.
+    /// Number of the topic with this name. A name that is too long for a topic is not hashed, to save time.
     func number(named name: String) -> UInt32? {
         name.utf8.count > QueueName.maximumTopicLength ? nil : numberOfName[name]
     }
@@ -134,7 +134,7 @@ struct TopicDirectory: Sendable {
         for old in departed { departures[old.name] = old.deletedAt }
     }
 
-    /// Adds a topic from a snapshot. Returns false if its number was never given out, or if it is a duplicate.
+    /// Adds a topic from a snapshot. Returns false if its number was never assigned, or if it is a duplicate.
     mutating func restore(_ topic: Topic) -> Bool {
         let isFree = slot(topic.number) == nil && Int(topic.number) < slots.count
         guard isFree, number(named: topic.name) == nil, number(id: topic.id) == nil,

@@ -14,7 +14,7 @@ package struct TopicID: Hashable, Sendable {
     /// Reserved, because Kafka uses this id for its own metadata topic.
     package static let metadata = TopicID(high: 0, low: 1)
 
-    /// Last 32 bits in the id of a topic that no client has asked to create. The id says so, so no format changes.
+    /// Last 32 bits in the id of an auto-created topic. The mark is part of the id, so no stored format needs a flag.
     private static let automaticMark: UInt64 = 0x6175_746f
 
     /// Whether the topic was created because a client has asked for its metadata.

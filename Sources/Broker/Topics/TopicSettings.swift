@@ -32,7 +32,8 @@ package struct TopicSettings: Hashable, Sendable {
     /// partition. So a consumer that keeps up sees every record, as with Kafka's active segment.
     var activeMilliseconds: Int64 { min(segmentMilliseconds, maximumCompactionLag) }
 
-    /// A value that this version does not accept is ignored: a node of another version may have accepted it.
+    /// Parses the settings. A value that this version does not accept is ignored: a node of another version may have
+    /// accepted it.
     init(_ overrides: [ConfigEntry], defaults: [ConfigEntry] = []) {
         for entry in defaults + overrides
         where ConfigCatalog.ofTopics.refusal(of: entry.name, value: entry.value) == nil { set(entry) }

@@ -8,7 +8,7 @@ struct TopicSlots: Sendable {
     /// Number of topics that were ever created.
     private(set) var count: Int
 
-    /// Makes a table without topics. The topic numbers below `count` are already used.
+    /// Creates a table without topics. The topic numbers below `count` are already used.
     init(count: Int = 0) {
         pages = Array(repeating: [], count: (count + Self.pageSize - 1) / Self.pageSize)
         self.count = count

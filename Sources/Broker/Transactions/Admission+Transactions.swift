@@ -10,7 +10,7 @@ extension Admission {
         transaction.isOngoing || !transactions.partitions(joinedBy: transaction.producer.id).isEmpty
     }
 
-    /// Notes a command that the leader has proposed at `index`, and that may affect later batches.
+    /// Records a command that the leader has proposed at `index`, and that may affect later batches.
     package mutating func onProposed(_ command: Command, index: UInt64) {
         switch command {
         case .transactions(.initialize(let name, _, _)): transactions.renew(name, index: index)
@@ -20,8 +20,8 @@ extension Admission {
     }
 
     /// Throws if a batch of an idempotent producer does not fit its transaction. If this partition is in an open
-    /// transaction of the producer, only transactional batches are allowed; otherwise, only other batches are.
-    /// With `mayJoin`, a transactional batch can add the partition. The result tells whether it does.
+    /// transaction of the producer, only transactional batches are allowed; otherwise, only other batches are. With
+    /// `mayJoin`, a transactional batch can add the partition. Returns true if it does.
     func checkTransaction(
         of header: RecordBatchHeader, _ key: PartitionKey, _ broker: Broker, mayJoin: Bool
     ) throws(BrokerError) -> Bool {
@@ -46,7 +46,7 @@ extension Admission {
         return true
     }
 
-    /// Makes the payload of a log entry that ends a transaction: first the command for `Broker.apply`, then a marker
+    /// Creates the payload of a log entry that ends a transaction: first the command for `Broker.apply`, then a marker
     /// for each partition. Call `seal` before this function, so that admitted batches get an earlier entry. The
     /// transaction must belong to `end.producer`, and its end must not be in the log yet.
     package mutating func endTransaction(

@@ -17,9 +17,9 @@ package struct PartitionTransactions: Equatable, Sendable {
         var lastStableOffset: Int64
     }
 
-    /// Sorted by first offset.
+    /// Open transactions, sorted by first offset.
     package private(set) var open: [Open] = []
-    /// Sorted by last offset.
+    /// Aborted transactions, sorted by last offset.
     package private(set) var aborted: [Aborted] = []
 
     /// Handles a transactional batch at `offset`. The first batch opens the producer's transaction in this partition.
@@ -81,7 +81,7 @@ extension PartitionTransactions {
         snapshot.list(aborted)
     }
 
-    /// `end` is the partition's end offset.
+    /// Restores the transactions from a snapshot. `end` is the partition's end offset.
     init(from reader: inout ByteReader, end: Int64) throws(DecodeError) {
         open = try reader.read()
         aborted = try reader.read()

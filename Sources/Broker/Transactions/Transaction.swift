@@ -21,7 +21,7 @@ package struct Transaction: Equatable, Sendable {
     /// Offsets of a consumer group that will be committed together with the transaction.
     package struct GroupOffsets: Equatable, Sendable {
         package let group: String
-        /// Sorted by partition.
+        /// Pending offsets, sorted by partition.
         package internal(set) var offsets: [CommittedOffset] = []
     }
 
@@ -35,7 +35,7 @@ package struct Transaction: Equatable, Sendable {
     package internal(set) var phase = Phase.empty
     /// Partitions that were added to the transaction, sorted.
     package internal(set) var partitions: [PartitionKey] = []
-    /// Sorted by the groups' names.
+    /// Pending offsets of consumer groups, sorted by group name.
     package internal(set) var groups: [GroupOffsets] = []
     /// Log index of the entry that began the newest transaction. It identifies the transaction.
     package internal(set) var startIndex: UInt64 = 0

@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// All transactional ids. Loops use the arrays, so that all nodes have the same order. Dictionaries have a random one.
 struct TransactionDirectory: Sendable {
-    /// The order changes with removals: the last element moves to the place of the removed one.
+    /// Transactions in no fixed order: a removal moves the last element into the free slot.
     private(set) var transactions: [Transaction] = []
     /// Transactional ids with open transactions, sorted.
     private(set) var ongoing: [String] = []
@@ -16,7 +16,7 @@ struct TransactionDirectory: Sendable {
 
     subscript(slot: Int) -> Transaction { transactions[slot] }
 
-    /// Changes a transaction and updates the look-up tables.
+    /// Changes a transaction and updates the lookup tables.
     mutating func update<Result>(_ slot: Int, _ change: (inout Transaction) -> Result) -> Result {
         let before = (producer: transactions[slot].producer.id, isOngoing: transactions[slot].isOngoing)
         let result = change(&transactions[slot])

@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// Ends a transaction. Layout: a `ProduceTable` with one row for each marker, the fields below, the markers.
 package struct TransactionEnd: Equatable, Sendable {
-    /// Tells which producer has the transactional id after the end of the transaction.
+    /// Owner and epoch of the transactional id after the transaction has ended.
     package enum Next: Equatable, Sendable {
         /// The producer keeps the transactional id, with the same epoch.
         case keep

@@ -6,7 +6,7 @@ import HoldfastPorts
 /// Reads and verifies the directory of a backup. All calls block, and none changes a file.
 package struct BackupFiles {
     static let manifestName = "manifest"
-    /// Name of the manifest until the backup is complete and verified.
+    /// File name of the manifest until the backup is complete and verified.
     static let unfinishedName = "manifest.unfinished"
     static let stateName = "state"
 
@@ -48,7 +48,7 @@ package struct BackupFiles {
         return bytes
     }
 
-    /// Passes on all entries in order. They are proven to lead to the state only when the call returns.
+    /// Passes all entries to `body`, in order. Their checksum chain is fully verified only when the call returns.
     private func forEachEntry(_ body: (FoundEntry) throws -> Void) throws {
         var next = manifest.first
         var previous: LogEntry?

@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
 
-/// Reason why a backup, a restore or a recovery cannot go on, in words for the operator.
+/// Reason why a backup, a restore or a recovery has failed, as a message for the operator.
 package struct BackupError: Error, CustomStringConvertible {
     package let description: String
 

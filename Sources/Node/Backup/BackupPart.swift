@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastLogStore
 
-/// Consecutive log entries in the format for peers: an answer to a backup, or a file of one.
+/// Consecutive log entries in the peer protocol's format: one reply to a backup client, or one file of a backup.
 package enum BackupPart {
     private static let suffix = ".entries"
 

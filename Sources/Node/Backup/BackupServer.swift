@@ -7,7 +7,7 @@ import HoldfastRaft
 /// Serves backups. Any member can do so, because it sends only applied entries. After any error, a backup begins a new
 /// session, here or on another node, and keeps the entries that it has.
 package final class BackupServer {
-    /// Size of one answer in bytes, unless a single entry is larger.
+    /// Maximum size of one reply in bytes, unless a single entry is larger.
     package static let pieceBytes = 2 << 20
 
     private(set) var sessions = BackupSessions()
@@ -34,7 +34,7 @@ package final class BackupServer {
 
     func expireSessions() { sessions.expire(at: context.ticks) }
 
-    /// Begins session `id` with the present state, which must include entry `index`.
+    /// Begins session `id` with the current state, which must include entry `index`.
     package func begin(
         _ id: UInt64, of cluster: ClusterID, including index: UInt64,
         _ answer: @escaping (Result<BackupManifest, BackupError>) -> Void
@@ -69,7 +69,7 @@ package final class BackupServer {
 
     package func end(_ id: UInt64) { sessions[id] = nil }
 
-    /// A piece of the session's encoded state.
+    /// Returns a chunk of the session's encoded state.
     package func state(_ id: UInt64, from offset: UInt64) -> Result<ByteSlice, BackupError> {
         guard let state = renew(id)?.state, offset < state.count else {
             return .failure(BackupError("node \(context.node) has no backup session with byte \(offset) of a state"))

@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// The backups that read from this node. Each keeps the entries that it has not read yet from being deleted.
 struct BackupSessions {
-    /// A session ends if its backup asks for nothing during this time.
+    /// Idle timeout of a session, in milliseconds.
     static let leaseMilliseconds = 60_000
     /// Maximum number of sessions at a time. Each may hold an encoded state and one answer in memory.
     static let limit = 4
@@ -27,7 +27,7 @@ struct BackupSessions {
     /// First entry that any backup needs; `UInt64.max` if there is none.
     var firstNeeded: UInt64 { sessions.map(\.next).min() ?? .max }
 
-    /// Above the limit, the session that was unused for the longest time ends: its backup was probably killed.
+    /// Session with this id. Above the limit, the least recently used session ends: its backup was probably killed.
     subscript(id: UInt64) -> Session? {
         get { sessions.first { $0.id == id } }
         set {

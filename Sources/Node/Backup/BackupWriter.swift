@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
 
-/// Writes the directory of a backup, or continues an unfinished one. Each file appears in one step. All calls block.
+/// Writes the directory of a backup, or continues an unfinished one. Each file is written atomically. All calls block.
 package struct BackupWriter {
     private let disk: any Disk
     /// Cluster of the files in the directory; nil while it is empty.

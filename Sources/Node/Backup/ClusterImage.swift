@@ -10,12 +10,13 @@ import HoldfastRaft
 /// node of the new cluster ever learns of an old member. Entry 1 has no records and is never copied. So nodes that join
 /// later get the state as a snapshot, with the changes that were made to it here.
 package struct ClusterImage {
-    /// Terms are Kafka's leader epochs. Clients may have seen later ones in the old cluster, and ignore lower ones.
+    /// Number of terms that the new cluster skips. Terms are Kafka's leader epochs: clients may have seen later ones in
+    /// the old cluster, and would ignore lower ones.
     private static let skippedTerms: UInt64 = 10_000
     private static let draftDirectory = "new-log"
     /// File with the new identity. It exists from when the new log is complete until the log is in its place.
     static let draftIdentity = "new-identity"
-    /// Empty file that a node without peers leaves when it finds damage. Its next start writes the log anew.
+    /// Empty file that a node without peers leaves when it finds damage. Its next start rewrites the log.
     package static let damageMarker = "damage-found"
 
     package var state: Broker
@@ -26,7 +27,7 @@ package struct ClusterImage {
     let term: UInt64
     private let entries: MendedLog
 
-    /// Damaged entries are left out of the new log. The caller decides whether that is acceptable.
+    /// Damaged entries, which are left out of the new log. The caller decides whether that is acceptable.
     package var damage: LogDamage { entries.damage }
 
     /// `entries` has all from `oldest` to `last`. Those before the first one with needed records are left out.
@@ -56,14 +57,14 @@ package struct ClusterImage {
         try Self.finishInterrupted(on: disk)
     }
 
-    /// The identity that `finishInterrupted` would give the directory; nil if there is nothing to finish. A draft
-    /// beside an identity does not count: the old node may have run since.
+    /// The identity that `finishInterrupted` would give the directory; nil if there is nothing to finish. A draft is
+    /// ignored if the old identity still exists: the old node may have run since.
     package static func pendingIdentity(on disk: any Disk) throws -> NodeIdentity? {
         guard try disk.has(draftIdentity), try !NodeIdentity.fileNames.contains(where: disk.has) else { return nil }
         return try NodeIdentity.read(draftIdentity, from: disk)
     }
 
-    /// Puts a complete new log in the place of the old one, if `install` has come that far.
+    /// Replaces the old log by the new one, if `install` has finished writing it.
     package static func finishInterrupted(on disk: any Disk) throws {
         guard let identity = try pendingIdentity(on: disk) else { return }
         // A killed process may not have made the removal of the old identity durable.

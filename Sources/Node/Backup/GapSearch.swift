@@ -1,18 +1,18 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// Finds the offsets that lost entries had, from the gaps between the rows of the other entries.
+/// Finds the offsets of the records in lost entries, from the gaps between the offsets in the other entries.
 struct GapSearch {
     private struct Gap {
         let key: PartitionKey
-        /// Nil if no earlier row of the partition is left.
+        /// First missing offset; nil if no earlier batch of the partition is left.
         let start: Int64?
         let end: Int64
         /// Lost entries between the rows on both sides; never empty.
         let entries: ArraySlice<UInt64>
     }
 
-    /// Offsets that the snapshot locates in `entries`, and that no intact entry among these has had so far.
+    /// Offsets that the snapshot locates in `entries`, but that were not found in an intact entry yet.
     private struct Unseen {
         let entries: ClosedRange<UInt64>
         var offsets = OffsetRanges()
@@ -37,7 +37,7 @@ struct GapSearch {
         }
     }
 
-    /// Takes the next command that is not lost.
+    /// Adds the next intact command.
     mutating func add(_ command: Command, at index: UInt64) {
         if index > snapshotIndex { passSnapshot() }
         for row in command.rows { note(row.key, row.offsets, at: index) }
@@ -51,7 +51,7 @@ struct GapSearch {
         }
     }
 
-    /// The end offsets in the snapshot count like rows.
+    /// Records the snapshot's end offsets, as if they came from batches.
     private mutating func passSnapshot() {
         if isPastSnapshot { return }
         for topic in snapshot.topics {
@@ -71,13 +71,14 @@ struct GapSearch {
         gaps.append(Gap(key: key, start: before?.offset, end: offsets.lowerBound, entries: entries))
     }
 
-    /// The offsets of each lost entry. Throws if one has not appended its batches, but has moved or compacted them.
+    /// Returns the offsets of each lost entry. Throws if a lost entry had moved or compacted batches instead of
+    /// appending them.
     mutating func finish() throws(BackupError) -> [UInt64: [PartitionOffsets]] {
         passSnapshot()
         var found: [UInt64: [PartitionOffsets]] = [:]
         for gap in gaps {
             var (next, entry) = (gap.start, gap.entries[gap.entries.endIndex - 1])
-            // Records that are still needed must be in an entry in which the snapshot looks for them.
+            // Records that are still needed must be in the entry that the snapshot's index names for them.
             for (place, span) in (unseen[gap.key] ?? []).enumerated() {
                 guard let holder = gap.entries.first(where: span.entries.contains) else { continue }
                 for range in span.offsets.ranges where range.lowerBound >= next ?? 0 && range.upperBound <= gap.end {

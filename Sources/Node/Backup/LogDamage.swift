@@ -1,6 +1,6 @@
 import HoldfastBroker
 
-/// Damage in a log or a backup, and what a new cluster that is made from it lacks.
+/// Damage in a log or a backup, and the data that a cluster restored from it will lack.
 package struct LogDamage {
     /// Log indexes of all damaged entries that were read.
     var entries = OffsetRanges()

@@ -8,7 +8,7 @@ import HoldfastLogStore
 /// If only batches of an entry are damaged, the rest of it stays (`DamagedCommand`). Otherwise the entry is *lost*, and
 /// its substitute only fills the gaps that it leaves in the offsets (`GapSearch`).
 struct MendedLog {
-    /// Passes on the entries from the given index to the end.
+    /// Function that iterates over the entries from the given index to the end.
     typealias Source = (UInt64, (FoundEntry) throws -> Void) throws -> Void
 
     /// Thrown when records turn out to belong to a topic that the lost entry `entry` must have created.
@@ -20,14 +20,14 @@ struct MendedLog {
     private(set) var damage = LogDamage()
     private let source: Source
     private let snapshotIndex: UInt64
-    /// Payloads for damaged entries. One without a payload becomes a no-op.
+    /// Payloads for damaged entries. A damaged entry without a payload here becomes a no-op.
     private var substitutes: [UInt64: ByteSlice] = [:]
     private var lostRecords: [UInt64: [PartitionOffsets]] = [:]
     /// For each topic that has lost its name, the lost entry at which it is created.
     private var namelessTopics: [UInt64] = []
 
-    /// Reads all entries from `first` on, and applies those after `index` to `snapshot`. Throws a `BackupError` if the
-    /// later entries cannot do without a lost one.
+    /// Reads all entries from `first` on, and applies those after `index` to `snapshot`. Throws a `BackupError` if
+    /// later entries depend on a lost one.
     init(_ source: @escaping Source, from first: UInt64, snapshot: Broker, at index: UInt64) throws {
         (self.source, state, snapshotIndex) = (source, snapshot, index)
         let lost = try findDamage(from: first)
@@ -72,7 +72,7 @@ struct MendedLog {
             damage.entries.insert(place)
             guard entry.kind.isCommand else { return }
             if CRC32C.checksum(payload) == entry.payloadChecksum {
-                // Only the header is damaged. A payload that is no command is that of a no-op or a configuration.
+                // Only the header is damaged. A payload that is not a command belongs to a no-op or a configuration.
                 if case .success = Result(catching: { try Command.decode(payload) }) {
                     substitutes[entry.index] = payload
                 }
@@ -105,7 +105,7 @@ struct MendedLog {
         var state = snapshot
         // The last lost entry so far, and the next topic number after it.
         var loss: (entry: UInt64, number: UInt32)?
-        // Topics get their numbers in turn, so a lost one must be created at the right place among the others.
+        // Topic numbers are sequential, so a lost topic must be created at the right point among the others.
         var isOrderKnown = true
         try forEachEntry(from: snapshotIndex + 1) { entry in
             if damage.unknown.contains(Int64(entry.index)) {
@@ -155,7 +155,8 @@ struct MendedLog {
         return command.rows
     }
 
-    /// Names the lost records that are neither deleted, nor acknowledged, nor stored again in another entry.
+    /// Describes the lost records that were still needed: not deleted, not acknowledged, and not stored in another
+    /// entry.
     private mutating func nameLosses() {
         var needed: [PartitionKey: OffsetRanges] = [:]
         let indexes = lostRecords.keys.sorted()

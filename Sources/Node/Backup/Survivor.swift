@@ -16,7 +16,7 @@ package struct Survivor {
     /// Whether no other node has a copy of the log.
     package var isAlone: Bool { image.configuration.membership == Membership(voters: [identity.node.rawValue]) }
 
-    /// Opens the log as a start of the node does, checks all needed entries, and applies them in memory. Blocks.
+    /// Opens the log as the node does at startup, checks all needed entries, and applies them in memory. Blocks.
     /// `mayLoseEnd`: whether the log is opened even if the disk cannot read its end.
     package init(_ disk: any Disk, settings: LogStoreSettings, entropy: any Entropy, mayLoseEnd: Bool = true) throws {
         identity = try Node.readIdentity(disk).identity

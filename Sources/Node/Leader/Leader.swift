@@ -8,7 +8,7 @@ import HoldfastRaft
 package enum AppendResult {
     /// The entry is in the log at `index`. Its waiter will learn whether it is committed.
     case appended(index: UInt64)
-    /// This node no longer leads, or hands over leadership. Retriable.
+    /// This node no longer leads, or transfers leadership. Retriable.
     case notLeading
     /// The command does not fit into an entry, or the cluster's level does not have it.
     case refused(BrokerError)
@@ -17,12 +17,12 @@ package enum AppendResult {
 /// This node's leadership in one term: the only way to add an entry to the log.
 ///
 /// A leader begins when the first entry of its term is applied. It ends with the term, or when the replica stops, and
-/// then answers all who wait. An ended leader refuses all requests.
+/// then answers all waiters. An ended leader refuses all requests.
 package final class Leader {
     package let term: UInt64
     /// False once the term is over.
     package private(set) var isActive = true
-    /// Gives records their offsets, and knows the state at the tail of the log.
+    /// Assigns offsets to records, and tracks the changes that are not applied yet.
     package private(set) var admission: Admission
     /// Runs the queues. Nil below `ClusterLevel.queues`, and until the clocks of a majority are known.
     package private(set) var queueService: (any QueueService)?
@@ -242,7 +242,8 @@ package final class Leader {
         queueService?.onApplied(machine.changes)
     }
 
-    /// Ends the term. With `answers`, all who wait are told; their entries may still be committed by the next leader.
+    /// Ends the term. With `answers`, all waiters get the outcome `.unknown`; their entries may still be committed by
+    /// the next leader.
     func end(answers: Bool) {
         isActive = false
         readBarriers = ReadBarriers()

@@ -2,7 +2,8 @@ import HoldfastBytes
 import HoldfastPorts
 import HoldfastRaft
 
-/// Time that decides when records and committed offsets expire. Expired data is gone, so several clocks must agree.
+/// Time that decides when records and committed offsets expire. Expiry deletes data, so a majority of the clocks must
+/// agree.
 package final class ClusterClock {
     private var clocks = PeerClocks()
 
@@ -40,8 +41,8 @@ package final class ClusterClock {
         knownTimes.map { times, needed in times[consensus.raft.membership.voters.count - needed] }
     }
 
-    /// Times that no majority of the voters' clocks contradicts; nil if too few are known. With an even number of
-    /// voters, the range ends after `latestMilliseconds`: half of the clocks may be slow.
+    /// Range of times that are possible according to the voters' clocks; nil if too few are known. With an even number
+    /// of voters, the range ends after `latestMilliseconds`: half of the clocks may be slow.
     package var plausibleMilliseconds: ClosedRange<Int64>? {
         knownTimes.map { times, needed in times[times.count - needed]...times[needed - 1] }
     }

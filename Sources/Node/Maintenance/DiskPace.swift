@@ -1,10 +1,10 @@
 /// Compares a leader's disk with its followers' disks, one entry at a time. Only the difference counts: if all disks
 /// are slow or busy, another leader would do no better.
 struct DiskPace {
-    /// An entry is late if the leader needs this many times as long for it as a majority. Among equal disks, one may
-    /// need twice as long: it has just begun a sync when the entry arrives.
+    /// An entry is late if the leader's flush takes this many times as long as the majority's. An equal disk may take
+    /// twice as long, if it has just begun a sync when the entry arrives.
     private static let lateFactor = 4
-    /// An entry is never late before this time.
+    /// Minimum flush time of a late entry, in milliseconds.
     private static let lateMilliseconds = 100
 
     /// Entry under observation. Times are in milliseconds since it was appended.
@@ -31,7 +31,8 @@ struct DiskPace {
     /// Time for which the leader's disk has been late without a break; 0 unless it is late now.
     var slowMilliseconds: Int { sample.isLate ? busy : 0 }
 
-    /// Takes the indexes of the last entry, of the last one flushed here, and of the last one flushed by a majority.
+    /// Updates the samples from the indexes of the last entry, of the last one flushed here, and of the last one
+    /// flushed by a majority.
     mutating func tick(milliseconds: Int, last: UInt64, own: UInt64, majority: UInt64) {
         if newest.index != last { newest = Sample(index: last) }
         if own >= sample.index {

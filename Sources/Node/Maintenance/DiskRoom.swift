@@ -22,10 +22,10 @@ struct DiskRoom {
     private var others: [NodeID: SpaceReport] = [:]
     private(set) var isIntakeStopped = false
     private var isReading = false
-    /// Whether the last reading itself was low, without `takenBytes`.
+    /// Whether the last reading was low even without the estimate `takenBytes`.
     private var wasReadLow = false
     private var hasFailed = false
-    /// Free space in bytes that the entries appended since the last reading began may have taken.
+    /// Estimated space in bytes that entries have used since the last reading began.
     private var takenBytes: UInt64 = 0
 
     init(of node: NodeID, minimumFreeBytes: UInt64) {
@@ -44,9 +44,9 @@ struct DiskRoom {
         return true
     }
 
-    /// Returns an event if the disk has become low, or has room again. After a low reading, a quarter more than
-    /// `minimumFreeBytes` must be free: otherwise a single file could stop and start all producers again and again.
-    /// That does not hold after a low estimate, which may have been wrong.
+    /// Returns an event if the disk has become low on space, or has recovered. After a low reading, 25 % more than
+    /// `minimumFreeBytes` must be free. Otherwise a single file could block and unblock producers repeatedly. This
+    /// margin does not apply after a low estimate, which may have been wrong.
     mutating func onRead(_ space: DiskSpace) -> ReplicaEvent? {
         isReading = false
         hasFailed = false
@@ -80,7 +80,7 @@ struct DiskRoom {
         own.map { report in peers.map { .send(.space(report), to: $0) } } ?? []
     }
 
-    // MARK: Intake
+    // MARK: Blocking writes
 
     /// Decides whether this leader accepts records. Nothing changes while leadership is being transferred.
     mutating func checkWrites(_ raft: borrowing Raft) -> ReplicaEvent? {
@@ -94,8 +94,8 @@ struct DiskRoom {
         return isIntakeStopped ? .intakeStopped(low: low) : .intakeResumed
     }
 
-    /// Whether there is no room for records on this disk or on a majority of the voters. Voters that do not answer
-    /// count as full only if a voter is low: a short break of a link must not look like a full disk.
+    /// Whether this disk or a majority of the voters has no space for records. Unreachable voters count as full only if
+    /// another voter is low: a short network failure must not look like a full disk.
     private func lacksRoom(_ raft: borrowing Raft) -> Bool {
         isLow(node) || raft.membership.voters.contains { isLow(NodeID($0)) } && !hasMajorityWithRoom(raft)
     }
@@ -109,7 +109,8 @@ struct DiskRoom {
         raft.isInTouch(voter) && !isLow(NodeID(voter))
     }
 
-    /// A voter with room and nearly all entries, to take over from a leader whose disk is low; nil if there is none.
+    /// A voter with free space and nearly all entries, to take over from a leader whose disk is low; nil if there is
+    /// none.
     func successor(_ raft: borrowing Raft) -> NodeID? {
         guard raft.role == .leader, isLow(node), raft.transferTarget == nil, hasMajorityWithRoom(raft) else {
             return nil

@@ -11,7 +11,7 @@ package final class DiskSpaceMonitor {
     /// Called after each reading that finds this node's disk low.
     var onLow: () -> Void = {}
     private var capacity: DiskRoom
-    /// Tick from which leadership may be handed over again.
+    /// Earliest tick for the next leadership transfer.
     private var nextHandOver = 0
 
     private let context: ReplicaContext
@@ -87,8 +87,8 @@ package final class DiskSpaceMonitor {
         if capacity.isLow(context.node) { onLow() }
     }
 
-    /// Keeps `maximumLogBytes` between two readings, in which fast producers fill several segments. An entry counts
-    /// twice, because it may leave as much unused at the end of the segment before it.
+    /// Enforces `maximumLogBytes` between two readings, because fast producers can fill several segments in that time.
+    /// An entry counts twice: it may leave as many bytes unused at the end of the previous segment.
     func onAppended(bytes: Int) {
         guard context.settings.maximumLogBytes > 0, let event = capacity.take(2 * UInt64(bytes)) else { return }
         context.report(event)

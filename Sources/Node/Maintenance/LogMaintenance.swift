@@ -21,7 +21,8 @@ struct Idleness {
     }
 }
 
-/// Periodic care of the log's files: spare files, index files, old segments, and the mark of the flushed entries.
+/// Periodic maintenance of the log's files: spare files, index files, old segments, and the mark of the flushed
+/// entries.
 final class LogMaintenance {
     /// Interval at which background jobs that have failed are tried again.
     static let retryMilliseconds = 10_000

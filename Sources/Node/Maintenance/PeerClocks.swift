@@ -19,7 +19,7 @@ struct PeerClocks {
         readings[node] = Reading(wallMilliseconds: wallMilliseconds, readAt: now)
     }
 
-    /// The present time by the clock of `node`, in milliseconds since 1970; nil if it has not reported lately.
+    /// The current time by the clock of `node`, in milliseconds since 1970; nil if it has not reported lately.
     func milliseconds(of node: NodeID, now: Instant) -> Int64? {
         guard let reading = readings[node], now - reading.readAt <= Self.staleAge else { return nil }
         return reading.wallMilliseconds + (now - reading.readAt).wholeMilliseconds

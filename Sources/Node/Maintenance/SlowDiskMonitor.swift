@@ -2,17 +2,18 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
-/// Hands leadership over if this node's disk is much slower than those of a majority.
+/// Transfers leadership if this node's disk is much slower than those of a majority.
 ///
 /// Followers can commit entries without the leader's disk, so the limit for uncommitted bytes does not bound the
 /// leader's backlog. A follower's backlog is bounded by `RaftSettings.maximumInflightBytes`.
 final class SlowDiskMonitor {
-    /// Time for which a leader's disk may be slow. A quarter of it is enough if clients already wait for the disk.
+    /// Maximum time for which a leader's disk may be slow. The limit is a quarter of this if clients already wait for
+    /// the disk.
     private static let slowDiskMilliseconds = 2_000
     private static let slowDiskPauseMilliseconds = 10_000
 
     private var pace = DiskPace()
-    /// Tick from which leadership may be handed over again.
+    /// Earliest tick for the next leadership transfer.
     private var nextHandOver = 0
 
     private let context: ReplicaContext
@@ -51,7 +52,7 @@ final class SlowDiskMonitor {
         transfer.begin(to: successor)
     }
 
-    /// Another voter that answers, has room on its disk, and has flushed entry `index`; nil if there is none.
+    /// Another voter that answers, has free disk space, and has flushed entry `index`; nil if there is none.
     private func voter(having index: UInt64) -> NodeID? {
         consensus.raft.membership.voters.map { NodeID($0) }.first { voter in
             voter != context.node && consensus.raft.isInTouch(voter.rawValue) && !diskSpace.isLow(voter)

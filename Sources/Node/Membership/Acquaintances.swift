@@ -2,11 +2,11 @@ import HoldfastBroker
 import HoldfastPorts
 import HoldfastRaft
 
-/// Facts that the connected peers have told about themselves, compared with the members in the log.
+/// Identities that the connected peers have sent in their `Hello`, compared with the members in the log.
 struct Acquaintances {
     let own: Introduction
     private(set) var introductions: [MemberID: Introduction] = [:]
-    /// Peers whose data directory is not the one that the log records for their id.
+    /// Unknown peers: those whose data directory is not the one that the log records for their id.
     private(set) var strangers: Set<MemberID> = []
     /// Peers that say that this node is not a member, each with the log index of the configuration that shows it.
     var outsideBy: [MemberID: UInt64] = [:]
@@ -33,14 +33,14 @@ struct Acquaintances {
         strangers.remove(peer)
     }
 
-    /// Forgets what the removed member `peer` has told about itself. Otherwise, if another machine joins with the same
-    /// id while the removed one is still connected, the leader would record the removed machine's data directory for
-    /// the new one.
+    /// Forgets the identity of the removed member `peer`. Otherwise, if another machine joins with the same id while
+    /// the removed one is still connected, the leader would record the removed machine's data directory for the new
+    /// one.
     ///
     /// `incarnation` is the number of the removed member's data directory; 0 if the log does not have it. Forgets
     /// nothing and returns false if the connected machine with this id is another one: its directory has another
-    /// number, or is the one that `newest` records for the id. Also returns false if no machine with this id has
-    /// introduced itself.
+    /// number, or is the one that `newest` records for the id. Also returns false if no machine with this id has sent a
+    /// `Hello`.
     @discardableResult
     mutating func removeMember(_ peer: MemberID, _ incarnation: UInt64, _ newest: GroupConfiguration) -> Bool {
         guard let known = introductions[peer]?.incarnation, known != newest.record(of: peer).incarnation,
@@ -61,10 +61,10 @@ struct Acquaintances {
         isRecordDue = true
     }
 
-    /// Ids of the peers that have introduced themselves, ascending.
+    /// Ids of the peers that have sent a `Hello`, ascending.
     var peers: [MemberID] { introductions.keys.sorted() }
 
-    /// The member records of `configuration`, updated with what the nodes say about themselves. Nil if nothing changes.
+    /// The member records of `configuration`, updated with each node's `Hello`. Nil if nothing changes.
     func completing(_ configuration: GroupConfiguration, self node: MemberID) -> [MemberRecord]? {
         let members = configuration.membership.voters + configuration.membership.learners
         let records = members.map { member in
@@ -79,7 +79,7 @@ struct Acquaintances {
         return completed.records == configuration.records ? nil : completed.records
     }
 
-    /// Nil if the member has not introduced itself, or if the peer with its id has another data directory.
+    /// The member's `Hello`; nil if it has sent none, or if the peer with its id has another data directory.
     func introduction(of member: MemberID) -> Introduction? {
         guard let known = introductions[member], known.incarnation != 0, !strangers.contains(member) else { return nil }
         return known

@@ -8,7 +8,8 @@ package struct ConfigurationLog: Equatable, Sendable {
         package let configuration: GroupConfiguration
     }
 
-    /// Ascending by log index, never empty. The members with which the cluster was formatted have index 0.
+    /// Configurations, ascending by log index; never empty. The members with which the cluster was formatted have index
+    /// 0.
     package private(set) var entries: [Entry]
 
     package init(base: Membership) {

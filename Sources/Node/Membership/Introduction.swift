@@ -2,7 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastRaft
 
-/// Facts that a node tells each of its peers about itself.
+/// First message that a node sends to each peer: its identity, addresses and supported levels.
 struct Introduction: Equatable, Sendable {
     /// Random number of the node's data directory (`NodeIdentity.incarnation`); 0 after the node was removed.
     var incarnation: UInt64
@@ -11,7 +11,7 @@ struct Introduction: Equatable, Sendable {
     var advertisement = Advertisement()
     /// Levels that the node's build supports.
     var levels = ClusterLevel.supported
-    /// Data directories of the members, as far as the node knows them; ascending by id. Older builds tell none.
+    /// Data directories of the members, as far as the node knows them; ascending by id. Older builds send none.
     var directories: [Directory] = []
 
     struct Directory: Equatable, Sendable {
@@ -24,7 +24,8 @@ struct Introduction: Equatable, Sendable {
     /// Whether this node, which has the id `node`, and `peer` belong to two clusters with the same id and key. That is
     /// so after two restores of one backup. They then disagree about a member's directory, and agree about none.
     ///
-    /// A node that has missed the replacement of a member also disagrees. But the others know its own directory.
+    /// A node that has missed the replacement of a member also disagrees. But it is accepted, because the others know
+    /// its own directory.
     func isForeign(_ node: MemberID, to other: Introduction, of peer: MemberID) -> Bool {
         if directories.contains(Directory(member: peer, incarnation: other.incarnation)) { return false }
         if other.directories.contains(Directory(member: node, incarnation: incarnation)) { return false }

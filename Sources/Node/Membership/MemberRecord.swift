@@ -3,11 +3,11 @@ import HoldfastRaft
 /// Details of one member, as the log records them.
 package struct MemberRecord: Hashable, Sendable {
     package let id: MemberID
-    /// Random number of the data directory (`NodeIdentity.incarnation`); 0 until the member has introduced itself.
+    /// Random number of the data directory (`NodeIdentity.incarnation`); 0 until the member has sent a `Hello`.
     package var incarnation: UInt64 = 0
     /// Address for the other nodes; nil for a founder, whose address the other nodes have in their settings.
     package var peer: Endpoint?
-    /// Rack and addresses for clients; empty until the member has introduced itself.
+    /// Rack and addresses for clients; empty until the member has sent a `Hello`.
     package var advertisement = Advertisement()
 
     package init(

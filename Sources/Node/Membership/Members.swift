@@ -1,8 +1,8 @@
 import HoldfastPorts
 import HoldfastRaft
 
-/// The cluster's members, from the configurations in the log and from what connected peers say about themselves.
-/// Members are also recognised by their data directories, because another machine may have joined with the same id.
+/// The cluster's members, from the configurations in the log and from each connected peer's `Hello`. Members are also
+/// recognised by their data directories, because another machine may have joined with the same id.
 struct Members {
     private let node: MemberID
     /// Index of the last log entry when the process started.
@@ -57,7 +57,7 @@ struct Members {
     }
 
     /// Tells removed nodes that they are no longer members. If another machine has joined with a removed node's id, the
-    /// message may reach that machine, which then introduces itself again.
+    /// message may reach that machine, which then sends its `Hello` again.
     private mutating func forgetFormerMembers(of before: GroupConfiguration, applied: UInt64) -> [ReplicaAction] {
         let now = configurations.entry(at: applied)
         var actions: [ReplicaAction] = []
@@ -79,13 +79,13 @@ struct Members {
         }
     }
 
-    // MARK: Introductions
+    // MARK: Peer identities
 
     /// Whether the peer has another data directory than the one that the log records for its id.
     func isStranger(_ peer: NodeID) -> Bool { acquaintances.strangers.contains(peer.rawValue) }
 
-    /// A restored founder vouches for its own directory until its log has records. A formatted one does not: it may
-    /// have replaced a lost disk by mistake, and must then stop.
+    /// This node's `Hello`. A restored founder lists its own directory until its log has member records. A newly
+    /// formatted founder does not: it may have replaced a lost disk by mistake, and must then stop.
     private var introduction: Introduction {
         var own = acquaintances.own
         own.directories = newest.records.filter { $0.incarnation != 0 }.map {
@@ -99,11 +99,11 @@ struct Members {
 
     func introduction(to peer: NodeID) -> ReplicaAction { .send(.introduction(introduction), to: peer) }
 
-    /// Refuses the peers of another cluster for as long as they are connected. `peer` has just introduced itself as
-    /// `other`. This node stops only if the refused ones are a majority of its voters: then it is the one left over.
+    /// Refuses the peers of another cluster while they are connected. `other` is the `Hello` that `peer` has just sent.
+    /// This node stops only if the refused peers are a majority of its voters: then this node is in the wrong cluster.
     mutating func refuseForeigners(after other: Introduction, of peer: NodeID) -> [ReplicaAction] {
         var (own, judged) = (introduction, [(id: peer.rawValue, told: other)])
-        // A restored node that has no records yet also believes the peers that are in the same position.
+        // A restored node without member records also trusts the peers that have none either.
         if newest.records.isEmpty, own.knowsOnlyItself {
             judged += acquaintances.peers.compactMap { id in
                 acquaintances.introductions[id].flatMap { id == peer.rawValue ? nil : (id, $0) }
@@ -144,7 +144,7 @@ struct Members {
     /// Called when Raft has refused the entry with the member records, so that they are proposed again.
     mutating func keepRecordsDue() { acquaintances.isRecordDue = true }
 
-    // MARK: This node's own place
+    // MARK: This node's membership
 
     /// Whether this node's data directory is or was a member's. False for a node that waits to be added.
     private var wasMember: Bool {
@@ -154,8 +154,8 @@ struct Members {
         }
     }
 
-    /// Whether this node waits to be added to the cluster: it never was a member, and a peer has said that it is none.
-    /// If the log has a member with this node's id, that member is another machine.
+    /// Whether this node waits to be added to the cluster: it never was a member, and a peer has sent `notMember`. If
+    /// the log has a member with this node's id, that member is another machine.
     var awaitsMembership: Bool {
         guard let outsideSince, !wasMember else { return false }
         return !newest.membership.contains(node) || outsideSince > lastMembership
@@ -166,15 +166,15 @@ struct Members {
         configurations.entries.last { $0.configuration.membership.contains(node) }?.index ?? 0
     }
 
-    /// Whether the log records another data directory for this node's id. Such a node must not stand for election. It
-    /// still answers vote requests: its log may be out of date, and the candidate decides whether the vote counts.
+    /// Whether the log records another data directory for this node's id. Such a node must not campaign. It still
+    /// answers vote requests: its log may be out of date, and the candidate decides whether the vote counts.
     var isOtherData: Bool {
         let known = newest.record(of: node).incarnation
         return known != 0 && known != acquaintances.own.incarnation
     }
 
     /// Called when `peer` says that the committed configuration at `index` does not list this node. If this node was a
-    /// member, and no later configuration in its log lists it, it was removed. Otherwise it introduces itself again,
+    /// member, and no later configuration in its log lists it, it was removed. Otherwise it sends its `Hello` again,
     /// because the peer may have forgotten it.
     mutating func onNotMember(by peer: NodeID, configuration index: UInt64) -> [ReplicaAction] {
         if wasMember, index > lastMembership { return leave(at: index) }

@@ -10,10 +10,11 @@ package enum UpgradeObstacle: Error, Equatable, Sendable {
 }
 
 extension MembershipManager {
-    /// The newest cluster level in the log, committed or not. A new cluster takes the highest of its first leader.
+    /// The newest cluster level in the log, committed or not. A new cluster starts at the highest level that its first
+    /// leader supports.
     package var level: ClusterLevel { configuration.level ?? machine.broker.level }
 
-    /// Highest level that all members support; the present one if no build supports more. Throws if a member is not
+    /// Highest level that all members support; the current one if no build supports more. Throws if a member is not
     /// connected, or if only some members support a higher level.
     package func commonLevel() throws(UpgradeObstacle) -> ClusterLevel {
         var oldest = (node: context.node, levels: context.settings.levels)
@@ -30,7 +31,8 @@ extension MembershipManager {
         return common
     }
 
-    /// Tells a peer whose build is too old the committed level. It could not decode the snapshot that says so.
+    /// Sends the committed level to a peer whose build is too old. That peer could not decode a snapshot with this
+    /// level.
     func tellLevel(to peer: NodeID, supporting levels: ClosedRange<ClusterLevel>) {
         guard let level = configurations.entry(at: machine.appliedIndex).configuration.level, level > levels.upperBound
         else {

@@ -3,7 +3,8 @@ import HoldfastBytes
 import HoldfastPorts
 import HoldfastRaft
 
-/// Every node tells clients the leader's view of the voters, so the leader sends it to the other members.
+/// Replication of the voters' status. The leader sends its view to all members, so that every node gives clients the
+/// same answer.
 extension MembershipManager {
     /// Interval at which the leader repeats an unchanged report, in milliseconds. A link may have lost the last one.
     private static let voterReportMilliseconds = 500
@@ -11,7 +12,7 @@ extension MembershipManager {
     /// The leader's view of the voters; nil if this node knows no leader.
     package var voterStatus: VoterStatus? {
         guard let leader = consensus.leaderID else { return nil }
-        // An older build sends no reports, and an earlier one would stay for ever.
+        // An older build sends no reports, so an earlier report would never be replaced.
         if leader != context.node, !exchangesVoterReports(with: leader) { return VoterStatus() }
         // The report may be that of the previous leader. And a node that hears from the leader is not offline.
         var status = voterMonitor.status
@@ -20,7 +21,7 @@ extension MembershipManager {
         return status
     }
 
-    /// Milliseconds since a voter last had all committed entries, as far as this leader knows; nil if unknown.
+    /// Time in milliseconds since a voter last had all committed entries, as far as this leader knows; nil if unknown.
     package func millisecondsBehind(_ voter: NodeID) -> Int64? {
         voterMonitor.caughtUpAt(voter).map { monotonicMilliseconds - $0 }
     }
@@ -56,7 +57,7 @@ extension MembershipManager {
         return consensus.raft.lastPosition.index - matched <= consensus.raft.settings.promotionLag
     }
 
-    /// Called at each tick, and when a link has gone.
+    /// Called at each tick, and when a link closes.
     func watchVoters() {
         guard consensus.isLeader, context.fault == nil else { return }
         let voters = consensus.raft.membership.voters.filter { $0 != context.node.rawValue }.map { voter in

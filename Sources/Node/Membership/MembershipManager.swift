@@ -39,7 +39,7 @@ package final class MembershipManager {
         configurations.entry(at: max(machine.appliedIndex, consensus.members.recoveredIndex)).configuration
     }
 
-    /// Addresses and rack of `member`: from the log or, if the log has none yet, from the member's introduction.
+    /// Addresses and rack of `member`: from the log or, if the log has none yet, from the member's `Hello`.
     package func advertisement(of member: NodeID) -> Advertisement {
         if member == context.node { return consensus.members.acquaintances.own.advertisement }
         let logged = announcedConfiguration.record(of: member.rawValue).advertisement
@@ -47,7 +47,7 @@ package final class MembershipManager {
         return consensus.members.acquaintances.introduction(of: member.rawValue)?.advertisement ?? logged
     }
 
-    /// Whether the log has this node's present addresses, so that the other nodes can tell them to clients.
+    /// Whether the log has this node's current addresses, so that the other nodes can tell them to clients.
     var isAdvertised: Bool {
         announcedConfiguration.record(of: context.node.rawValue).advertisement
             == consensus.members.acquaintances.own.advertisement

@@ -2,9 +2,9 @@ import HoldfastBytes
 import HoldfastPorts
 import HoldfastRaft
 
-/// Names the node of a data directory. If the identity is lost, the node does not start: its votes may be lost, too.
-/// Files `identity` and `identity.copy`, big-endian: magic "HFID", version u32, cluster id 2 × u64, node id u32,
-/// initial membership, incarnation u64, CRC-32C of all before it.
+/// Identity of the node that owns a data directory. If the identity is lost, the node does not start: its votes may be
+/// lost, too. Files `identity` and `identity.copy`, big-endian: magic "HFID", version u32, cluster id 2 × u64, node id
+/// u32, initial membership, incarnation u64, CRC-32C of all before it.
 package struct NodeIdentity: Equatable, Sendable {
     private static let magic: UInt32 = 0x4846_4944
     private static let version: UInt32 = 2
@@ -15,7 +15,7 @@ package struct NodeIdentity: Equatable, Sendable {
     package var node: NodeID
     /// The founders of the cluster; empty if this node is to join a running cluster.
     package var membership: Membership
-    /// Random number that names the directory, drawn when it is formatted; 0 before.
+    /// Random id of the data directory, chosen when it is formatted; 0 before that.
     package internal(set) var incarnation: UInt64 = 0
 
     package init(cluster: ClusterID, node: NodeID, membership: Membership) {

@@ -30,7 +30,7 @@ extension VoterStatus {
 struct VoterMonitor {
     /// Time without an answer after which a voter is offline, also if its link has closed. It is Kafka's
     /// `broker.session.timeout.ms`. librdkafka never reconnects to a broker that has left the metadata. If its group
-    /// coordinator leaves within a second of a failover, `send_offsets_to_transaction` waits for ever.
+    /// coordinator leaves within a second of a failover, `send_offsets_to_transaction` waits forever.
     static let silenceMilliseconds: Int64 = 9_000
     static let lagMilliseconds: Int64 = 5_000
 
@@ -45,7 +45,7 @@ struct VoterMonitor {
 
     private struct Watch {
         var answeredAt: Int64?
-        /// Last time whose committed entries the voter has; nil since it was away, until it has caught up.
+        /// Latest time at which the voter had all committed entries; nil after a disconnection, until it has caught up.
         var caughtUpAt: Int64?
         /// Commit index that the voter has to reach next, and the time when the leader had it.
         var goal: (index: UInt64, time: Int64)

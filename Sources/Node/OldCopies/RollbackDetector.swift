@@ -66,7 +66,7 @@ final class RollbackDetector {
 
     func onDisconnected(_ peer: NodeID) { startReports.onDisconnected(peer.rawValue) }
 
-    /// Whether the sender remembers a start, a loss or an acknowledgement that this node does not know.
+    /// Whether the sender remembers a boot epoch, a loss or an acknowledgement that this node does not know.
     private func provesOldCopy(_ report: StartReport) -> Bool {
         if let start = report.starts.newest(of: directory), !storage.log.starts.includes(start) { return true }
         let promise = report.promise
@@ -79,7 +79,7 @@ final class RollbackDetector {
     func tick() {
         if context.ticks == 1 { markStart() }
         if isOldCopy { return learnTerm() }
-        // A copy of a running node has the number of the present start, so the number also changes while it runs.
+        // A copy of a running node has the current boot epoch, so the epoch must also change while the node runs.
         if context.isDue(every: context.settings.startRenewalMilliseconds) { startReports.isRenewalDue = true }
         guard startReports.isRenewalDue, consensus.raft.leader != nil, !startReports.received.isEmpty,
             startReports.durable == storage.log.starts

@@ -2,12 +2,13 @@ import HoldfastBytes
 import HoldfastLogStore
 import HoldfastRaft
 
-/// Facts by which the receiver finds out whether its data is an older copy, and learns the cluster's term. A node sends
-/// them on each new link before any Raft message, and again with each new start number.
+/// Message from which the receiver detects whether its data is an older copy, and learns the cluster's term. A node
+/// sends it on each new link before any Raft message, and again with each new boot epoch.
 struct StartReport: Equatable, Sendable {
     /// The receiver's acknowledgements, as a leader remembers them.
     struct Promise: Equatable, Sendable {
-        /// Data directory that the log records for the receiver (`NodeIdentity.incarnation`); 0 if there is no promise.
+        /// Data directory that the log records for the receiver (`NodeIdentity.incarnation`); 0 if the sender knows no
+        /// acknowledgements.
         var directory: UInt64 = 0
         /// Last entry that the receiver has reported as durable. Its term is 0 if the leader has deleted the entry.
         var matched = Position.zero

@@ -97,7 +97,7 @@ final class LogRepair {
             guessed: termless.first.map { $0.lowerBound...termless[termless.count - 1].upperBound })
     }
 
-    // MARK: Asking
+    // MARK: Requesting copies
 
     func tick() {
         askForCopies()
@@ -139,7 +139,7 @@ final class LogRepair {
         context.stop(.noCopyLeft(group: context.group, first: first, last: last))
     }
 
-    // MARK: Answering
+    // MARK: Serving copies
 
     func serve(first: UInt64, last: UInt64, to peer: NodeID) {
         // Entries that are not flushed here yet cannot be sent, but are not absent either. The peer will ask again.

@@ -4,7 +4,7 @@ import HoldfastLogStore
 /// keeps the same log as long as it runs.
 enum ProcessRestart {
     case notNeeded
-    /// The whole log will be replaced as soon as no write is under way. Until then, Raft gets no messages.
+    /// The whole log will be replaced as soon as no write is in progress. Until then, Raft gets no messages.
     case waiting(base: LogPoint, snapshot: SnapshotMetadata)
     /// The new log or state is being written. The process ends when it is durable; until then, no entries are applied.
     case writing(replacesLog: Bool)

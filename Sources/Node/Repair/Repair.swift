@@ -2,11 +2,12 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
-/// Repair of the first damaged range of the log. In each round, this node asks all members for copies, and collects
-/// answers for a second. Rounds follow until no copy is missing. Copies may come in several answers, in order.
+/// Repair of the first damaged range of the log. In each attempt, this node asks all members for copies, and collects
+/// answers for a second. Attempts are repeated until no copy is missing. Copies may come in several answers, in order.
 struct Repair {
     private static let roundMilliseconds = 1_000
-    /// The node stops after this many rounds with the verdict `.lost` (no copy is left), without a `.safe` in between.
+    /// Number of attempts with the result `.lost` (no copy is left) after which the node stops. `.safe` resets the
+    /// count.
     private static let lossLimit = 3
 
     enum Answer: Equatable {
@@ -44,7 +45,7 @@ struct Repair {
     enum Step: Equatable {
         case wait
         case ask
-        /// The time for answers is over: evaluate them, then ask all members again.
+        /// The timeout has passed: evaluate the answers, then ask all members again.
         case judge
     }
 
@@ -82,7 +83,7 @@ struct Repair {
         }
     }
 
-    /// Called before each new round. Keeps the copies so far, unless every member has refused to send the rest.
+    /// Called before each new attempt. Keeps the copies so far, unless every member has refused to send the rest.
     mutating func beginRound(hasAllAnswers: Bool) {
         update { request in
             if hasAllAnswers { request.copies = [] }
@@ -91,7 +92,7 @@ struct Repair {
         }
     }
 
-    /// Counts the rounds with the verdict `.lost`. Returns true if the node must stop (see `lossLimit`).
+    /// Counts the attempts with the result `.lost`. Returns true if the node must stop (see `lossLimit`).
     mutating func isGivenUp(_ verdict: LossVerdict) -> Bool {
         update { request in
             switch verdict {

@@ -1,7 +1,7 @@
 import HoldfastLogStore
 import HoldfastPorts
 
-/// Facts about a damaged range of the log, after the other members were asked for copies. Entries are called *dead* if
+/// State of a damaged range of the log, after the other members were asked for copies. Entries are called *obsolete* if
 /// no partition needs records from them any more.
 struct DamageFacts {
     enum Copies: Equatable {
@@ -36,15 +36,15 @@ enum DamageDecision: Equatable {
     case fetchState(through: UInt64, peer: NodeID, base: LogPoint)
 }
 
-/// Facts about a peer's snapshot that was fetched because of damage in this log.
+/// Properties of a peer's snapshot that was fetched because of damage in this log.
 struct FetchedStateFacts {
     enum History: CaseIterable {
         /// The snapshot covers the same entries as this log has.
         case same
         case other
-        /// This log may fit the snapshot. The sender proves that it does by having this log's last entry.
+        /// This log may match the snapshot. The sender can prove it by sending this log's last entry.
         case provable
-        /// This log may fit the snapshot, but its last entry is damaged, so nothing can prove it.
+        /// This log may match the snapshot, but its last entry is damaged, so nothing can prove it.
         case unprovable
     }
 
@@ -69,11 +69,11 @@ enum FetchedStateDecision: Equatable {
     /// Wait for the leader's next snapshot. It will cover the damage and show that no partition needs these entries.
     case awaitNext
     /// Delete this log, and begin a new one where the leader's log begins. This node then lacks entries that it has
-    /// acknowledged. Until the leader has sent them again, this node's vote counts less.
+    /// acknowledged. Until the leader has sent them again, this node's vote counts only in a unanimous election.
     case beginAnew
 }
 
-/// Whether damaged entries are lost for good, as far as the answers of the other members tell.
+/// Whether damaged entries are permanently lost, according to the answers of the other members.
 enum LossVerdict: Equatable {
     /// Unknown, because a member has not answered, or because the voters are not known.
     case open

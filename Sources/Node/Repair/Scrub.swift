@@ -1,7 +1,7 @@
 import HoldfastLogStore
 import HoldfastPorts
 
-/// State of the background check, which reads the log again and again, and of the comparison with other voters' logs.
+/// State of the scrubber, which reads the whole log repeatedly to find damage, and compares it with other voters' logs.
 struct Scrub {
     private(set) var next: UInt64 = 0
     /// Last entry to check in this pass over the log. Newer entries must wait, or the pass might never end.
@@ -41,7 +41,7 @@ struct IndexCheck {
     let areRowsIntact: Bool
 
     init(_ disk: any Disk, of segment: StoredSegment) {
-        // A file that is gone or unreadable is made again, like a damaged one.
+        // A file that is gone or unreadable is rebuilt, like a damaged one.
         isSidecarIntact = !segment.hasSidecar
             || Result { try LogStore.isSidecarIntact(disk, of: segment) }.value == true
         areRowsIntact = !segment.hasRows || Result { try RowJobs.isIntact(disk, of: segment) }.value == true

@@ -65,7 +65,7 @@ final class Scrubber {
         storage.log.storedSegment(of: index, applied: machine.appliedIndex)
     }
 
-    /// Checks the index files of a segment whose entries have all been checked. Damaged ones are made again.
+    /// Checks the index files of a segment whose entries have all been checked. Damaged ones are rebuilt.
     private func checkIndexes(of segment: StoredSegment) {
         scrub.isBusy = true
         storage.run({ IndexCheck($0, of: segment) }) { [unowned self] result in

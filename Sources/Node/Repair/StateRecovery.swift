@@ -25,7 +25,7 @@ final class StateRecovery {
     }
 
     private var candidate: Candidate?
-    /// Tick from which another snapshot may be fetched.
+    /// Earliest tick at which another snapshot may be fetched.
     private var nextFetch = 0
     /// The damaged entries that the leader's next snapshot should cover; nil if this node does not wait for one.
     private(set) var awaited: DamagedRange?
@@ -73,7 +73,7 @@ final class StateRecovery {
         }
     }
 
-    // MARK: Facts
+    // MARK: Inputs of the decision
 
     /// For a leader: `.deleted` if all members that have answered lack the entries. A leader does not wait for members
     /// that are down: until it can apply its log, it serves nobody.
@@ -141,8 +141,9 @@ final class StateRecovery {
         }
     }
 
-    /// Hands leadership to the member with the longest log. But if that log ends within the damage, the member would
-    /// wait for entries that this node cannot send. Then this node only steps down, and the others elect a leader.
+    /// Transfers leadership to the member with the longest log. But if that log ends within the damage, the member
+    /// would wait for entries that this node cannot send. Then this node only steps down, and the others elect a
+    /// leader.
     private func giveUpLeadership(because range: DamagedRange) {
         let voters = consensus.raft.membership.voters.filter { $0 != context.node.rawValue }
         let matched = { (member: MemberID) in self.consensus.raft.progress(of: member)?.matched ?? 0 }
@@ -235,7 +236,8 @@ final class StateRecovery {
     // MARK: Replacing the log
 
     /// Deletes the log, and begins a new one where the leader's log begins. This node then lacks entries that it has
-    /// acknowledged. Until the leader has sent them again, this node's vote counts less (`Raft+Rejoin.swift`).
+    /// acknowledged. Until the leader has sent them again, this node's vote counts only in a unanimous election
+    /// (`Raft+Rejoin.swift`).
     private func replaceLog(after base: LogPoint, with snapshot: SnapshotMetadata) {
         guard !transfers.isReplacingLog, case .notNeeded = storage.restart, base.index <= snapshot.index,
             isNeeded(base)
@@ -248,7 +250,7 @@ final class StateRecovery {
         storage.log.damagedRanges.first.map { $0.first <= base.index } ?? false
     }
 
-    /// Replaces the log, unless a write is under way. If there is no free file for a new log, the old one stays.
+    /// Replaces the log, unless a write is in progress. If there is no free file for a new log, the old one stays.
     func replaceLogIfPossible() {
         guard case .waiting(let base, let snapshot) = storage.restart, storage.isIdle else { return }
         storage.restart = .notNeeded
@@ -267,7 +269,7 @@ final class StateRecovery {
         transfers.fetch(.replaceState(asOf: storage.log.firstIndex - 1), from: peer)
     }
 
-    /// The member whose state is fetched next. All take turns, because some may be down or damaged, too.
+    /// The member whose state is fetched next. The choice is round-robin, because some may be down or damaged, too.
     private func nextSource(of peers: [NodeID]) -> NodeID? {
         peers.isEmpty ? nil : peers[Int(transfers.count % UInt64(peers.count))]
     }

@@ -8,7 +8,7 @@ final class Applier {
     /// Reason why committed entries are not applied at once.
     enum State {
         case idle
-        /// The budget of this turn of the event loop is spent. `resume` goes on.
+        /// The budget of this turn of the event loop is spent. `resume` continues.
         case paused
         /// Entries are read back from the disk, because memory no longer holds them.
         case reading
@@ -21,8 +21,8 @@ final class Applier {
     var onEntry: (LogEntry, ApplyResult?) -> Void = { _, _ in }
     /// Called after one or more entries.
     var onProgress: () -> Void = {}
-    /// Whether this node is a leader that takes requests. It has made its entries within the budgets of its turns, so
-    /// it need not pause. A node that catches up must pause, to answer its peers.
+    /// Whether this node is a leader that takes requests. It has proposed its entries within the work budget of each
+    /// turn, so it need not pause. A node that catches up must pause, to answer its peers.
     var isLeading = false
 
     /// Entries from the disk that wait for the next turn to be applied.

@@ -3,11 +3,11 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
-/// Raft's core, the members of its group, and the links to them. Whoever gives Raft an input calls `drain` afterwards.
+/// Raft's core, the members of its group, and the links to them. Call `drain` after each input to Raft.
 final class Consensus {
     var raft: Raft
     var members: Members
-    /// Carries out one of Raft's outputs.
+    /// Executes one of Raft's outputs.
     var onOutput: (RaftOutput) -> Void = { _ in }
     /// Called when Raft has no more outputs.
     var onDrained: () -> Void = {}
@@ -28,7 +28,7 @@ final class Consensus {
         (raft.membership.voters + raft.membership.learners).map { NodeID($0) }.filter { $0 != context.node }
     }
 
-    /// Carries out Raft's outputs until there are no more.
+    /// Executes Raft's outputs until there are no more.
     func drain() {
         guard !isDraining, context.fault == nil else { return }
         isDraining = true
@@ -95,7 +95,7 @@ final class Consensus {
     }
 }
 
-/// Decision of a value such as `Members`, which does no I/O itself. `Consensus.perform` carries it out.
+/// Effect returned by a value such as `Members`, which does no I/O itself. `Consensus.perform` executes it.
 enum ReplicaAction {
     case send(PeerFrame, to: NodeID)
     case report(ReplicaEvent)

@@ -7,14 +7,14 @@ struct DiskWork {
     typealias ReadContinuation = (ByteSlice?) -> Void
     typealias JobContinuation = (DiskFailure?) -> Void
 
-    /// Batches complete in the order in which they were submitted.
+    /// Pending batches. They complete in the order in which they were submitted.
     private var batches = Deque<(token: UInt64, completed: BatchContinuation)>()
-    /// Reads and jobs complete in any order.
+    /// Pending reads and jobs. They complete in any order.
     private var reads: [UInt64: ReadContinuation] = [:]
     private var jobs: [UInt64: JobContinuation] = [:]
     private var nextToken: UInt64 = 1
 
-    /// Whether no write is under way.
+    /// Whether no write is in progress.
     var isIdle: Bool { batches.isEmpty }
 
     mutating func addBatch(_ completed: @escaping BatchContinuation) -> UInt64 {

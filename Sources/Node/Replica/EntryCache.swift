@@ -48,8 +48,8 @@ package struct EntryCache {
         (bytes, queueBytes) = (0, 0)
     }
 
-    /// Part of `limit` that applied entries may fill now. Entries of queues count four times, so they get a quarter at
-    /// most: a consumer takes a message at once, or after a wait that no cache covers.
+    /// Part of `limit` that applied entries may fill now. Entries of queues count four times, so they get at most a
+    /// quarter. A queue message is consumed either at once, or too late for any cache.
     package func share(of limit: Int) -> Int { max(limit - 3 * queueBytes, limit / 4) }
 
     /// Drops the oldest entries while more than `limit` bytes are held, but none after entry `index`.

@@ -1,12 +1,12 @@
 import HoldfastPorts
 import HoldfastRaft
 
-/// Gives up leadership on purpose, and knows whether clients should wait for the successor.
+/// Transfers leadership, and tracks whether clients should wait for the new leader.
 final class LeadershipTransfer {
     /// Maximum time for which clients' requests are held while leadership changes.
     private static let holdMilliseconds = 200
 
-    /// Proposes all that the leader has accepted and not proposed yet. Called before leadership is given up.
+    /// Proposes everything that the leader has accepted but not proposed yet. Called before leadership is given up.
     var flush: (_ includingQueues: Bool) -> Void = { _ in }
     /// Ticks since the transfer began; nil without a transfer.
     private var ticks: Int?
@@ -16,7 +16,7 @@ final class LeadershipTransfer {
 
     init(_ context: ReplicaContext, _ consensus: Consensus) { (self.context, self.consensus) = (context, consensus) }
 
-    /// Whether this node hands over leadership, and no new leader is known yet.
+    /// Whether this node transfers leadership, and no new leader is known yet.
     var isUnderWay: Bool { ticks != nil }
 
     /// Asks `target` to take over leadership (thesis §3.10).

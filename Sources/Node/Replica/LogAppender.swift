@@ -100,7 +100,7 @@ final class LogAppender {
         if isSynced { return submitFlush(operations, through: position, bytes: bytes) }
         let generation = consensus.raft.logGeneration
         storage.submit(operations) { [unowned self] in
-            // The sync of the next tick holds up all later writes, so written entries cannot pile up.
+            // The sync of the next tick delays all later writes, so written entries cannot pile up.
             unflushedBytes -= bytes
             consensus.raft.onWritten(position, generation: generation)
         }

@@ -57,7 +57,7 @@ extension Replica {
         leader?.isCongested ?? (isLeader && appender.unflushedBytes > context.settings.maximumUnflushedBytes)
     }
 
-    /// Whether this node hands over leadership, and no new leader is known yet. Gateways then hold requests back. A
+    /// Whether this node transfers leadership, and no new leader is known yet. Gateways then hold requests back. A
     /// client that got the error "not the leader" at once would look for the new leader too early, and then pause.
     package var isHandingOver: Bool { transfer.isUnderWay }
 

@@ -6,7 +6,7 @@ import HoldfastRaft
 
 /// One Raft group on one node. It owns the parts that do the work, and passes ticks, disk completions, frames and
 /// Raft's outputs on to them. It runs on the event loop, so no method blocks. A part knows only the parts that its
-/// initialiser gets; `connect` lists all calls in the other direction.
+/// initialiser gets; `connect` sets all callbacks in the other direction.
 package final class Replica {
     /// Number of bindings of deleted queues and exchanges that one tick frees.
     package static let bindingsSweptPerTick = 1_000
@@ -137,17 +137,17 @@ package final class Replica {
         maintenance.startJobs()
         reader.indexSegments()
         if context.isDue(every: LogMaintenance.retryMilliseconds) {
-            // Most background jobs fail because the disk is full. It may have room by now.
+            // Most background jobs fail because the disk is full. It may have free space again.
             storage.log.retryMaintenance()
             reader.forgetFailures()
             backups.expireSessions()
         }
-        // An entry that is being examined may need its slot for a repair.
+        // An entry that is being rechecked may need its position for a repair.
         maintenance.tick(mayReleaseSlots: !repair.isExamining)
     }
 
-    /// Whether this node must not stand for election: its id belongs to another data directory, it is an old copy, or
-    /// its log lacks applied entries. Such a log may lack the newest configuration, and so count votes wrongly.
+    /// Whether this node must not campaign: its id belongs to another data directory, it is an old copy, or its log
+    /// lacks applied entries. Such a log may lack the newest configuration, and so count votes wrongly.
     private var mustNotCampaign: Bool {
         consensus.members.isOtherData || isOldCopy || machine.appliedIndex > storage.log.lastIndex
     }
@@ -262,7 +262,7 @@ package final class Replica {
             context.report(.admitting(term: new.term))
         }
         guard let leader, leader.queueService == nil, machine.broker.level >= .queues else { return }
-        // Messages expire by their timestamps, so queues need a time that does not rest on this node's clock alone.
+        // Messages expire by their timestamps, so queues need a time that does not depend on this node's clock alone.
         guard let time = clusterClock.plausibleMilliseconds else { return }
         leader.start(queueFactory.makeService(self, leader, time: time.upperBound))
     }

@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastPorts
 import HoldfastRaft
 
-/// Identity, settings, time and reporting: all that every part of a replica needs.
+/// Identity, settings, clock and event reporting, which every part of a replica needs.
 final class ReplicaContext {
     let group: GroupID
     let node: NodeID

@@ -1,7 +1,7 @@
 import HoldfastBroker
 import HoldfastPorts
 
-/// Events of a replica that are worth a line in the operator's log.
+/// Events of a replica that the server logs for the operator.
 package enum ReplicaEvent {
     case admitting(term: UInt64)
     case snapshotWritten(index: UInt64, bytes: UInt64)
@@ -14,7 +14,7 @@ package enum ReplicaEvent {
     /// Entries that were durable can no longer be read. Other members are asked for copies.
     case damageFound(first: UInt64, last: UInt64)
     case repaired(first: UInt64, last: UInt64, from: NodeID)
-    /// The disk returns an entry again that it could not read for a while.
+    /// An entry that was unreadable can be read again.
     case readableAgain(index: UInt64)
     /// The copies from this peer differ from the entries that this node has lost.
     case repairRefused(first: UInt64, last: UInt64, from: NodeID)
@@ -31,7 +31,7 @@ package enum ReplicaEvent {
     /// Free space on this node's disk has fallen below `minimumFreeBytes`, or is well above it again.
     case diskLow(DiskSpace)
     case diskHasRoom(DiskSpace)
-    /// This leader refuses records because the disks of these voters are low, or takes records again.
+    /// This leader refuses records because the disks of these voters are low, or accepts records again.
     case intakeStopped(low: [NodeID])
     case intakeResumed
     case handingOverForSpace(to: NodeID)
@@ -45,10 +45,10 @@ package enum ReplicaEvent {
     case replacementRefused([PartitionKey])
     /// This node has again all entries that it had acknowledged and then lost, for example in a crash of its machine.
     case rejoined
-    /// The peer remembers something that this node has forgotten, so this node's data is an older copy.
-    /// `isLate`: the node has already worked with a leader, which it may have helped to elect.
+    /// The peer remembers a boot epoch or an acknowledgement that this node does not know, so this node's data is an
+    /// older copy. `isLate`: the node has already worked with a leader, which it may have helped to elect.
     case oldCopy(knownBy: NodeID, isLate: Bool)
-    /// This old copy has learned the cluster's term, and takes part again.
+    /// This old copy has learned the cluster's term, and rejoins the cluster.
     case termLearned(UInt64)
     /// A follower's log ends before the last entry that it has acknowledged.
     case followerLostEntries(NodeID, acknowledged: UInt64, last: UInt64)

@@ -1,6 +1,6 @@
 import HoldfastBroker
 
-/// The broker's state on this node, and how much of the log it reflects.
+/// The broker's state on this node, and the index of the last applied entry.
 final class StateMachine {
     var broker: Broker
     /// The last applied entry. It may be above the log's end while the leader still sends entries that a snapshot has.

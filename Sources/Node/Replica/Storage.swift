@@ -5,13 +5,13 @@ import HoldfastPorts
 /// Consecutive entries for one read: location of the first entry, number of entries, and their total size in bytes.
 typealias EntryRun = (start: EntryLocation, count: Int, byteCount: Int)
 
-/// The log on disk, its newest entries in memory, and the disk work that is under way. No method blocks: each one
+/// The log on disk, its newest entries in memory, and the disk work that is in progress. No method blocks: each one
 /// submits work, and calls `completed` on the event loop when it is done.
 final class Storage {
     var log: LogStore
     var cache = EntryCache()
     var restart = ProcessRestart.notNeeded
-    /// Replacement of the log after a received snapshot. It waits for a free file, and for the writes under way.
+    /// Replacement of the log after a received snapshot. It waits for a free file, and for the writes in progress.
     var pendingRestart: LogRestart?
 
     private let disk: any DiskQueue
@@ -22,7 +22,7 @@ final class Storage {
         (self.log, self.disk, self.context) = (log, disk, context)
     }
 
-    /// Whether no write is under way.
+    /// Whether no write is in progress.
     var isIdle: Bool { work.isIdle }
 
     // MARK: Writing
@@ -119,7 +119,7 @@ final class Storage {
     func onRead(_ token: UInt64, _ bytes: ByteSlice?) { work.endRead(token)?(bytes) }
     func onJobEnded(_ token: UInt64, _ failure: DiskFailure?) { work.endJob(token)?(failure) }
 
-    /// Forgets the work that is under way. Called when a simulated process has ended.
+    /// Forgets the work that is in progress. Called when a simulated process has ended.
     func abandon() { work = DiskWork() }
 }
 

@@ -4,8 +4,9 @@ import HoldfastCompaction
 import HoldfastRecords
 
 /// Compacts one partition (`cleanup.policy=compact`) in two passes. Records are processed on another thread.
-/// 1. Note the last offset of each key among the records written since the last compaction.
-/// 2. Read the partition up to the last noted record, and keep only the last record of each key in new batches.
+/// 1. Record the last offset of each key among the records written since the last compaction.
+/// 2. Read the partition up to the last record of the first pass, and keep only the last record of each key in new
+///    batches.
 final class Cleaning: RewriteTask {
     private let rewriter: Rewriter
     private unowned let replica: Replica
@@ -34,7 +35,7 @@ final class Cleaning: RewriteTask {
         if rewriter.mayRead() { read() }
     }
 
-    /// Begins the second pass, up to offset `end`: the keys of all records before it are noted.
+    /// Begins the second pass, up to offset `end`: the keys of all records before it are in the key map.
     private func beginReplacing(to end: Int64) {
         isNoting = false
         reader = RangeReader(replica.reader, plan.key, from: plan.from, to: end)
@@ -68,7 +69,7 @@ final class Cleaning: RewriteTask {
         replica.compute({ stretch.note(from: start, in: keys, limit: limit, rules) }) { [self] noted in
             guard rewriter.epoch == epoch else { return }
             guard let noted, noted > start else { return rewriter.finish() }
-            // If the memory for keys is full, only the records noted so far can be compacted now.
+            // If the key map is full, only the records that it covers can be compacted now.
             if noted < stretch.nextOffset || keys.byteCount > limit { beginReplacing(to: noted) }
             goOn()
         }
@@ -127,7 +128,7 @@ final class Cleaning: RewriteTask {
     }
 }
 
-/// Result of compacting a stretch of batches (see `RangeReader.Stretch`).
+/// Result of compacting the batches of one read.
 struct CleanedStretch: Sendable {
     struct Batch: Sendable {
         let bytes: ByteSlice
@@ -138,7 +139,7 @@ struct CleanedStretch: Sendable {
     private(set) var hasTombstones = false
     private(set) var hasUnreadable = false
     private(set) var lastBatch: Batch?
-    /// Offset up to which batches were compacted: the end of the stretch, or less if `limit` bytes were reached before.
+    /// Offset up to which batches were compacted: the end of the input, or less if `limit` bytes were reached before.
     private(set) var nextOffset: Int64
 
     /// Compacts the batches of `stretch` that end at or after `start`. Nil if the bytes are not batches.
@@ -158,7 +159,6 @@ struct CleanedStretch: Sendable {
             case .replaced(let smaller): kept = smaller
             case .removed: return
             }
-            // A batch has its maximum timestamp at byte 35.
             let row = RewrittenRow(
                 pieces: [kept], byteCount: kept.count, nextOffset: header.lastOffset + 1,
                 maxTimestamp: RecordBatchFields(kept).maxTimestamp)
@@ -175,8 +175,8 @@ struct CleanedStretch: Sendable {
 }
 
 extension RangeReader.Stretch {
-    /// Notes the keys of all batches that end at or after `start`, until the keys take more than `limit` bytes. Returns
-    /// the offset that follows the last noted batch; nil if the bytes are not batches.
+    /// Adds the keys of all batches that end at or after `start` to `keys`, until these take more than `limit` bytes.
+    /// Returns the offset after the last added batch; nil if the bytes are not batches.
     fileprivate func note(from start: Int64, in keys: KeyMap, limit: Int, _ rules: CleaningRules) -> Int64? {
         var noted = start
         var isFull = false

@@ -3,14 +3,14 @@ import HoldfastBytes
 import HoldfastRecords
 
 /// Moves batches to the end of the log, without changing them. Batches of a queue whose messages are all settled are
-/// left behind, and not even read.
+/// skipped without being read.
 final class Relocation: RewriteTask {
     private let rewriter: Rewriter
     private unowned let replica: Replica
     /// Finds the batches of a partition to be moved next; nil if there are none.
     private let next: (Broker, PartitionKey) -> Broker.Movable?
     private var keys: ArraySlice<PartitionKey>
-    /// Partitions to look at again when the proposal is applied: they may have more batches to move.
+    /// Partitions to check again when the proposal is applied: they may have more batches to move.
     private var later: [PartitionKey] = []
     private var step = ReplacementStep()
     private var reader: RangeReader?
@@ -27,7 +27,7 @@ final class Relocation: RewriteTask {
         return Relocation(rewriter, replica, keys) { $0.movable($1, within: end) }
     }
 
-    /// Moves batches of partitions that lie in too many separate parts of the log, so that fewer parts remain.
+    /// Moves batches of fragmented partitions, so that they have fewer runs.
     static func merging(_ keys: [PartitionKey], _ rewriter: Rewriter, _ replica: Replica) -> Relocation {
         Relocation(rewriter, replica, keys) { $0.mergeable($1) }
     }
@@ -68,7 +68,8 @@ final class Relocation: RewriteTask {
         let limit = min(reader.end, start + RangeReader.maximumSpan)
         reader.skip(to: min(disposable.firstAbsent(from: start), limit))
         guard reader.offset < limit else {
-            // The end comes from another thread, as a read does. Direct calls could nest once for each partition.
+            // The result comes from another thread, like that of a read. Direct calls would recurse once for each
+            // partition.
             return replica.compute({ [RewrittenRow(emptyBefore: limit)] }) { [self] rows in
                 if rewriter.epoch == epoch { take(rows, from: start, to: limit, lastIndex: 0) }
             }

@@ -1,11 +1,11 @@
 import HoldfastBroker
 import HoldfastLogStore
 
-/// Looks at a few partitions in each tick. Counts the bytes that they need in old segments, and finds what to compact.
+/// Scans a few partitions in each tick. Counts their live bytes in old segments, and finds partitions to compact.
 struct RewriteSurvey {
-    /// Limit for the work in one tick: the number of groups of neighbouring batches to look at.
+    /// Maximum number of batch groups that one tick scans.
     private static let piecesPerTick = 10_000
-    /// Each partition, even an empty one, counts as much work as this many groups of batches.
+    /// Fixed cost of scanning a partition, even an empty one, in batch groups.
     private static let piecesPerPartition = 8
 
     /// Last entry and size of each sealed segment, oldest first.
@@ -18,7 +18,7 @@ struct RewriteSurvey {
     /// Time for compaction, in milliseconds since 1970. If nil, nothing is compacted.
     private let time: Int64?
     private(set) var cleanings: [Broker.CleaningPlan] = []
-    /// Partitions whose batches lie in too many separate parts of the log.
+    /// Partitions that are fragmented into too many runs.
     private(set) var scattered: [PartitionKey] = []
 
     init(_ replica: Replica) {
@@ -52,7 +52,8 @@ struct RewriteSurvey {
         return pieces
     }
 
-    /// Log index up to which the oldest segments are worth emptying: few of their bytes are needed. Nil if none.
+    /// Log index up to which the oldest segments have so few live bytes that they should be emptied; nil if there are
+    /// none.
     func sparseEnd(_ replica: Replica, segments maximum: Int) -> UInt64? {
         var live: Int64 = 0
         var total: UInt64 = 0

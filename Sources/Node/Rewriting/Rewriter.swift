@@ -16,7 +16,7 @@ final class Rewriter: CommitWaiter {
     private var current: (any RewriteTask)?
     /// Number of the current task. An answer with another number belongs to an earlier task, and is ignored.
     private(set) var epoch: UInt64 = 0
-    /// Whether the current task waits to read, because it has exceeded its rate or producers have to wait (`mayGoOn`).
+    /// Whether the current task is throttled: it has exceeded its rate, or producers are under backpressure.
     private var isShort = false
 
     private enum Plan {
@@ -78,7 +78,7 @@ final class Rewriter: CommitWaiter {
         switch plans.removeFirst() {
         case .merge(let keys): task = Relocation.merging(keys, self, replica)
         case .clean(let plan):
-            // The plan is made again, because the topic's settings may have changed meanwhile.
+            // The plan is rebuilt, because the topic's settings may have changed meanwhile.
             guard let time = replica.clusterClock.agreedMilliseconds,
                 let plan = replica.broker.cleaning(of: plan.key, at: time)
             else { return }
@@ -91,7 +91,8 @@ final class Rewriter: CommitWaiter {
 
     // MARK: For the current task
 
-    /// Whether the current task may go on. It waits if it has exceeded its rate, and while producers have to wait.
+    /// Whether the current task may continue. It waits if it has exceeded its rate, and while producers are under
+    /// backpressure.
     var mayGoOn: Bool { schedule.rewriteCredit > 0 && !leader.isCongested }
 
     /// Whether the task may read now. If not, its `goOn` is called later.

@@ -3,7 +3,7 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
-/// A piece of a snapshot file, as a peer sent it (`PeerFrame.snapshotPart`).
+/// A chunk of a snapshot file, as a peer sent it (`PeerFrame.snapshotPart`).
 struct SnapshotPart {
     let term: UInt64
     let source: Position
@@ -25,15 +25,15 @@ struct SnapshotTransfer {
     let number: UInt64
     let purpose: Purpose
     let peer: NodeID
-    /// The last entry that the snapshot covers; nil until the first piece has arrived.
+    /// The last entry that the snapshot covers; nil until the first chunk has arrived.
     fileprivate(set) var source: Position?
     /// Number of bytes stored so far. The whole file has `total`.
     fileprivate(set) var received: UInt64 = 0
     fileprivate(set) var total: UInt64 = 0
     fileprivate var isStoring = false
-    /// False if the transfer was given up. It is then kept because the next one may continue it.
+    /// False if the transfer was aborted. Its state is kept, because the next transfer may resume it.
     fileprivate(set) var isActive = true
-    /// Ticks since the last piece was asked for.
+    /// Ticks since the last chunk was asked for.
     fileprivate var waiting = 0
 
     /// The snapshot must cover at least this entry.
@@ -45,18 +45,18 @@ struct SnapshotTransfer {
     }
 }
 
-/// Fetches a state snapshot piece by piece. A broken transfer resumes where it stopped.
+/// Fetches a state snapshot chunk by chunk. A broken transfer resumes where it stopped.
 struct SnapshotDownload {
     enum Action {
         case ask(PeerFrame, of: NodeID)
         case store(SnapshotPart, transfer: UInt64)
-        /// The file is complete. Check it, and take it into use.
+        /// The file is complete. Verify and install it.
         case install(SnapshotTransfer, Position)
-        /// The transfer is given up. Raft may offer or accept another one.
+        /// The transfer is aborted. Raft may offer or accept another one.
         case giveUp(NodeID)
     }
 
-    /// Longest wait for a piece: a peer may be silent for ever, although its link is up.
+    /// Timeout for one chunk: a peer may never answer, although its link is up.
     private static let patienceMilliseconds = 5_000
 
     private let pieceBytes: UInt32
@@ -91,7 +91,7 @@ struct SnapshotDownload {
 
     mutating func onPart(_ part: SnapshotPart, from peer: NodeID) -> Action? {
         guard var current = transfer, current.isActive, current.peer == peer, !current.isStoring else { return nil }
-        // This piece is stored already. It was asked for twice, because the first answer was late.
+        // This chunk is stored already. It was asked for twice, because the first answer was late.
         if current.source == part.source, part.offset < current.received { return nil }
         let isExpected = current.source == nil || current.source == part.source
         guard part.total > 0, isExpected, part.offset == current.received, part.source.index >= current.leastIndex,
@@ -104,7 +104,7 @@ struct SnapshotDownload {
         return .store(part, transfer: current.number)
     }
 
-    /// Called when a piece was stored. `size` is the present size of the file; nil if the disk refused the piece.
+    /// Called when a chunk was stored. `size` is the current size of the file; nil if the disk refused the chunk.
     mutating func onStored(_ size: UInt64?, transfer number: UInt64) -> Action? {
         guard var current = transfer, current.number == number, let source = current.source else { return nil }
         guard let size else { return startOver() }
@@ -117,7 +117,7 @@ struct SnapshotDownload {
         return .install(current, source)
     }
 
-    /// Gives the transfer up, and forgets all that was received. The next one starts from the beginning.
+    /// Aborts the transfer, and discards all received data. The next transfer starts from the beginning.
     private mutating func startOver() -> Action? {
         guard let peer = transfer?.peer else { return nil }
         transfer?.source = nil
@@ -125,7 +125,7 @@ struct SnapshotDownload {
         return interrupt(from: peer)
     }
 
-    /// Gives up a transfer from `peer`, which is silent or not connected. The next transfer may continue it.
+    /// Aborts a transfer from `peer`, which is silent or not connected. The next transfer may continue it.
     mutating func interrupt(from peer: NodeID) -> Action? {
         guard let current = transfer, current.isActive, current.peer == peer else { return nil }
         transfer?.isActive = false

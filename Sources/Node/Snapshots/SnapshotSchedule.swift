@@ -4,16 +4,16 @@ import HoldfastPorts
 
 /// Decides when this node takes its next snapshot. Keeps track of the peers that fetch the newest one.
 struct SnapshotSchedule {
-    /// If a peer asks for no piece during this time, it no longer counts as fetching the snapshot.
+    /// Timeout after which a peer that requests no chunk no longer counts as fetching the snapshot.
     private static let servingMilliseconds = 1_000
-    /// `servingMilliseconds` for a peer that has only asked for the first piece: it may never ask for the second.
+    /// Shorter timeout for a peer that has requested only the first chunk: it may never request the second.
     private static let beginningMilliseconds = 200
-    /// A peer's download delays the next snapshot, but only up to this many times the usual number of bytes or entries.
+    /// Maximum number of snapshot intervals by which a peer's download delays the next snapshot.
     private static let servingIntervals = 10
     /// The log grows by this many times the size of a snapshot before the next one is due. A larger factor would save
     /// few writes, and a start would have to apply more entries.
     private static let sizeFactor = 8
-    /// Size up to which a snapshot delays no other, in bytes.
+    /// Maximum size in bytes of a snapshot that does not lengthen the interval to the next one.
     private static let smallBytes: UInt64 = 1 << 20
     /// Space that an entry takes in the log besides its payload, in bytes.
     private static let entryBytes = 96
@@ -34,7 +34,7 @@ struct SnapshotSchedule {
     private var begun: (index: UInt64, peers: Set<NodeID>, isChecked: Bool) = (0, [], false)
     /// Tick until which the newest snapshot is kept for a peer that fetches it.
     private var servedUntil = 0
-    /// Tick from which the leader may take another snapshot for a peer with damage (see `renewForDamagedPeer`).
+    /// Earliest tick at which the leader may take another snapshot for a peer with damage (see `renewForDamagedPeer`).
     var nextRenewal = 0
 
     init(_ settings: NodeSettings, newest: SnapshotMetadata?) {
@@ -47,7 +47,7 @@ struct SnapshotSchedule {
 
     mutating func onApplied(payloadBytes: Int) { bytesSince += payloadBytes }
 
-    /// Counts a whole interval as passed. A large snapshot, or a peer that fetches it, still delays the next one.
+    /// Marks the interval as elapsed. A large snapshot, or a peer that fetches it, still delays the next one.
     mutating func hasten() { bytesSince = max(bytesSince, intervalBytes) }
 
     func isDue(applied: UInt64, tick: Int) -> Bool {
@@ -55,7 +55,7 @@ struct SnapshotSchedule {
         return hasGrown(times: 1, applied: applied) && !isServing(applied: applied, tick: tick)
     }
 
-    /// Whether the log has grown by `times` the bytes that the size of the newest snapshot demands.
+    /// Whether the log has grown by `times` the amount that the newest snapshot's size requires (`sizeFactor`).
     private func hasGrown(times: Int, applied: UInt64) -> Bool {
         guard newestBytes > Self.smallBytes else { return true }
         return bytesSince + Int(applied - lastIndex) * Self.entryBytes >= Int(newestBytes) * Self.sizeFactor * times
@@ -86,7 +86,7 @@ struct SnapshotSchedule {
             && (applied - lastIndex) / UInt64(Self.servingIntervals) < intervalEntries
     }
 
-    /// Keeps the newest snapshot for some more time, unless the peer asks only for the first piece again and again.
+    /// Keeps the newest snapshot for some more time, unless the peer asks only for the first chunk repeatedly.
     mutating func onServed(from offset: UInt64, tick: Int) {
         if offset == 0, tick < servedUntil { return }
         let time = offset == 0 ? Self.beginningMilliseconds : Self.servingMilliseconds

@@ -67,8 +67,8 @@ final class SnapshotTransfers {
 
     // MARK: Sending
 
-    /// Sends a piece of the newest snapshot. For the first piece, this snapshot must cover entry `wanted`, or a new one
-    /// is taken. For later pieces, the snapshot's last entry must be `wanted`, so that all are from the same snapshot.
+    /// Sends a chunk of the newest snapshot. For the first chunk, this snapshot must cover entry `wanted`, or a new one
+    /// is taken. For later chunks, the snapshot's last entry must be `wanted`, so that all are from the same snapshot.
     func serve(_ wanted: UInt64, offset: UInt64, length: UInt32, to peer: NodeID) {
         guard let newest = storage.log.newestSnapshot, offset <= newest.fileSize,
             offset == 0 ? newest.index >= wanted : newest.index == wanted
@@ -200,8 +200,8 @@ final class SnapshotTransfers {
         restartLogIfPossible()
     }
 
-    /// Begins a new log if there is a free file for it and no write is under way. A snapshot that is being written must
-    /// be finished first: it may have the same file name as the old snapshot, which is deleted now.
+    /// Begins a new log if there is a free file for it and no write is in progress. A snapshot that is being written
+    /// must be finished first: it may have the same file name as the old snapshot, which is deleted now.
     func restartLogIfPossible() {
         guard let restart = storage.pendingRestart, storage.isIdle, !snapshots.isWriting,
             let operations = storage.log.reset(to: restart.snapshot, base: restart.base)

@@ -10,7 +10,7 @@ final class Snapshotter {
     private static let spacePauseMilliseconds = 5_000
 
     var schedule: SnapshotSchedule
-    /// Tick from which `freeSpace` may take another snapshot.
+    /// Earliest tick at which `freeSpace` may take another snapshot.
     private var nextForSpace = 0
 
     private let context: ReplicaContext
@@ -49,7 +49,7 @@ final class Snapshotter {
         if canTake { take() } else { takeBehind() }
     }
 
-    /// Keeps the present state, and writes it as a snapshot when all its entries are durable here. On a slow disk, the
+    /// Keeps the current state, and writes it as a snapshot when all its entries are durable here. On a slow disk, the
     /// newest state may never be durable while records keep arriving.
     private func takeBehind() {
         guard machine.appliedIndex > consensus.raft.flushedIndex, !consensus.raft.lacksState, !schedule.isWriting,
@@ -92,7 +92,7 @@ final class Snapshotter {
     }
 
     /// Takes a new snapshot for a peer with damaged entries that this node has deleted. The snapshot proves to the peer
-    /// that no partition needs them. Waits while another peer is fetching the present snapshot.
+    /// that no partition needs them. Waits while another peer is fetching the current snapshot.
     func renewForDamagedPeer() {
         guard consensus.leaderID == nil || consensus.isLeader && context.ticks >= schedule.nextRenewal, canTake,
             !schedule.isServing(applied: machine.appliedIndex, tick: context.ticks),
@@ -110,7 +110,7 @@ final class Snapshotter {
         if canTake { take() }
     }
 
-    /// Takes a snapshot as soon as the schedule allows it, however few entries were applied since the last one.
+    /// Takes a snapshot as soon as the schedule allows it, even if only a few entries were applied since the last one.
     func takeSoon() {
         schedule.hasten()
         takeIfDue()
@@ -124,7 +124,7 @@ final class Snapshotter {
         schedule.newestBytes = snapshot.fileSize
     }
 
-    /// Keeps the newest snapshot for some more time, because a peer has asked for the piece at `offset`.
+    /// Keeps the newest snapshot for some more time, because a peer has asked for the chunk at `offset`.
     func onServed(from offset: UInt64) { schedule.onServed(from: offset, tick: context.ticks) }
 
     /// Returns true if `peer` begins to fetch the same snapshot again, so that it may have found damage in it.

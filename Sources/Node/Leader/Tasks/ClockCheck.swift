@@ -4,11 +4,12 @@ import HoldfastPorts
 /// Compares the leader's clock with the clocks of the other voters. The leader gives each log entry its timestamp. If
 /// its clock is behind, records could expire too early (see `ClockCommand`).
 struct ClockCheck {
-    /// Milliseconds that the leader's clock may be behind the other clocks, whose readings arrive only once a second.
+    /// Maximum lag of the leader's clock behind the other clocks, in milliseconds. Their readings arrive only once a
+    /// second.
     private static let tolerance: Int64 = 10_000
 
-    /// Largest timestamp of an applied entry when this check last found the leader's clock right; nil if it never did.
-    /// If the clock falls behind, all later timestamps are in doubt.
+    /// Largest timestamp of an applied entry when this check last verified the leader's clock; nil if it never did. If
+    /// the clock falls behind, all later timestamps are unconfirmed.
     private var rightAt: Int64?
     /// Whether the last proposed command has no outcome yet.
     var isProposing = false

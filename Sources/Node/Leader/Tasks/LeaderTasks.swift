@@ -11,7 +11,7 @@ package struct DutySettings: Sendable {
     package var offsetCheckMilliseconds = 600_000
     /// Time that an idle transactional id is kept (`transactional.id.expiration.ms`).
     package var transactionExpirationMilliseconds = Duration.days(7).wholeMilliseconds
-    /// Time that a producer id is kept after it was given out (`producer.id.expiration.ms`). A partition counts this
+    /// Time that a producer id is kept after it was assigned (`producer.id.expiration.ms`). A partition counts this
     /// time from the producer's last batch.
     package var producerExpirationMilliseconds = Duration.days(1).wholeMilliseconds
     /// Interval between two searches for expired transactional ids and idempotent producers.

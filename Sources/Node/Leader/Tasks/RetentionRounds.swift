@@ -6,7 +6,7 @@ import HoldfastBytes
 struct RetentionRounds {
     private static let partitionsPerTick = 2_000
 
-    /// Topics that the current search has not looked at yet.
+    /// Topics that the current scan has not reached yet.
     private var remaining: ArraySlice<UInt32> = []
     /// Time that decides which records are too old, in milliseconds since 1970. If nil, only size limits count.
     private var time: Int64?

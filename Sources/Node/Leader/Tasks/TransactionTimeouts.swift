@@ -4,9 +4,9 @@ import HoldfastBytes
 /// Aborts transactions that exceed their timeout. The epoch rises, so that late batches of the producer are refused.
 /// After a change of leader, the whole timeout begins again.
 struct TransactionTimeouts {
-    /// If a transaction is still open this long after its abort was proposed, the abort is proposed again.
+    /// Time after which the abort is proposed again, if the transaction is still open.
     private static let retryDelay = Duration.seconds(10)
-    /// Maximum numbers of transactions that one call of `due` looks at, and that it aborts.
+    /// Maximum numbers of transactions that one call of `due` checks and aborts.
     private static let looksAtOnce = 1_000
     private static let abortsAtOnce = 100
 
@@ -23,7 +23,7 @@ struct TransactionTimeouts {
     /// Last transactional id that the current pass has seen.
     private var cursor: String?
 
-    /// Goes on with a pass over all open transactions.
+    /// Continues the scan of all open transactions. Returns the aborts that are due.
     mutating func due(_ broker: Broker, _ leader: Leader, now: Instant) -> [TransactionEnd] {
         let names = broker.ongoingTransactions
         let start = cursor.map { cursor in names.lowerBound { $0 <= cursor } } ?? 0
