@@ -37,7 +37,7 @@ extension BrokerState {
         appliedIndex = index
         appliedTerm = term
         clock = max(clock, timestamp)
-        storageTimes.note(index, at: clock)
+        storageTimes.record(index, at: clock)
         return perform(command, &changes)
     }
 

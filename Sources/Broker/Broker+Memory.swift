@@ -4,13 +4,13 @@ extension Broker {
     /// Groups and their offsets may take `limit` bytes. New groups are refused from half of that on, so that existing
     /// ones can still grow. A commit that takes no more memory is never refused. Long transactional ids get an extra
     /// quarter of `limit`; short ones are bounded by their number.
-    package func lackOfMemory(for command: Command, limit: Int) -> BrokerError? {
+    package func memoryLimitError(for command: Command, limit: Int) -> BrokerError? {
         switch command {
         case .offsets(.commit(let group, let offsets)), .transactions(.addOffsets(_, _, let group, let offsets)):
-            return lackOfMemory(group: group, committing: offsets, limit: limit)
-        case .transactions(.add(_, _, _, let group?)): return lackOfMemory(group: group, limit: limit)
-        case .groups(.store(let generation)): return lackOfMemory(group: generation.group, limit: limit)
-        case .groups(.change(let change)): return lackOfMemory(group: change.group, limit: limit)
+            return memoryLimitError(group: group, committing: offsets, limit: limit)
+        case .transactions(.add(_, _, _, let group?)): return memoryLimitError(group: group, limit: limit)
+        case .groups(.store(let generation)): return memoryLimitError(group: generation.group, limit: limit)
+        case .groups(.change(let change)): return memoryLimitError(group: change.group, limit: limit)
         case .transactions(.initialize(let name, _, _)):
             guard name.utf8.count > 255, state.transactions.nameBytes >= limit / 4, transaction(named: name) == nil
             else { return nil }
@@ -19,7 +19,8 @@ extension Broker {
         }
     }
 
-    private func lackOfMemory(group: String, committing offsets: [CommittedOffset] = [], limit: Int) -> BrokerError? {
+    private func memoryLimitError(group: String, committing offsets: [CommittedOffset] = [], limit: Int) -> BrokerError?
+    {
         let used = state.offsets.memoryBytes + state.groups.memoryBytes
         if used < limit / 2 { return nil }
         guard state.hasGroup(group) else { return .tooMany("bytes for new consumer groups", limit: limit / 2) }

@@ -6,7 +6,7 @@ extension Broker {
     package mutating func skipProducerIDs() { state.producers.skip(1 << 32) }
 
     /// Applies a command that is not in the log. It must not add batches.
-    package mutating func amend(_ command: Command) -> ApplyResult {
+    package mutating func applyUnlogged(_ command: Command) -> ApplyResult {
         var changes = BrokerChanges()
         return state.perform(command, &changes)
     }

@@ -92,7 +92,7 @@ extension BrokerState {
         for topic in directory.topics {
             for partition in topic.partitions { try requireApplied(partition) }
         }
-        directory.listUnsealed()
+        directory.rebuildUnsealedList()
     }
 
     /// Throws if the partition has batches from a later log entry or leader epoch than the last applied ones.

@@ -5,7 +5,7 @@ package enum BrokerError: Error, Equatable, Sendable {
     case unknownTopic
     case unknownPartition
     case topicExists(name: String)
-    case invalidTopicName(String, TopicNameFault)
+    case invalidTopicName(String, InvalidTopicNameReason)
     /// Two topic names differ only in '.' and '_'. Metrics write both characters as '_', so the names would be equal.
     case topicNameCollision(name: String, existing: String)
     case invalidTopicID

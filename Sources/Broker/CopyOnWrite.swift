@@ -2,16 +2,16 @@
 struct CopyOnWrite<Value: Sendable>: Sendable {
     /// Safe to share between threads, because it is changed only while a single `CopyOnWrite` refers to it.
     private final class Storage: @unchecked Sendable {
-        let place: UnsafeMutablePointer<Value>
+        let pointer: UnsafeMutablePointer<Value>
 
         init(_ value: Value) {
-            place = .allocate(capacity: 1)
-            place.initialize(to: value)
+            pointer = .allocate(capacity: 1)
+            pointer.initialize(to: value)
         }
 
         deinit {
-            place.deinitialize(count: 1)
-            place.deallocate()
+            pointer.deinitialize(count: 1)
+            pointer.deallocate()
         }
     }
 
@@ -20,10 +20,10 @@ struct CopyOnWrite<Value: Sendable>: Sendable {
     init(_ value: Value) { storage = Storage(value) }
 
     var value: Value {
-        _read { yield storage.place.pointee }
+        _read { yield storage.pointer.pointee }
         _modify {
-            if !isKnownUniquelyReferenced(&storage) { storage = Storage(storage.place.pointee) }
-            yield &storage.place.pointee
+            if !isKnownUniquelyReferenced(&storage) { storage = Storage(storage.pointer.pointee) }
+            yield &storage.pointer.pointee
         }
     }
 }

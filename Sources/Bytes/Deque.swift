@@ -35,7 +35,7 @@ package struct Deque<Element>: RandomAccessCollection, MutableCollection, Expres
     }
 
     @inlinable package mutating func append(_ element: consuming Element) {
-        makeRoom()
+        growIfFull()
         change { ring, slots in
             ring.count &+= 1
             return slots + ring.slot(ring.count &- 1)
@@ -47,7 +47,7 @@ package struct Deque<Element>: RandomAccessCollection, MutableCollection, Expres
     }
 
     @inlinable package mutating func prepend(_ element: consuming Element) {
-        makeRoom()
+        growIfFull()
         change { ring, slots in
             (ring.head, ring.count) = (ring.slot(-1), ring.count &+ 1)
             return slots + ring.head
@@ -110,7 +110,7 @@ package struct Deque<Element>: RandomAccessCollection, MutableCollection, Expres
         return storage.unsafelyUnwrapped.withUnsafeMutablePointers { body(&$0.pointee, $1) }
     }
 
-    @inlinable mutating func makeRoom() { if count == capacity { resize(to: Swift.max(2 * count, 4)) } }
+    @inlinable mutating func growIfFull() { if count == capacity { resize(to: Swift.max(2 * count, 4)) } }
 
     @inlinable mutating func shrinkIfSparse() {
         guard count <= capacity / 8, capacity > 4, capacity &* MemoryLayout<Element>.stride > Self.keptBytes else {

@@ -65,15 +65,15 @@ extension JSONValue {
         case .string(let value): Self.quote(value, into: &bytes)
         case .array(let values):
             bytes.append(UInt8(ascii: "["))
-            for (place, value) in values.enumerated() {
-                if place > 0 { bytes.append(UInt8(ascii: ",")) }
+            for (position, value) in values.enumerated() {
+                if position > 0 { bytes.append(UInt8(ascii: ",")) }
                 value.encode(into: &bytes)
             }
             bytes.append(UInt8(ascii: "]"))
         case .object(let members):
             bytes.append(UInt8(ascii: "{"))
-            for (place, (name, value)) in members.enumerated() {
-                if place > 0 { bytes.append(UInt8(ascii: ",")) }
+            for (position, (name, value)) in members.enumerated() {
+                if position > 0 { bytes.append(UInt8(ascii: ",")) }
                 Self.quote(name, into: &bytes)
                 bytes.append(UInt8(ascii: ":"))
                 value.encode(into: &bytes)

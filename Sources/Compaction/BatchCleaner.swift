@@ -61,7 +61,7 @@ package struct BatchCleaner: Sendable {
 
     /// Adds the keys of a batch to `keys`, except for transaction markers and aborted batches. Returns false if `keys`
     /// is full.
-    package static func note(_ batch: ByteSlice, in keys: KeyMap, _ rules: CleaningRules) -> Bool {
+    package static func addKeys(of batch: ByteSlice, in keys: KeyMap, _ rules: CleaningRules) -> Bool {
         do {
             let header = try RecordBatch.framedHeader(batch)
             if header.isControl || rules.isAborted(header) { return true }
@@ -72,7 +72,7 @@ package struct BatchCleaner: Sendable {
             while let record = try records.next() { found.append(record) }
             for record in found {
                 guard let key = record.key else { continue }
-                if !keys.note(key, at: record.offset) { return false }
+                if !keys.put(key, at: record.offset) { return false }
             }
         } catch {
             // The batch cannot be read. `clean` keeps it.
@@ -105,8 +105,8 @@ package struct BatchCleaner: Sendable {
         while let record = try records.next() {
             guard isKept(record) else { continue }
             count += 1
-            let mayGoLater = record.value == nil && record.offset < rules.lastOffset && !hasUnreadable
-            leavesTombstone = leavesTombstone || mayGoLater
+            let isRemovableLater = record.value == nil && record.offset < rules.lastOffset && !hasUnreadable
+            leavesTombstone = leavesTombstone || isRemovableLater
             maxTimestamp = max(maxTimestamp, record.timestamp)
             if let last = left.last, last.upperBound == records.extent.lowerBound {
                 left[left.count - 1] = last.lowerBound..<records.extent.upperBound

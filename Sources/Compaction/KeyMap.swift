@@ -25,7 +25,7 @@ package final class KeyMap: @unchecked Sendable {
     }
 
     /// Stores the last offset of `key`; offsets must ascend. Returns false if all keys together would exceed 4 GiB.
-    package func note(_ key: ByteSlice, at offset: Int64) -> Bool {
+    package func put(_ key: ByteSlice, at offset: Int64) -> Bool {
         key.withUnsafeBytes { bytes in
             let hash = Self.hash(bytes)
             let slot = slot(of: bytes, hash)

@@ -15,7 +15,7 @@ package enum Compression {
     package static let maximumBytes = 32 << 20
 
     /// Size in bytes of the buffer for decompressed bytes. A codec fills this buffer repeatedly.
-    static let pieceBytes = 64 << 10
+    static let chunkBytes = 64 << 10
 
     /// Decompresses `body`. Throws if the bytes are damaged, or if the result has more than `limit` bytes. `body` may
     /// claim a false size: the memory allocated depends on the bytes that it really holds.
@@ -57,7 +57,7 @@ package enum Compression {
 struct Output {
     let codec: CompressionCodec
     let limit: Int
-    var writer = ByteWriter(capacity: Compression.pieceBytes)
+    var writer = ByteWriter(capacity: Compression.chunkBytes)
 
     init(_ codec: CompressionCodec, limit: Int) {
         self.codec = codec
@@ -87,17 +87,17 @@ struct Output {
         upTo capacity: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Int?
     ) throws(CompressionError) -> Bool {
         if capacity > limit - writer.count { throw .tooLarge(limit: limit) }
-        let piece = UnsafeMutableRawBufferPointer.allocate(byteCount: max(capacity, 1), alignment: 16)
-        defer { piece.deallocate() }
-        guard let count = fill(piece) else { return false }
-        try append(UnsafeRawBufferPointer(rebasing: piece[..<count]))
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: max(capacity, 1), alignment: 16)
+        defer { buffer.deallocate() }
+        guard let count = fill(buffer) else { return false }
+        try append(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
         return true
     }
 }
 
 extension Compression {
     /// Returns the bytes that `fill` writes into a buffer of `capacity` bytes. Throws if `fill` returns nil.
-    static func made(
+    static func makeBuffer(
         _ codec: CompressionCodec, capacity: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Int?
     ) throws(CompressionError) -> ByteSlice {
         var output = Output(codec, limit: .max)

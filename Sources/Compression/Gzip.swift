@@ -12,18 +12,18 @@ enum Gzip {
         let size = Int32(MemoryLayout<z_stream>.size)
         guard inflateInit2_(&stream, windowBits, ZLIB_VERSION, size) == Z_OK else { throw .damaged(.gzip) }
         defer { inflateEnd(&stream) }
-        let piece = UnsafeMutableRawBufferPointer.allocate(byteCount: Compression.pieceBytes, alignment: 16)
-        defer { piece.deallocate() }
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Compression.chunkBytes, alignment: 16)
+        defer { buffer.deallocate() }
         defer { withExtendedLifetime(body) {} }
         let source = body.unsafeBytes.assumingMemoryBound(to: UInt8.self).baseAddress
         stream.next_in = UnsafeMutablePointer(mutating: source)
         stream.avail_in = UInt32(body.count)
         while true {
-            stream.next_out = piece.assumingMemoryBound(to: UInt8.self).baseAddress
-            stream.avail_out = UInt32(piece.count)
+            stream.next_out = buffer.assumingMemoryBound(to: UInt8.self).baseAddress
+            stream.avail_out = UInt32(buffer.count)
             let code = inflate(&stream, Z_NO_FLUSH)
-            let count = piece.count - Int(stream.avail_out)
-            try output.append(UnsafeRawBufferPointer(rebasing: piece[..<count]))
+            let count = buffer.count - Int(stream.avail_out)
+            try output.append(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
             if code == Z_STREAM_END {
                 if stream.avail_in == 0 { return }
                 guard inflateReset(&stream) == Z_OK else { throw .damaged(.gzip) }
@@ -44,13 +44,13 @@ enum Gzip {
         defer { deflateEnd(&stream) }
         defer { withExtendedLifetime(body) {} }
         let capacity = Int(deflateBound(&stream, UInt(body.count)))
-        return try Compression.made(.gzip, capacity: capacity) { piece in
+        return try Compression.makeBuffer(.gzip, capacity: capacity) { buffer in
             stream.next_in = UnsafeMutablePointer(
                 mutating: body.unsafeBytes.assumingMemoryBound(to: UInt8.self).baseAddress)
             stream.avail_in = UInt32(body.count)
-            stream.next_out = piece.assumingMemoryBound(to: UInt8.self).baseAddress
-            stream.avail_out = UInt32(piece.count)
-            return deflate(&stream, Z_FINISH) == Z_STREAM_END ? piece.count - Int(stream.avail_out) : nil
+            stream.next_out = buffer.assumingMemoryBound(to: UInt8.self).baseAddress
+            stream.avail_out = UInt32(buffer.count)
+            return deflate(&stream, Z_FINISH) == Z_STREAM_END ? buffer.count - Int(stream.avail_out) : nil
         }
     }
 }

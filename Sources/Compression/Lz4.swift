@@ -10,19 +10,19 @@ enum Lz4 {
             throw .damaged(.lz4)
         }
         defer { LZ4F_freeDecompressionContext(context) }
-        let piece = UnsafeMutableRawBufferPointer.allocate(byteCount: Compression.pieceBytes, alignment: 16)
-        defer { piece.deallocate() }
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Compression.chunkBytes, alignment: 16)
+        defer { buffer.deallocate() }
         defer { withExtendedLifetime(body) {} }
         let source = body.unsafeBytes
         var position = 0
         while true {
-            var written = piece.count
+            var written = buffer.count
             var read = source.count - position
             let hint = LZ4F_decompress(
-                context, piece.baseAddress, &written, source.baseAddress.map { $0 + position }, &read, nil)
+                context, buffer.baseAddress, &written, source.baseAddress.map { $0 + position }, &read, nil)
             if LZ4F_isError(hint) != 0 { throw .damaged(.lz4) }
             position += read
-            try output.append(UnsafeRawBufferPointer(rebasing: piece[..<written]))
+            try output.append(UnsafeRawBufferPointer(rebasing: buffer[..<written]))
             // `LZ4F_decompress` returns 0 at the end of a frame.
             if hint == 0 && position == source.count { return }
             if read == 0 && written == 0 { throw .damaged(.lz4) }
@@ -34,9 +34,9 @@ enum Lz4 {
         preferences.frameInfo.blockMode = LZ4F_blockIndependent
         preferences.frameInfo.blockSizeID = body.count > 64 << 10 ? LZ4F_max4MB : LZ4F_max64KB
         defer { withExtendedLifetime(body) {} }
-        return try Compression.made(.lz4, capacity: LZ4F_compressFrameBound(body.count, &preferences)) { piece in
+        return try Compression.makeBuffer(.lz4, capacity: LZ4F_compressFrameBound(body.count, &preferences)) { buffer in
             let size = LZ4F_compressFrame(
-                piece.baseAddress, piece.count, body.unsafeBytes.baseAddress, body.count, &preferences)
+                buffer.baseAddress, buffer.count, body.unsafeBytes.baseAddress, body.count, &preferences)
             return LZ4F_isError(size) == 0 ? size : nil
         }
     }

@@ -33,9 +33,9 @@ enum Snappy {
         guard snappy_uncompressed_length(source, block.count, &length) == SNAPPY_OK,
             snappy_validate_compressed_buffer(source, block.count) == SNAPPY_OK
         else { throw .damaged(.snappy) }
-        try output.append(capacity: length) { piece in
-            var count = piece.count
-            let target = piece.assumingMemoryBound(to: CChar.self).baseAddress
+        try output.append(capacity: length) { buffer in
+            var count = buffer.count
+            let target = buffer.assumingMemoryBound(to: CChar.self).baseAddress
             return snappy_uncompress(source, block.count, target, &count) == SNAPPY_OK ? count : nil
         }
     }
@@ -55,11 +55,11 @@ enum Snappy {
 
     private static func compress(block: ByteSlice) throws(CompressionError) -> ByteSlice {
         defer { withExtendedLifetime(block) {} }
-        return try Compression.made(.snappy, capacity: snappy_max_compressed_length(block.count)) { piece in
-            var count = piece.count
+        return try Compression.makeBuffer(.snappy, capacity: snappy_max_compressed_length(block.count)) { buffer in
+            var count = buffer.count
             let status = snappy_compress(
                 block.unsafeBytes.assumingMemoryBound(to: CChar.self).baseAddress, block.count,
-                piece.assumingMemoryBound(to: CChar.self).baseAddress, &count)
+                buffer.assumingMemoryBound(to: CChar.self).baseAddress, &count)
             return status == SNAPPY_OK ? count : nil
         }
     }

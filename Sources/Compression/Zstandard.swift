@@ -32,12 +32,12 @@ enum Zstandard {
         frame: ByteSlice, _ context: OpaquePointer, into output: inout Output
     ) throws(CompressionError) {
         let limit = output.limit - output.writer.count
-        var capacity = min(max(8 * frame.count, Compression.pieceBytes), limit)
+        var capacity = min(max(8 * frame.count, Compression.chunkBytes), limit)
         while true {
             var isTooSmall = false
-            let isDone = try output.append(upTo: capacity) { piece in
+            let isDone = try output.append(upTo: capacity) { buffer in
                 let size = ZSTD_decompressDCtx(
-                    context, piece.baseAddress, piece.count, frame.unsafeBytes.baseAddress, frame.count)
+                    context, buffer.baseAddress, buffer.count, frame.unsafeBytes.baseAddress, frame.count)
                 isTooSmall = ZSTD_getErrorCode(size) == ZSTD_error_dstSize_tooSmall
                 return ZSTD_isError(size) == 0 ? size : nil
             }
@@ -50,9 +50,9 @@ enum Zstandard {
 
     static func compress(_ body: ByteSlice) throws(CompressionError) -> ByteSlice {
         defer { withExtendedLifetime(body) {} }
-        return try Compression.made(.zstd, capacity: ZSTD_compressBound(body.count)) { piece in
+        return try Compression.makeBuffer(.zstd, capacity: ZSTD_compressBound(body.count)) { buffer in
             let size = ZSTD_compress(
-                piece.baseAddress, piece.count, body.unsafeBytes.baseAddress, body.count, ZSTD_defaultCLevel())
+                buffer.baseAddress, buffer.count, body.unsafeBytes.baseAddress, body.count, ZSTD_defaultCLevel())
             return ZSTD_isError(size) == 0 ? size : nil
         }
     }

@@ -16,8 +16,8 @@ package enum Base64 {
         let characters = Array(text.utf8)
         let padding = characters.reversed().prefix { $0 == UInt8(ascii: "=") }.count
         // OpenSSL ignores white space, and reads "=" in any place as zeros. This function refuses both.
-        let isForeign = { (character: UInt8) in character <= UInt8(ascii: " ") || character == UInt8(ascii: "=") }
-        guard characters.count % 4 == 0, padding <= 2, !characters.dropLast(padding).contains(where: isForeign) else {
+        let isIllegal = { (character: UInt8) in character <= UInt8(ascii: " ") || character == UInt8(ascii: "=") }
+        guard characters.count % 4 == 0, padding <= 2, !characters.dropLast(padding).contains(where: isIllegal) else {
             return nil
         }
         if characters.isEmpty { return .empty }

@@ -19,10 +19,10 @@ package final class NamePattern {
         }
         let options = UInt32(PCRE2_ANCHORED) | UInt32(PCRE2_ENDANCHORED) | UInt32(PCRE2_UTF)
             | UInt32(PCRE2_NEVER_BACKSLASH_C) | UInt32(PCRE2_NO_AUTO_CAPTURE)
-        var fault: Int32 = 0
-        var place = 0
-        guard let code = pcre2_compile_8(bytes, bytes.count, options, &fault, &place, nil) else {
-            throw NamePatternError("\(Self.words(for: fault)), at byte \(place)")
+        var errorCode: Int32 = 0
+        var errorOffset = 0
+        guard let code = pcre2_compile_8(bytes, bytes.count, options, &errorCode, &errorOffset, nil) else {
+            throw NamePatternError("\(Self.errorMessage(for: errorCode)), at byte \(errorOffset)")
         }
         guard let match = pcre2_match_data_create_8(1, nil), let limits = pcre2_match_context_create_8(nil) else {
             fatalError("NamePattern: no memory")
@@ -43,14 +43,14 @@ package final class NamePattern {
         let bytes = Array(name.utf8)
         let result = pcre2_match_8(code, bytes, bytes.count, 0, 0, match, limits)
         if result == PCRE2_ERROR_NOMATCH { return false }
-        if result < 0 { throw NamePatternError("\(Self.words(for: result)) when matched with the name \(name)") }
+        if result < 0 { throw NamePatternError("\(Self.errorMessage(for: result)) when matched with the name \(name)") }
         return true
     }
 
-    private static func words(for fault: Int32) -> String {
+    private static func errorMessage(for errorCode: Int32) -> String {
         var buffer = [UInt8](repeating: 0, count: 256)
-        let length = pcre2_get_error_message_8(fault, &buffer, buffer.count)
-        guard length >= 0 else { return "error \(fault)" }
+        let length = pcre2_get_error_message_8(errorCode, &buffer, buffer.count)
+        guard length >= 0 else { return "error \(errorCode)" }
         return String(decoding: buffer.prefix(Int(length)), as: UTF8.self)
     }
 }

@@ -9,7 +9,7 @@ import HoldfastRecords
 /// same files as a running node, but syncs only once for thousands of entries. All calls block.
 package final class LogFiller {
     package static let topic = "filled"
-    private static let roundEntries: UInt64 = 8_192
+    private static let entriesPerSync: UInt64 = 8_192
     private static let term: UInt64 = 1
 
     private let disk: any Disk
@@ -44,11 +44,11 @@ package final class LogFiller {
         var finishIndexing: () throws -> Void = {}
         var sealedCount = 0
         while last.index < count {
-            let end = min(last.index + Self.roundEntries, last.index < snapshotIndex ? snapshotIndex : count)
+            let end = min(last.index + Self.entriesPerSync, last.index < snapshotIndex ? snapshotIndex : count)
             try write(log.append(try produce(through: end)))
             if end == snapshotIndex { try writeSnapshot() }
             let sealed = log.sealedSegments(through: end).count
-            guard sealed > sealedCount || end <= Self.roundEntries + 1 else { continue }
+            guard sealed > sealedCount || end <= Self.entriesPerSync + 1 else { continue }
             sealedCount = sealed
             try finishIndexing()
             finishIndexing = try beginIndexing(start)

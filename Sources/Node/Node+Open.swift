@@ -52,14 +52,14 @@ extension Node {
         do {
             opened = try LogStore.open(
                 environment.disk, directory: groupDirectory, settings: environment.settings.log,
-                entropy: environment.entropy.next, formats: .broker, mayLoseEnd: { !isAlone($0, identity) })
+                entropy: environment.entropy.next, formats: .broker, mayLoseEnd: { !isSoleVoter($0, identity) })
         } catch {
             throw .log(error)
         }
-        if let damaged = opened.recovered.damaged.first, isAlone(opened.recovered, identity) {
+        if let damaged = opened.recovered.damaged.first, isSoleVoter(opened.recovered, identity) {
             throw .unreadableEntry(index: damaged.first, damaged.description)
         }
-        if let missing = opened.recovered.missingState, isAlone(opened.recovered, identity) { throw .log(missing) }
+        if let missing = opened.recovered.missingState, isSoleVoter(opened.recovered, identity) { throw .log(missing) }
         guard !RaftMessage.isTooFar(opened.store.term, aheadOf: opened.store.lastTerm) else {
             throw .impossibleTerm(opened.store.term, ofLastEntry: opened.store.lastTerm)
         }
@@ -75,7 +75,7 @@ extension Node {
     }
 
     /// Whether this node is the only voter, so that no other node has copies of its log.
-    private static func isAlone(_ recovered: RecoveredLog, _ identity: NodeIdentity) -> Bool {
+    private static func isSoleVoter(_ recovered: RecoveredLog, _ identity: NodeIdentity) -> Bool {
         var history = ConfigurationLog(base: identity.membership)
         do throws(DecodeError) {
             if let snapshot = recovered.snapshot {

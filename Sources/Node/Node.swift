@@ -14,7 +14,7 @@ package final class Node {
     package let entropy: any Entropy
 
     package private(set) var connectedPeers: Set<NodeID> = []
-    var forwards: Forwards
+    var forwards: PendingForwards
     private var forwardHandlers: [ForwardChannel: ForwardHandler] = [:]
     package weak var relay: (any RelayReceiver)?
     package var onPeerEvent: ((PeerEvent) -> Void)?
@@ -29,7 +29,7 @@ package final class Node {
         transport = environment.transport
         clock = environment.clock
         entropy = environment.entropy
-        forwards = Forwards(first: environment.entropy.next())
+        forwards = PendingForwards(first: environment.entropy.next())
         environment.queue.deliver = { [unowned self] in self.replica.onDisk($0) }
         environment.transport.deliver = { [unowned self] in self.onTransport($0) }
         replica.applier.applyCommitted()
@@ -75,8 +75,8 @@ package final class Node {
         case .frame(let peer, let bytes):
             if replica.isForeign(peer) { return }
             onFrame(bytes, from: peer)
-            if !replica.consensus.members.foreigners.isEmpty {
-                connectedPeers.subtract(replica.consensus.members.foreigners)
+            if !replica.consensus.members.otherClusterPeers.isEmpty {
+                connectedPeers.subtract(replica.consensus.members.otherClusterPeers)
             }
         }
     }
@@ -152,8 +152,9 @@ package final class Node {
         guard replica.isLeader else { return }
         let others = replica.raft.membership.voters.filter { $0 != identity.node.rawValue }
         let connected = others.filter { connectedPeers.contains(NodeID($0)) }
-        let roomy = connected.filter { !replica.diskSpace.isLow(NodeID($0)) }
-        guard let target = (roomy.isEmpty ? connected : roomy).max(by: { matched($0) < matched($1) }) else { return }
+        let withCapacity = connected.filter { !replica.diskSpace.isLow(NodeID($0)) }
+        guard let target = (withCapacity.isEmpty ? connected : withCapacity).max(by: { matched($0) < matched($1) })
+        else { return }
         replica.transferLeadership(to: NodeID(target))
     }
 

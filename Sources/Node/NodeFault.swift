@@ -18,9 +18,9 @@ package enum NodeFault: Error, Sendable {
     case noCopyLeft(group: GroupID, first: UInt64, last: UInt64)
     /// Damaged entries are repaired. The process must start again, because Raft had a wrong term or no configuration
     /// for one of them, or because their segment is now a new file.
-    case repairedAnew(first: UInt64, last: UInt64)
+    case restartAfterRepair(first: UInt64, last: UInt64)
     /// The log now begins after entry `through`, to leave out damaged entries that the other nodes have deleted.
-    case damagePassed(through: UInt64)
+    case damageSkipped(through: UInt64)
     /// The segment that begins with entry `first` has damaged entry headers, and no intact index file. Only the
     /// recovery at the next start can tell which entries need copies.
     case damageWithoutIndex(first: UInt64)
@@ -41,14 +41,14 @@ extension NodeFault {
     /// Whether the process should start again at once: the next start continues or completes a repair.
     package var isCuredByStart: Bool {
         switch self {
-        case .repairedAnew, .damagePassed, .damageWithoutIndex, .stateFetched: true
+        case .restartAfterRepair, .damageSkipped, .damageWithoutIndex, .stateFetched: true
         default: false
         }
     }
 }
 
 extension NodeFault: CustomStringConvertible {
-    private static let seedAgain = """
+    private static let rejoinAdvice = """
         If this node has lost its data, it must join again: entries that it has acknowledged are gone. Remove it from \
         the cluster ('holdfast cluster remove --node N'), prepare an empty directory ('holdfast format --join'), start \
         the node, and add it ('holdfast cluster add')
@@ -57,7 +57,7 @@ extension NodeFault: CustomStringConvertible {
     package var description: String {
         switch self {
         case .disk(let failure): "\(failure); a failed write or sync is final, the node stops"
-        case .log(let error): error.isLoss ? "\(error). \(Self.seedAgain)" : "\(error)"
+        case .log(let error): error.isLoss ? "\(error). \(Self.rejoinAdvice)" : "\(error)"
         case .divergence(let index, let before, let sent):
             "log diverged: the entry sent for index \(index) with chain checksum \(String(sent, radix: 16)) does not "
                 + "continue ours, \(String(before, radix: 16))"
@@ -66,9 +66,9 @@ extension NodeFault: CustomStringConvertible {
         case .unreadableEntry(let index, let reason): "entry \(index) cannot be read: \(reason)"
         case .noCopyLeft(let group, let first, let last):
             "group \(group.rawValue): entries \(first) to \(last) are damaged here, and no member has a copy of them"
-        case .repairedAnew(let first, let last):
+        case .restartAfterRepair(let first, let last):
             "entries \(first) to \(last) are repaired; the node starts again, to take over what they say"
-        case .damagePassed(let end):
+        case .damageSkipped(let end):
             "damaged entries up to \(end) are deleted on the other nodes; the log begins after them now, and the node "
                 + "starts again"
         case .damageWithoutIndex(let first):
@@ -78,13 +78,13 @@ extension NodeFault: CustomStringConvertible {
         case .notFormatted:
             """
             not formatted: there is no identity file. A node of a new cluster is prepared with 'holdfast format'. \
-            \(Self.seedAgain)
+            \(Self.rejoinAdvice)
             """
         case .badIdentity(let reason): "bad identity file: \(reason)"
         case .badSnapshot(let reason): "bad snapshot: \(reason)"
         case .impossibleTerm(let term, let last):
             "term-and-vote has term \(term), more than 2^32 ahead of the log's term \(last); this data cannot be used. "
-                + Self.seedAgain
+                + Self.rejoinAdvice
         case .unsupportedLevel(let level, let supported):
             "the cluster is at level \(level), but this node supports only \(supported.words). Start it with a build "
                 + "that supports level \(level) ('holdfast version'), and without a lower max-cluster-level"

@@ -79,7 +79,7 @@ package struct NodeSettings: Sendable {
     /// Memory for all exchanges and bindings in the log, and as much again for the bindings of exclusive queues. One
     /// user gets at most half of it.
     package var routingStateBytes = 256 << 20
-    /// Memory for consumer groups and their committed offsets (`Broker.lackOfMemory`).
+    /// Memory for consumer groups and their committed offsets (`Broker.memoryLimitError`).
     package var groupStateBytes = 256 << 20
     /// Memory for all exclusive queues and their messages. One user gets at most half of it, one connection a quarter.
     package var exclusiveQueueBytes = 512 << 20

@@ -50,7 +50,7 @@ extension PeerFrame {
         case .level: .level(ClusterLevel(rawValue: try reader.uint16()))
         case .relay: .relay(try RelayMessage(reading: &reader), position: RelayPosition(rawValue: group))
         case .notMember: .notMember(configuration: try reader.uint64())
-        case .otherData: .otherData(configuration: try reader.uint64())
+        case .incarnationMismatch: .incarnationMismatch(configuration: try reader.uint64())
         case .forwardReply: .forwardReply(id: try reader.uint64(), reply: try reader.bytes(reader.remaining))
         case .snapshotRead:
             .snapshotRead(snapshot: try reader.uint64(), offset: try reader.uint64(), length: try reader.uint32())

@@ -29,7 +29,7 @@ extension PeerFrame {
         case .voters(let status): status.encode(into: &writer.bytes)
         case .level(let level): writer.bytes.uint16(level.rawValue)
         case .relay(let message, _): message.encode(into: &writer)
-        case .notMember(let number), .otherData(let number): writer.bytes.uint64(number)
+        case .notMember(let number), .incarnationMismatch(let number): writer.bytes.uint64(number)
         case .snapshotRead(let snapshot, let offset, let length):
             writer.bytes.uint64(snapshot)
             writer.bytes.uint64(offset)
@@ -71,7 +71,7 @@ extension PeerFrame {
         case .level: .level
         case .relay: .relay
         case .notMember: .notMember
-        case .otherData: .otherData
+        case .incarnationMismatch: .incarnationMismatch
         case .snapshotRead: .snapshotRead
         case .snapshotPart: .snapshotPart
         case .repairRead: .repairRead

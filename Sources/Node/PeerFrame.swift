@@ -33,7 +33,7 @@ enum PeerFrame {
     /// The receiver is not a member, by the committed configuration at this log index.
     case notMember(configuration: UInt64)
     /// The configuration at this log index records another data directory for the receiver's id.
-    case otherData(configuration: UInt64)
+    case incarnationMismatch(configuration: UInt64)
     case starts(StartReport)
     /// The cluster's level, for a receiver that does not support it.
     case level(ClusterLevel)
@@ -56,6 +56,6 @@ enum PeerFrameKind: UInt8 {
     case preVoteRequest = 1, preVoteReply, voteRequest, voteReply, append, appendReply, heartbeat, heartbeatReply
     case snapshot, snapshotReply, timeoutNow
     case forward = 32, forwardReply, snapshotRead, snapshotPart
-    case introduction = 37, notMember, otherData, starts, level, relay
+    case introduction = 37, notMember, incarnationMismatch, starts, level, relay
     case repairRead = 48, repairEntries, repairAbsent, repairDamaged, chain, clock, space, repairDeleted, voters
 }

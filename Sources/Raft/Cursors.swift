@@ -39,7 +39,7 @@ package struct Cursors: Hashable, Sendable {
     }
 }
 
-struct MachineCursors: Hashable, Sendable {
+struct ApplyCursors: Hashable, Sendable {
     private(set) var committed: LogIndex
     private(set) var applying: LogIndex
     private(set) var applied: LogIndex

@@ -34,7 +34,7 @@ extension LogView {
     /// Term of the entry at `index`; nil if the log does not have this entry. The term of `base` is known, too.
     package func term(at index: LogIndex) -> Term? {
         if index == base.index { return base.term }
-        guard let run = runNumber(at: index) else { return nil }
+        guard let run = runIndex(at: index) else { return nil }
         return runs[run].term
     }
 
@@ -44,7 +44,7 @@ extension LogView {
 
     /// Terms of the entries `first ... end`, as runs; empty if the log does not have all these entries.
     package func runs(from first: LogIndex, through end: LogIndex) -> [TermRun] {
-        guard first <= end, let from = runNumber(at: first), let to = runNumber(at: end) else { return [] }
+        guard first <= end, let from = runIndex(at: first), let to = runIndex(at: end) else { return [] }
         var slice = Array(runs[from...to])
         slice[0].first = first
         return slice
@@ -55,7 +55,7 @@ extension LogView {
     /// both logs have. Each exchange rules out a whole term (end of paper §5.3).
     package func lastPosition(atOrBelow index: LogIndex, termAtMost term: Term) -> Position? {
         var index = min(index, last)
-        while let number = runNumber(at: index) {
+        while let number = runIndex(at: index) {
             if runs[number].term <= term { return Position(index: index, term: runs[number].term) }
             index = runs[number].first - 1
         }
@@ -68,14 +68,14 @@ extension LogView {
         for (number, run) in other.enumerated() {
             let runEnd = number + 1 < other.count ? other[number + 1].first - 1 : end
             while index <= runEnd {
-                guard let mine = runNumber(at: index), runs[mine].term == run.term else { return index }
+                guard let mine = runIndex(at: index), runs[mine].term == run.term else { return index }
                 index = min(runEnd, endOfRun(mine)) + 1
             }
         }
         return nil
     }
 
-    private func runNumber(at index: LogIndex) -> Int? {
+    private func runIndex(at index: LogIndex) -> Int? {
         guard index > base.index, index <= last else { return nil }
         var low = 0
         var high = runs.count
@@ -132,7 +132,7 @@ extension LogView {
     }
 
     /// Removes all entries up to `index` from the beginning of the log.
-    mutating func forget(through index: LogIndex) {
+    mutating func compact(through index: LogIndex) {
         guard index > base.index, let term = term(at: index) else { return }
         base = Position(index: index, term: term)
         dropRuns(through: index)

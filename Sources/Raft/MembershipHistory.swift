@@ -7,7 +7,7 @@ struct MembershipHistory: Hashable, Sendable {
     init(base: Membership, entries: [MembershipEntry], after index: LogIndex) {
         self.base = base
         self.entries = entries
-        forget(through: index)
+        compact(through: index)
     }
 
     var current: Membership { entries.last?.membership ?? base }
@@ -27,7 +27,7 @@ struct MembershipHistory: Hashable, Sendable {
         while let entry = entries.last, entry.index > index { entries.removeLast() }
     }
 
-    mutating func forget(through index: LogIndex) {
+    mutating func compact(through index: LogIndex) {
         while let entry = entries.first, entry.index <= index {
             base = entry.membership
             entries.removeFirst()

@@ -15,7 +15,7 @@ struct Outbox: Hashable, Sendable {
     /// Terms and votes that the caller has not reported as saved, oldest first.
     private var pendingSaves: [HardState] = []
     /// Position in `outputs` of the `.saveHardState` that the caller has not taken yet; nil if there is none.
-    private var untakenSave: Int?
+    private var queuedSavePosition: Int?
 
     init() {}
 
@@ -25,7 +25,7 @@ struct Outbox: Hashable, Sendable {
     mutating func put(_ output: RaftOutput) { outputs.append(output) }
 
     mutating func take() -> [RaftOutput] {
-        untakenSave = nil
+        queuedSavePosition = nil
         defer { outputs = [] }
         return outputs
     }
@@ -33,11 +33,11 @@ struct Outbox: Hashable, Sendable {
     /// Adds a `.saveHardState`. If the caller has not taken the last one yet, replaces that one, to save a disk write.
     mutating func save(term: Term, vote: MemberID?) {
         let state = HardState(term: term, vote: vote)
-        if let untakenSave {
-            outputs[untakenSave] = .saveHardState(term: term, vote: vote)
+        if let queuedSavePosition {
+            outputs[queuedSavePosition] = .saveHardState(term: term, vote: vote)
             pendingSaves[pendingSaves.count - 1] = state
         } else {
-            untakenSave = outputs.count
+            queuedSavePosition = outputs.count
             outputs.append(.saveHardState(term: term, vote: vote))
             pendingSaves.append(state)
         }
@@ -46,7 +46,7 @@ struct Outbox: Hashable, Sendable {
     /// Handles a finished write of term and vote. Sends the waiting messages if no newer write is pending.
     mutating func onSaved(term: Term, vote: MemberID?) {
         guard let number = pendingSaves.firstIndex(of: HardState(term: term, vote: vote)) else { return }
-        guard !(number == pendingSaves.count - 1 && untakenSave != nil) else { return }
+        guard !(number == pendingSaves.count - 1 && queuedSavePosition != nil) else { return }
         pendingSaves.removeFirst(number + 1)
         guard isSaved else { return }
         for envelope in held { outputs.append(.send(envelope.message, to: envelope.receiver)) }
@@ -65,5 +65,5 @@ struct Outbox: Hashable, Sendable {
     }
 
     /// Drops the waiting messages of an older term, which nobody needs any more.
-    mutating func dropHeld() { held.removeAll() }
+    mutating func dropPending() { held.removeAll() }
 }

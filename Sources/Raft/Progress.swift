@@ -78,15 +78,15 @@ extension Progress {
         }
         written = max(matched, min(written, rejected - 1))
         becomeProbe()
-        let meeting = max(matched, min(guess, rejected - 1))
-        next = meeting + 1
-        isGuess = !isCertain && meeting > matched
+        let matchPoint = max(matched, min(guess, rejected - 1))
+        next = matchPoint + 1
+        isGuess = !isCertain && matchPoint > matched
         return true
     }
 
     /// Records the number of times that the follower has lost entries. Returns false if the message is from before the
     /// last loss. After a new loss, `written` falls back to `matched`: only flushed entries are certain to exist.
-    package mutating func note(lossCount count: UInt64) -> Bool {
+    package mutating func record(lossCount count: UInt64) -> Bool {
         guard let known = lossCount, known != count else {
             lossCount = count
             return true
@@ -127,7 +127,7 @@ extension Progress {
         offered = position
     }
 
-    package mutating func noteSent(through last: LogIndex, bytes: Int, commit: LogIndex) {
+    package mutating func recordSent(through last: LogIndex, bytes: Int, commit: LogIndex) {
         commitSent = max(commitSent, min(commit, last))
         switch state {
         case .probe: isProbeSent = true
@@ -140,16 +140,16 @@ extension Progress {
 
     /// Pauses replication until the follower has answered a heartbeat. Used if the leader has neither the next entries
     /// nor a snapshot that covers them.
-    package mutating func holdProbe() {
+    package mutating func pauseProbe() {
         becomeProbe(keepingNext: next)
         isProbeSent = true
     }
 
-    package mutating func noteCommitSent(_ commit: LogIndex) { commitSent = max(commitSent, commit) }
+    package mutating func recordCommitSent(_ commit: LogIndex) { commitSent = max(commitSent, commit) }
 
     /// Records that a periodic heartbeat was sent. Messages arrive in order, so its reply should come after the replies
     /// to all earlier appends. If it comes first, an append was lost, or the follower is still writing to its disk.
-    package mutating func noteHeartbeatSent() {
+    package mutating func recordHeartbeatSent() {
         let isWaiting = state == .probe ? isProbeSent : state == .replicate && written < next - 1
         stalledAt = isWaiting ? written : nil
     }

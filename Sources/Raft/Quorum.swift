@@ -49,9 +49,9 @@ package struct VoteTally: Hashable, Sendable {
 
     package func outcome(voters: [MemberID]) -> Outcome {
         let quorum = Quorum.size(voters: voters.count)
-        let sure = voters.count { granted.contains($0) && !rejoining.contains($0) }
+        let fullVotes = voters.count { granted.contains($0) && !rejoining.contains($0) }
         let refusals = voters.count(where: refused.contains)
-        if sure >= quorum || (!voters.isEmpty && voters.allSatisfy(granted.contains)) { return .won }
+        if fullVotes >= quorum || (!voters.isEmpty && voters.allSatisfy(granted.contains)) { return .won }
         if voters.isEmpty { return .lost }
         let others = voters.count - refusals - voters.count(where: rejoining.contains)
         return refusals > 0 && others < quorum ? .lost : .pending

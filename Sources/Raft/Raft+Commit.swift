@@ -5,7 +5,7 @@ extension Raft {
     /// this only when they are on disk; see `onWritten`.
     private var quorumWritten: LogIndex {
         return Quorum.reached(by: membership.voters) { voter in
-            voter == id ? ownWritten : progress(of: voter)?.written ?? 0
+            voter == id ? localWrittenIndex : progress(of: voter)?.written ?? 0
         }
     }
 
@@ -21,14 +21,14 @@ extension Raft {
     package func isConnected(_ member: MemberID) -> Bool { !disconnected.contains(member) }
 
     /// True for this leader, and for connected voters that have answered within the last one or two election timeouts.
-    package func isInTouch(_ voter: MemberID) -> Bool {
+    package func isRecentlyActive(_ voter: MemberID) -> Bool {
         guard role == .leader else { return false }
         if voter == id { return true }
         guard !disconnected.contains(voter), let progress = progress(of: voter) else { return false }
         return progress.isActive || progress.wasActive
     }
 
-    private var ownWritten: LogIndex {
+    private var localWrittenIndex: LogIndex {
         return readable(log.written)
     }
 
@@ -36,7 +36,7 @@ extension Raft {
     mutating func advanceCommit() {
         guard role == .leader, machine.committed < log.last else { return }
         let index = quorumWritten
-        guard index > machine.committed, mayCount(index) else { return }
+        guard index > machine.committed, isOfCurrentTerm(index) else { return }
         let isFirst = machine.committed < noop
         commit(through: index)
         if isFirst { startWaitingReads() }
@@ -45,7 +45,7 @@ extension Raft {
         leaveIfRemoved()
     }
 
-    private func mayCount(_ index: LogIndex) -> Bool {
+    private func isOfCurrentTerm(_ index: LogIndex) -> Bool {
         return log.term(at: index) == term
     }
 

@@ -30,7 +30,7 @@ extension Raft {
     package mutating func onDamage(
         from index: LogIndex?, isReplaceable: Bool = false, guessed: ClosedRange<LogIndex>? = nil
     ) {
-        defer { settle() }
+        defer { finishInput() }
         isDamageReplaceable = index != nil && isReplaceable
         guessedTerms = index == nil ? nil : guessed
         guard index != damagedFrom else { return }

@@ -14,16 +14,16 @@ extension Raft {
     /// 3. Node 2 now counts four voters, so it needs the vote of node 4. Node 4 refuses, because its own log is newer.
     /// 4. Node 3 needs the vote of node 2. Node 2 refuses, because its own log is longer. Only node 4 can win.
     var isPromotable: Bool {
-        let mayStand = membership.voters.contains(id)
+        let isEligible = membership.voters.contains(id)
             || memberships.membership(at: machine.committed).voters.contains(id)
             || (mayCampaignAsLearner && membership.learners.contains(id))
-        return mayStand && receiving == nil && damagedFrom == nil && !lacksState && !mustNotCampaign
+        return isEligible && receiving == nil && damagedFrom == nil && !lacksState && !mustNotCampaign
     }
 
     /// False if the last entry's term is only a guess after damage. Votes depend on this term, so none is granted then.
     private var knowsLastTerm: Bool { !isGuess(log.last) }
 
-    private var ownPosition: Position {
+    private var localPosition: Position {
         return log.lastPosition
     }
 
@@ -49,7 +49,7 @@ extension Raft {
     /// Handles a broken connection to the leader, which was probably killed. The other voters campaign soon, without
     /// waiting for an election timeout. They begin one after another, in the order of their ids, to avoid a split vote.
     /// If the leader still runs, its followers ignore the pre-vote requests, and its next heartbeat ends the campaign.
-    mutating func leaderLinkBroke() {
+    mutating func onLeaderDisconnected() {
         let step = max(settings.electionTicks / 8, 1)
         let turn = membership.voters.filter { $0 != leader }.firstIndex(of: id) ?? 0
         leader = nil
@@ -63,7 +63,7 @@ extension Raft {
         term = newTerm
         vote = newVote
         forgetVerified()
-        outbox.dropHeld()
+        outbox.dropPending()
         outbox.save(term: term, vote: vote)
     }
 
@@ -81,7 +81,7 @@ extension Raft {
         if newTerm > term { enterTerm(newTerm, vote: nil) }
         if newLeader != nil {
             resetElectionTimer()
-            candidacies = 0
+            campaignCount = 0
             mayCampaignAsLearner = false
         } else if role == .candidate {
             resetElectionTimer()
@@ -112,8 +112,8 @@ extension Raft {
         leader = nil
         tally = VoteTally()
         resetElectionTimer()
-        candidacies += 1
-        electionTimeout <<= min(max(candidacies - 2, 0), Self.maximumTimeoutDoublings)
+        campaignCount += 1
+        electionTimeout <<= min(max(campaignCount - 2, 0), Self.maximumTimeoutDoublings)
         announce()
         let request = VoteRequest(term: term, last: log.lastPosition, isTransfer: isTransfer)
         for voter in otherVoters { send(.voteRequest(request), to: voter) }
@@ -124,7 +124,7 @@ extension Raft {
     mutating func becomeLeader() {
         role = .leader
         leader = id
-        candidacies = 0
+        campaignCount = 0
         mayCampaignAsLearner = false
         electionElapsed = 0
         heartbeatElapsed = 0
@@ -152,7 +152,7 @@ extension Raft {
 
     /// Answers whether this member would vote for the sender. The answer is no promise: term and vote do not change.
     mutating func stepPreVoteRequest(_ request: VoteRequest, from sender: MemberID) {
-        let isFree = request.term > term || isVoteFree(for: sender)
+        let isFree = request.term > term || canVote(for: sender)
         let isGranted = isFree && isUpToDate(request.last) && knowsLastTerm
         if !isUpToDate(request.last) { mayCampaignAsLearner = true }
         let reply = VoteReply(
@@ -161,19 +161,19 @@ extension Raft {
     }
 
     mutating func stepVoteRequest(_ request: VoteRequest, from sender: MemberID) {
-        let isGranted = isVoteFree(for: sender) && isUpToDate(request.last) && knowsLastTerm
+        let isGranted = canVote(for: sender) && isUpToDate(request.last) && knowsLastTerm
         if isGranted { castVote(for: sender) }
         let reply = VoteReply(term: term, isGranted: isGranted, isRejoining: isGranted && mayLackEntries)
         send(.voteReply(reply), to: sender)
     }
 
-    private func isVoteFree(for candidate: MemberID) -> Bool {
+    private func canVote(for candidate: MemberID) -> Bool {
         return vote == candidate || (vote == nil && leader == nil)
     }
 
     /// True if a candidate's log is at least as up to date as this log, including unflushed entries (paper §5.4.1).
     private func isUpToDate(_ last: Position) -> Bool {
-        let mine = ownPosition
+        let mine = localPosition
         return last.term > mine.term || (last.term == mine.term && last.index >= mine.index)
     }
 

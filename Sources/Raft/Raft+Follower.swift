@@ -5,12 +5,12 @@ extension Raft {
         // The snapshot being fetched will replace the log. Entries accepted now would be lost.
         guard receiving == nil else { return }
         let committed = machine.committed
-        let isMeetingKnown = log.contains(request.previous) && !isGuess(request.previous.index)
+        let isPreviousKnown = log.contains(request.previous) && !isGuess(request.previous.index)
         // Both logs are equal up to the commit index, even if the terms seem to differ: if the disk has lost an entry's
         // term, this log has only a guess, which can be wrong.
-        let isMeetingCommitted = request.previous.index < committed
+        let isPreviousCommitted = request.previous.index < committed
             || request.previous.index == committed && isGuess(committed)
-        guard isMeetingCommitted || isMeetingKnown else {
+        guard isPreviousCommitted || isPreviousKnown else {
             let hint = hint(for: request.previous)
             // A guessed term does not show whether both logs have the same entry. So this member does not answer until
             // the damage is repaired, or until the leader's log is known to lack the damaged entries.
@@ -92,7 +92,7 @@ extension Raft {
     mutating func stepHeartbeat(_ beat: Heartbeat, from sender: MemberID) {
         let isLeadersEntry = beat.commit <= verified || log.term(at: beat.commit) == term && !isGuess(beat.commit)
         if beat.commit <= log.written, isLeadersEntry { commit(through: beat.commit) }
-        if let goal = beat.rejoin { aim(at: goal) }
+        if let goal = beat.rejoin { setRejoinGoal(at: goal) }
         send(.heartbeatReply(HeartbeatReply(term: term, round: beat.round)), to: sender)
     }
 
@@ -105,7 +105,7 @@ extension Raft {
     /// Reports that all entries through `position` are on disk. `generation` is the value of `logGeneration` when the
     /// write began. If the log was truncated since, the report is ignored: these indexes may belong to new entries now.
     package mutating func onFlushed(_ position: Position, generation: UInt64) {
-        defer { settle() }
+        defer { finishInput() }
         guard generation == log.generation, position.index <= log.submitted, log.contains(position) else { return }
         raiseFlushed(to: position.index)
     }
@@ -113,7 +113,7 @@ extension Raft {
     /// Reports that the operating system has all entries through `position`, on disk or not. Only for entries that may
     /// be committed before they are on disk; see `RelaxedCommit.md`.
     package mutating func onWritten(_ position: Position, generation: UInt64) {
-        defer { settle() }
+        defer { finishInput() }
         guard generation == log.generation, position.index <= log.submitted, log.contains(position) else { return }
         let before = log.written
         guard log.write(through: position.index) else { return }

@@ -35,8 +35,8 @@ extension Raft {
         case .leader: if leader != id || !outbox.isSaved { return "leader in a term that is not saved" }
         }
         if role != .follower && receiving != nil { return "receiving a snapshot as \(role)" }
-        let isBare = peers.isEmpty && reads.isEmpty && transfer == nil
-        if role != .leader && !isBare { return "leader state in a \(role)" }
+        let hasNoLeaderState = peers.isEmpty && reads.isEmpty && transfer == nil
+        if role != .leader && !hasNoLeaderState { return "leader state in a \(role)" }
         return nil
     }
 
@@ -55,8 +55,8 @@ extension Raft {
     /// The whole state on one line, for the message about a broken invariant.
     package var description: String {
         let who = "member \(id) \(role) term \(term) vote \(vote ?? 0) leader \(leader ?? 0)"
-        let whereabouts = "\(cursors) base \(log.base) runs \(log.runs) snapshot \(snapshot) verified \(verified)"
+        let logState = "\(cursors) base \(log.base) runs \(log.runs) snapshot \(snapshot) verified \(verified)"
         let others = peers.map { "\($0.id): \($0.progress)" }.joined(separator: ", ")
-        return "\(who); \(whereabouts); membership \(membership); peers [\(others)]; loads \(loads)"
+        return "\(who); \(logState); membership \(membership); peers [\(others)]; loads \(loads)"
     }
 }

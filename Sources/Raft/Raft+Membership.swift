@@ -7,7 +7,7 @@ extension Raft {
     /// A leader must first commit an entry of its own term (Ongaro, raft-dev, July 2015). Otherwise, an earlier
     /// leader's change that it does not know could take effect, too, and each membership could have its own majority.
     package mutating func change(_ change: MembershipChange) -> ChangeResult {
-        defer { settle() }
+        defer { finishInput() }
         if let refusal = refusal(of: change) { return .refused(refusal) }
         let next = membership.applying(change)
         log.append(count: 1, term: term)
@@ -23,14 +23,14 @@ extension Raft {
         guard isReady else { return .notReady }
         guard transfer == nil else { return .transferring }
         if isChangePending { return .pending(index: memberships.currentIndex) }
-        return refusalByMembership(of: change) ?? refusalByQuorum(of: change)
+        return validateMembers(of: change) ?? validateQuorum(of: change)
     }
 
     private var isChangePending: Bool {
         return memberships.currentIndex > machine.committed
     }
 
-    private func refusalByMembership(of change: MembershipChange) -> ChangeRefusal? {
+    private func validateMembers(of change: MembershipChange) -> ChangeRefusal? {
         switch change {
         case .restate: return nil
         case .addLearner(let member):
@@ -49,7 +49,7 @@ extension Raft {
     }
 
     /// Refuses a change if too few of the new voters are reachable: the group could neither commit nor undo the change.
-    private func refusalByQuorum(of change: MembershipChange) -> ChangeRefusal? {
+    private func validateQuorum(of change: MembershipChange) -> ChangeRefusal? {
         let voters = membership.applying(change).voters
         guard voters != membership.voters else { return nil }
         let reachable = voters.count { voter in
@@ -63,9 +63,9 @@ extension Raft {
     /// longest log is told to campaign at once.
     mutating func leaveIfRemoved() {
         guard !membership.voters.contains(id), machine.committed >= memberships.currentIndex else { return }
-        let able = peers.filter { membership.voters.contains($0.id) && !disconnected.contains($0.id) }
-        if let heir = able.max(by: { $0.progress.matched < $1.progress.matched }) {
-            send(.timeoutNow(TimeoutNow(term: term)), to: heir.id)
+        let candidates = peers.filter { membership.voters.contains($0.id) && !disconnected.contains($0.id) }
+        if let successor = candidates.max(by: { $0.progress.matched < $1.progress.matched }) {
+            send(.timeoutNow(TimeoutNow(term: term)), to: successor.id)
         }
         becomeFollower(term: term, leader: nil)
     }

@@ -31,13 +31,13 @@ extension Raft {
     /// Asks when a linearizable read may be answered. `id` must be unique among unanswered reads. The output
     /// `.readReady` follows when a majority has confirmed that this member still leads.
     package mutating func requestRead(id read: UInt64) -> ReadResult {
-        defer { settle() }
+        defer { finishInput() }
         guard role == .leader else { return .notLeader(leader: leader) }
         if machine.committed < noop {
             reads.waiting.append(read)
         } else {
             beginRead(read)
-            settleReads()
+            releaseConfirmedReads()
         }
         return .accepted
     }
@@ -56,10 +56,10 @@ extension Raft {
         let waiting = reads.waiting
         reads.waiting = []
         for read in waiting { beginRead(read) }
-        settleReads()
+        releaseConfirmedReads()
     }
 
-    mutating func settleReads() {
+    mutating func releaseConfirmedReads() {
         guard let first = reads.barriers.first else { return }
         let confirmed = Quorum.reached(by: membership.voters) { voter in
             voter == id ? reads.round : peers.first { $0.id == voter }?.progress.confirmedRound ?? 0

@@ -1,5 +1,5 @@
 // Rejoining: a member may lack entries that it has acknowledged, because of damage or a crash of the machine. Until it
-// has them again, its votes count for less. See `RelaxedCommit.md`.
+// has them again, its vote counts only in a unanimous election. See `RelaxedCommit.md`.
 
 extension Raft {
     var mayLackEntries: Bool {
@@ -16,8 +16,8 @@ extension Raft {
 
     /// Makes this member a follower without a leader, at least in term `newTerm`. For a member that runs from an older
     /// copy of its data, and so may have forgotten terms.
-    package mutating func standDown(term newTerm: Term) {
-        defer { settle() }
+    package mutating func revertToFollower(term newTerm: Term) {
+        defer { finishInput() }
         becomeFollower(term: max(term, newTerm), leader: nil)
     }
 
@@ -45,7 +45,7 @@ extension Raft {
 
     /// Sets the catch-up target (`RejoinGoal`) from a heartbeat. Ignores a target that the leader has set for an
     /// earlier loss.
-    mutating func aim(at goal: RejoinGoal) {
+    mutating func setRejoinGoal(at goal: RejoinGoal) {
         guard isRejoining, rejoinGoal == nil, goal.lossCount == lossCount else { return }
         rejoinGoal = goal.commit
         finishRejoining()

@@ -1,7 +1,7 @@
 // The leader's side of replication (paper §5.3): messages to the followers, and their replies.
 
 extension Raft {
-    private func peerNumber(_ id: MemberID) -> Int? { peers.firstIndex { $0.id == id } }
+    private func peerIndex(_ id: MemberID) -> Int? { peers.firstIndex { $0.id == id } }
 
     /// Adjusts `peers` to the newest membership. Members that stay keep their progress.
     mutating func updatePeers() {
@@ -17,7 +17,7 @@ extension Raft {
         if electionElapsed >= settings.electionTicks { checkQuorum() }
         guard role == .leader else { return }
         heartbeatElapsed += 1
-        if heartbeatElapsed >= settings.heartbeatTicks { return beat() }
+        if heartbeatElapsed >= settings.heartbeatTicks { return sendPeriodicHeartbeats() }
         if settings.commitUpdate == .atNextTick {
             for number in peers.indices { sendCommit(to: number) }
         }
@@ -38,11 +38,11 @@ extension Raft {
 
     // MARK: Heartbeats
 
-    private mutating func beat() {
+    private mutating func sendPeriodicHeartbeats() {
         heartbeatElapsed = 0
         broadcastHeartbeat()
         for number in peers.indices {
-            peers[number].progress.noteHeartbeatSent()
+            peers[number].progress.recordHeartbeatSent()
             if peers[number].progress.state == .snapshot { offerSnapshot(to: number) }
         }
     }
@@ -51,20 +51,20 @@ extension Raft {
         for number in peers.indices { sendHeartbeat(to: number) }
     }
 
-    func commitKnown(to number: Int) -> LogIndex {
+    func commitIndexToSend(to number: Int) -> LogIndex {
         return min(peers[number].progress.written, machine.committed)
     }
 
     mutating func sendHeartbeat(to number: Int) {
-        let commit = commitKnown(to: number)
-        peers[number].progress.noteCommitSent(commit)
+        let commit = commitIndexToSend(to: number)
+        peers[number].progress.recordCommitSent(commit)
         let beat = Heartbeat(term: term, commit: commit, round: reads.round, rejoin: rejoinGoal(of: number))
         send(.heartbeat(beat), to: peers[number].id)
     }
 
     /// Tells followers the commit index at once, after a change of metadata: clients ask followers for metadata, too.
     package mutating func announceCommit() {
-        defer { settle() }
+        defer { finishInput() }
         guard role == .leader else { return }
         urgentCommit = machine.committed
         replicateToAll()
@@ -74,28 +74,28 @@ extension Raft {
     private mutating func sendCommit(to number: Int) {
         let peer = peers[number]
         guard peer.progress.state == .replicate, peer.progress.next > log.last, !disconnected.contains(peer.id),
-            peer.progress.commitSent < commitKnown(to: number)
+            peer.progress.commitSent < commitIndexToSend(to: number)
         else { return }
         sendHeartbeat(to: number)
     }
 
     mutating func stepHeartbeatReply(_ reply: HeartbeatReply, from sender: MemberID) {
-        guard role == .leader, let number = peerNumber(sender), reply.round <= reads.round else { return }
-        noteAlive(number)
+        guard role == .leader, let number = peerIndex(sender), reply.round <= reads.round else { return }
+        markActive(number)
         peers[number].progress.confirmedRound = max(peers[number].progress.confirmedRound, reply.round)
-        if peers[number].progress.takeUnansweredAppend() { askAgain(number) }
+        if peers[number].progress.takeUnansweredAppend() { probeForLostAppend(number) }
         replicate(to: number)
-        settleReads()
+        releaseConfirmedReads()
     }
 
-    private mutating func noteAlive(_ number: Int) {
+    private mutating func markActive(_ number: Int) {
         peers[number].progress.isActive = true
         let peer = peers[number].id
         disconnected.removeAll { $0 == peer }
     }
 
     /// Sends an empty append to find out why a reply is missing. The follower rejects it if an earlier append was lost.
-    private mutating func askAgain(_ number: Int) {
+    private mutating func probeForLostAppend(_ number: Int) {
         guard peers[number].progress.state == .replicate else { return }
         sendEmptyAppend(to: number)
     }
@@ -131,12 +131,12 @@ extension Raft {
     /// Asks the caller to load a follower's next entries. Each follower has at most one such request at a time.
     private mutating func load(for number: Int) {
         let progress = peers[number].progress
-        let room = max(0, settings.maximumInflightBytes - progress.inflight.bytes)
+        let available = max(0, settings.maximumInflightBytes - progress.inflight.bytes)
         loads.append(Load(peer: peers[number].id, first: progress.next, last: log.last))
         outbox.put(
             .loadEntries(
                 peer: peers[number].id, first: progress.next, last: log.last,
-                maximumBytes: min(settings.maximumAppendBytes, room)))
+                maximumBytes: min(settings.maximumAppendBytes, available)))
     }
 
     private mutating func sendEmptyAppend(to number: Int) {
@@ -149,7 +149,7 @@ extension Raft {
             term: term, previous: Position(index: first - 1, term: before), last: last,
             runs: log.runs(from: first, through: last), commit: machine.committed,
             memberships: memberships.entries.filter { $0.index >= first && $0.index <= last })
-        peers[number].progress.noteSent(through: last, bytes: bytes, commit: machine.committed)
+        peers[number].progress.recordSent(through: last, bytes: bytes, commit: machine.committed)
         send(.append(request), to: peers[number].id)
     }
 
@@ -160,7 +160,7 @@ extension Raft {
     private mutating func finishLoad(peer: MemberID, first: LogIndex) -> Int? {
         guard let slot = loads.firstIndex(where: { $0.peer == peer && $0.first == first }) else { return nil }
         let load = loads.remove(at: slot)
-        guard role == .leader, let number = peerNumber(peer) else { return nil }
+        guard role == .leader, let number = peerIndex(peer) else { return nil }
         let isWanted = peers[number].progress.next == first && peers[number].progress.state != .snapshot
         if !load.isStale && isWanted && !peers[number].progress.isProbeSent && !disconnected.contains(peer) {
             return number
@@ -172,7 +172,7 @@ extension Raft {
     /// Reports that entries `first ... last` are loaded for `peer`; `bytes` is their total size. If they are still
     /// needed, an output `.send(.append)` for exactly these entries follows.
     package mutating func onEntriesLoaded(peer: MemberID, first: LogIndex, last: LogIndex, bytes: Int) {
-        defer { settle() }
+        defer { finishInput() }
         guard let number = finishLoad(peer: peer, first: first) else { return }
         guard last >= first && last <= log.last && bytes >= 0 else {
             fatalError("loaded \(first) ... \(last): \(description)")
@@ -183,7 +183,7 @@ extension Raft {
 
     /// Reports that the log no longer has the requested entries. The leader then offers a snapshot instead.
     package mutating func onEntriesUnavailable(peer: MemberID, first: LogIndex) {
-        defer { settle() }
+        defer { finishInput() }
         guard let number = finishLoad(peer: peer, first: first) else { return }
         startSnapshot(number)
     }
@@ -191,15 +191,15 @@ extension Raft {
     // MARK: Replies
 
     mutating func stepAppendReply(_ reply: AppendReply, from sender: MemberID) {
-        guard role == .leader, let number = peerNumber(sender) else { return }
-        guard peers[number].progress.note(lossCount: reply.lossCount) else { return }
+        guard role == .leader, let number = peerIndex(sender) else { return }
+        guard peers[number].progress.record(lossCount: reply.lossCount) else { return }
         switch reply.outcome {
         case .flushed(let index):
             guard reply.arrived <= log.last else { return }
-            noteAlive(number)
+            markActive(number)
             onMatched(number, through: index, written: reply.written, arrived: reply.arrived)
         case .mismatch(let rejected, let hint, _):
-            noteAlive(number)
+            markActive(number)
             onMismatch(number, rejected: rejected, hint: hint)
         }
     }
@@ -211,13 +211,13 @@ extension Raft {
         // This member no longer leads if a newly committed entry has removed it from the group.
         guard role == .leader else { return }
         replicate(to: number)
-        tellTransferTarget(peer)
+        sendTimeoutNowIfReady(peer)
     }
 
     private mutating func onMismatch(_ number: Int, rejected: LogIndex, hint: Position) {
-        let meeting = log.lastPosition(atOrBelow: hint.index, termAtMost: hint.term)
-        let isCertain = meeting == hint
-        let guess = meeting?.index ?? hint.index
+        let matchPoint = log.lastPosition(atOrBelow: hint.index, termAtMost: hint.term)
+        let isCertain = matchPoint == hint
+        let guess = matchPoint?.index ?? hint.index
         guard peers[number].progress.reject(rejected, guess: guess, isCertain: isCertain) else { return }
         replicate(to: number)
     }
@@ -226,17 +226,17 @@ extension Raft {
 
     /// Reports a broken connection. Appends in flight may be lost. `peer` gets no entries until `onPeerConnected`.
     package mutating func onPeerDisconnected(_ peer: MemberID) {
-        defer { settle() }
+        defer { finishInput() }
         if !disconnected.contains(peer) { disconnected.append(peer) }
-        if role == .follower && leader == peer { leaderLinkBroke() }
-        guard let number = peerNumber(peer), peers[number].progress.state != .snapshot else { return }
+        if role == .follower && leader == peer { onLeaderDisconnected() }
+        guard let number = peerIndex(peer), peers[number].progress.state != .snapshot else { return }
         peers[number].progress.becomeProbe()
     }
 
     package mutating func onPeerConnected(_ peer: MemberID) {
-        defer { settle() }
+        defer { finishInput() }
         disconnected.removeAll { $0 == peer }
-        guard let number = peerNumber(peer) else { return }
+        guard let number = peerIndex(peer) else { return }
         if peers[number].progress.state != .snapshot { peers[number].progress.becomeProbe() }
         sendHeartbeat(to: number)
         replicate(to: number)

@@ -7,7 +7,7 @@ extension Raft {
     /// either, the leader tries again after the next heartbeat.
     mutating func startSnapshot(_ number: Int) {
         guard snapshot.index >= peers[number].progress.next else {
-            peers[number].progress.holdProbe()
+            peers[number].progress.pauseProbe()
             return
         }
         offerSnapshot(to: number)
@@ -27,8 +27,8 @@ extension Raft {
     mutating func stepSnapshotReply(_ reply: SnapshotReply, from sender: MemberID) {
         guard role == .leader, let number = peers.firstIndex(where: { $0.id == sender }) else { return }
         guard reply.installed > 0, reply.installed <= log.last else { return }
-        let canGoOn = log.term(at: reply.installed) != nil
-        if peers[number].progress.state == .snapshot, canGoOn { peers[number].progress.becomeProbe() }
+        let canReplicate = log.term(at: reply.installed) != nil
+        if peers[number].progress.state == .snapshot, canReplicate { peers[number].progress.becomeProbe() }
         onMatched(number, through: reply.installed, written: reply.installed, arrived: reply.installed)
     }
 
@@ -57,7 +57,7 @@ extension Raft {
     /// Reports that the snapshot of the last `.receiveSnapshot` is on disk, and that the state machine has its state.
     /// The log now starts after `position`.
     package mutating func onSnapshotInstalled(_ position: Position, membership installed: Membership) {
-        defer { settle() }
+        defer { finishInput() }
         guard let incoming = receiving else { return }
         guard position == incoming.offer.position else {
             fatalError("installed \(position), asked for another: \(description)")
@@ -65,7 +65,7 @@ extension Raft {
         receiving = nil
         log.reset(to: position)
         memberships = MembershipHistory(base: installed, entries: [], after: position.index)
-        machine = MachineCursors(snapshot: position.index)
+        machine = ApplyCursors(snapshot: position.index)
         snapshot = position
         snapshotMembership = installed
         verified = position.index
@@ -76,7 +76,7 @@ extension Raft {
 
     /// Reports that the snapshot could not be fetched or installed. The log has not changed.
     package mutating func onSnapshotFailed(from sender: MemberID) {
-        defer { settle() }
+        defer { finishInput() }
         guard let incoming = receiving, incoming.sender == sender else { return }
         receiving = nil
         if role == .follower && leader == sender { reply(installed: 0, to: sender) }
@@ -87,7 +87,7 @@ extension Raft {
     /// Enters the term of a peer that has sent a part of a snapshot. Otherwise a leader of an older term could still
     /// write uncommitted entries at indexes that the snapshot covers. They would then count as committed.
     package mutating func onCommitted(inTerm newTerm: Term) {
-        defer { settle() }
+        defer { finishInput() }
         if newTerm > term, newTerm < RaftMessage.limit { becomeFollower(term: newTerm, leader: nil) }
     }
 
@@ -95,7 +95,7 @@ extension Raft {
     /// through `position` then count as flushed. `logStart` is the first entry that the caller keeps for slow
     /// followers; nil if it deletes all entries through `position`.
     package mutating func onSnapshotTaken(_ position: Position, logStart: LogIndex? = nil) {
-        defer { settle() }
+        defer { finishInput() }
         guard position.index > snapshot.index else { return }
         guard position.index <= machine.applied && log.contains(position) else {
             fatalError("snapshot \(position) of another state: \(description)")
@@ -103,8 +103,8 @@ extension Raft {
         snapshot = position
         snapshotMembership = memberships.membership(at: position.index)
         let forgotten = min(position.index, max(logStart ?? position.index + 1, 1) - 1)
-        memberships.forget(through: forgotten)
-        log.forget(through: forgotten)
+        memberships.compact(through: forgotten)
+        log.compact(through: forgotten)
         raiseFlushed(to: position.index)
     }
 }

@@ -3,9 +3,9 @@
 extension Raft {
     /// Handles a message from another member. Malformed messages are ignored.
     package mutating func step(_ message: RaftMessage, from sender: MemberID) {
-        defer { settle() }
+        defer { finishInput() }
         guard message.isWellFormed, !shouldIgnore(message, from: sender) else { return }
-        if message.term < term { return answerOldTerm(message, from: sender) }
+        if message.term < term { return rejectStaleTerm(message, from: sender) }
         if message.term > term { adoptTerm(of: message, from: sender) }
         dispatch(message, from: sender)
     }
@@ -19,19 +19,19 @@ extension Raft {
     private func shouldIgnore(_ message: RaftMessage, from sender: MemberID) -> Bool {
         if sender == 0 || sender == id { return true }
         switch message {
-        case .voteRequest(let request): return !request.isTransfer && hearsLeader && message.term > term
-        case .preVoteRequest: return hearsLeader && message.term > term
+        case .voteRequest(let request): return !request.isTransfer && hasActiveLeader && message.term > term
+        case .preVoteRequest: return hasActiveLeader && message.term > term
         default: return message.isReply && !membership.contains(sender)
         }
     }
 
     /// True if this member leads, or has heard a leader within the shortest election timeout.
-    private var hearsLeader: Bool {
+    private var hasActiveLeader: Bool {
         role == .leader || (leader != nil && electionElapsed < settings.electionTicks)
     }
 
     /// Answers with the current term, so that an old leader steps down and an old candidate gives up.
-    private mutating func answerOldTerm(_ message: RaftMessage, from sender: MemberID) {
+    private mutating func rejectStaleTerm(_ message: RaftMessage, from sender: MemberID) {
         switch message {
         case .preVoteRequest: send(.preVoteReply(VoteReply(term: term, isGranted: false)), to: sender)
         case .voteRequest: send(.voteReply(VoteReply(term: term, isGranted: false)), to: sender)

@@ -4,24 +4,24 @@ extension Raft {
     /// Transfers leadership to `target`. The leader refuses proposals, completes the target's log, and tells it to
     /// campaign. It gives up after an election timeout.
     package mutating func transferLeadership(to target: MemberID) -> TransferResult {
-        defer { settle() }
+        defer { finishInput() }
         guard role == .leader else { return .notLeader(leader: leader) }
         if let transfer { return .alreadyTransferring(to: transfer.target) }
         guard target != id, membership.voters.contains(target) else { return .notEligible }
         transfer = Transfer(target: target)
-        tellTransferTarget(target)
+        sendTimeoutNowIfReady(target)
         return .started
     }
 
     /// Ends the leadership without a successor. `transferLeadership` would first have to complete the successor's log.
     /// A leader with damaged entries may be unable to do that.
     package mutating func stepDown() {
-        defer { settle() }
+        defer { finishInput() }
         if role == .leader { becomeFollower(term: term, leader: nil) }
     }
 
     /// Sends TimeoutNow once, when the target has the whole log on disk.
-    mutating func tellTransferTarget(_ peer: MemberID) {
+    mutating func sendTimeoutNowIfReady(_ peer: MemberID) {
         guard let pending = transfer, pending.target == peer, !pending.isTimeoutNowSent else { return }
         guard progress(of: peer)?.matched == log.last else { return }
         transfer?.isTimeoutNowSent = true

@@ -14,7 +14,7 @@ package struct Raft: ~Copyable, Sendable {
     var announced: RoleChange
 
     var log: LogView
-    var machine: MachineCursors
+    var machine: ApplyCursors
     var memberships: MembershipHistory
     /// Position of the snapshot that a leader offers to followers that need deleted entries. The file may be newer.
     var snapshot: Position
@@ -27,7 +27,7 @@ package struct Raft: ~Copyable, Sendable {
     var electionElapsed = 0
     var electionTimeout = 0
     /// Number of elections that this member has started since it last had a leader.
-    var candidacies = 0
+    var campaignCount = 0
     var tally = VoteTally()
     /// Set when a candidate with an older log asks for a pre-vote. Cleared when a leader is known. See `isPromotable`.
     var mayCampaignAsLearner = false
@@ -80,7 +80,7 @@ package struct Raft: ~Copyable, Sendable {
         log = LogView(base: restored.snapshot, runs: restored.runs, last: restored.lastIndex)
         memberships = MembershipHistory(
             base: restored.baseMembership, entries: restored.memberships, after: restored.snapshot.index)
-        machine = MachineCursors(snapshot: max(restored.snapshot.index, restored.commit))
+        machine = ApplyCursors(snapshot: max(restored.snapshot.index, restored.commit))
         snapshot = restored.snapshot
         snapshotMembership = restored.baseMembership
         term = restored.term
@@ -169,13 +169,13 @@ extension Raft {
     }
 
     package mutating func tick() {
-        defer { settle() }
+        defer { finishInput() }
         if role == .leader { tickLeader() } else { tickElection() }
     }
 
     /// Reports that this term and vote are on disk. Earlier saves then count as finished, too.
     package mutating func onHardStateSaved(term: Term, vote: MemberID?) {
-        defer { settle() }
+        defer { finishInput() }
         outbox.onSaved(term: term, vote: vote)
         guard role == .candidate, outbox.isSaved else { return }
         tally.record(id, isGranted: true, isRejoining: mayLackEntries)
@@ -183,7 +183,7 @@ extension Raft {
     }
 
     package mutating func onApplied(_ index: LogIndex) {
-        defer { settle() }
+        defer { finishInput() }
         guard index <= machine.applying else {
             fatalError("applied \(index) which was never committed: \(description)")
         }
@@ -192,7 +192,7 @@ extension Raft {
 
     /// Appends `count` entries, which the caller must write. Entries that change the membership need `change` instead.
     package mutating func propose(count: Int) -> ProposeResult {
-        defer { settle() }
+        defer { finishInput() }
         guard count > 0 else { fatalError("nothing proposed: \(description)") }
         guard role == .leader else { return .notLeader(leader: leader) }
         guard isReady else { return .notLeader(leader: nil) }
@@ -205,7 +205,7 @@ extension Raft {
     }
 
     /// Called at the end of every method that reports an event. Debug builds check the invariants here.
-    mutating func settle() {
+    mutating func finishInput() {
         #if DEBUG
         checkInvariants()
         #endif

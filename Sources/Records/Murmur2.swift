@@ -17,7 +17,7 @@ enum Murmur2 {
         }
         if position < bytes.count {
             var rest: UInt32 = 0
-            for (place, byte) in bytes[position...].enumerated() { rest |= UInt32(byte) << UInt32(8 * place) }
+            for (number, byte) in bytes[position...].enumerated() { rest |= UInt32(byte) << UInt32(8 * number) }
             hash = (hash ^ rest) &* multiplier
         }
         hash ^= hash >> 13

@@ -42,7 +42,7 @@ package struct RecordIterator {
         return record
     }
 
-    private enum Failure: Error {
+    private enum ReadError: Error {
         case decode(DecodeError)
         case range
 
@@ -54,7 +54,7 @@ package struct RecordIterator {
         }
     }
 
-    private mutating func readRecord() throws(Failure) -> Record {
+    private mutating func readRecord() throws(ReadError) -> Record {
         let timestampDelta: Int64
         let offsetDelta: Int64
         let key: ByteSlice?

@@ -67,7 +67,7 @@ struct CommandCodingTests {
             ])),
         .groups(.delete("g")),
         .clock(.confirm(5)),
-        .clock(.doubt(since: 0)),
+        .clock(.reportSkew(since: 0)),
         .offsets(.delete(group: "g", keys: [PartitionKey(topic: 1, partition: 2)])),
         .offsets(.expire(before: -1)),
         .quotas(.set(QuotaEntity(user: .standard, client: .named("é")), changes: [

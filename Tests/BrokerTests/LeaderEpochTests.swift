@@ -13,7 +13,7 @@ struct LeaderEpochTests {
             var epoch: Int32 = Int32(random.below(3))
             for _ in 0..<random.below(20) {
                 epoch += random.below(3) == 0 ? Int32(1 + random.below(3)) : 0
-                epochs.note(epoch, from: Int64(epochOfOffset.count))
+                epochs.record(epoch, from: Int64(epochOfOffset.count))
                 epochOfOffset.append(epoch)
             }
             let end = Int64(epochOfOffset.count)
@@ -39,7 +39,7 @@ struct LeaderEpochTests {
 
     @Test func trimKeepsTheEpochOfTheLogStart() {
         var epochs = LeaderEpochs()
-        for (epoch, offset) in [(1, 0), (3, 10), (4, 20)] { epochs.note(Int32(epoch), from: Int64(offset)) }
+        for (epoch, offset) in [(1, 0), (3, 10), (4, 20)] { epochs.record(Int32(epoch), from: Int64(offset)) }
         epochs.trim(before: 15)
         #expect(epochs.starts.map(\.epoch) == [3, 4])
         #expect(epochs.starts.map(\.offset) == [15, 20])

@@ -147,7 +147,7 @@ struct QueueTests {
             #expect(try leader.apply().allSatisfy { $0 == .produced(rejected: []) })
             try leader.run(.topics(.delete(queue)))
         }
-        #expect(leader.admission.tails.count == 4 && leader.broker.directory.departed.isEmpty)
+        #expect(leader.admission.tails.count == 4 && leader.broker.directory.deletedTopics.isEmpty)
     }
 
     @Test func noSettingRemovesMessages() throws {

@@ -208,12 +208,12 @@ struct ReplacementTests {
             try leader.apply()
             return try state(leader, key).cleaning
         }
-        #expect(try clean(through: 4, time: 50, tombstones: true, usedMark: false).markOffset == 4)
+        #expect(try clean(through: 4, time: 50, tombstones: true, usedMark: false).tombstoneOffset == 4)
         let later = try clean(through: 8, time: 60, tombstones: true, usedMark: false)
-        #expect(later.through == 8 && later.markOffset == 4 && later.markTime == 50)
+        #expect(later.through == 8 && later.tombstoneOffset == 4 && later.tombstoneTime == 50)
         let used = try clean(through: 9, time: 70, tombstones: true, usedMark: true)
-        #expect(used.markOffset == 9 && used.markTime == 70)
-        #expect(try clean(through: 9, time: 80, tombstones: false, usedMark: true).markOffset == -1)
+        #expect(used.tombstoneOffset == 9 && used.tombstoneTime == 70)
+        #expect(try clean(through: 9, time: 80, tombstones: false, usedMark: true).tombstoneOffset == -1)
     }
 
     /// The first half of the partition is replaced by one row. One fence covers all rows from before.

@@ -125,7 +125,7 @@ struct RetentionTests {
     /// The number of marks is limited, and the error is small.
     @Test func storageTimesAreBoundedAndClose() {
         var times = StorageTimes()
-        for number in 1...100_000 { times.note(UInt64(number), at: Int64(number) * 5_000) }
+        for number in 1...100_000 { times.record(UInt64(number), at: Int64(number) * 5_000) }
         #expect(times.marks.count < 2_048)
         for number in stride(from: 1_000, through: 100_000, by: 7_777) {
             let found = Int(times.lastIndex(storedBy: Int64(number) * 5_000))

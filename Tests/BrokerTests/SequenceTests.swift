@@ -17,7 +17,7 @@ struct SequenceTests {
         var batches: [Batch] = []
 
         /// `sequence` is the number as sent. The model counts records without a wrap.
-        func verdict(epoch: Int16, sequence: Int32, count: Int32) -> SequenceVerdict? {
+        func checkSequence(epoch: Int16, sequence: Int32, count: Int32) -> SequenceCheckResult? {
             guard let last = batches.last else { return nil }
             if epoch < last.epoch { return .refused(.invalidProducerEpoch(current: last.epoch)) }
             if epoch > last.epoch { return sequence == 0 ? .next : .refused(.outOfOrderSequence(expected: 0)) }
@@ -66,10 +66,10 @@ struct SequenceTests {
                     next += Int64(count)
                     continue
                 }
-                let verdict = current.verdict(epoch: probedEpoch, firstSequence: sequence, recordCount: count)
-                #expect(verdict == twin.verdict(epoch: probedEpoch, sequence: sequence, count: count))
-                seen[name(verdict), default: 0] += 1
-                guard case .next = verdict else { continue }
+                let result = current.checkSequence(epoch: probedEpoch, firstSequence: sequence, recordCount: count)
+                #expect(result == twin.checkSequence(epoch: probedEpoch, sequence: sequence, count: count))
+                seen[name(result), default: 0] += 1
+                guard case .next = result else { continue }
                 if probedEpoch > epoch { next = 0 }
                 epoch = probedEpoch
                 let batch = ProducerState.Batch(
@@ -94,8 +94,8 @@ struct SequenceTests {
         }
     }
 
-    private func name(_ verdict: SequenceVerdict) -> String {
-        switch verdict {
+    private func name(_ result: SequenceCheckResult) -> String {
+        switch result {
         case .next: "next"
         case .duplicate: "duplicate"
         case .refused(.invalidProducerEpoch): "invalidProducerEpoch"
@@ -113,10 +113,10 @@ struct SequenceTests {
         let batch = ProducerState.Batch(baseOffset: 0, appendTime: -1, firstSequence: .max - 1, recordCount: 4)
         let state = ProducerState(id: 1, epoch: 0, batch: batch, index: 0, at: 0)
         #expect(state.lastSequence == 1 && state.nextSequence == 2)
-        #expect(state.verdict(epoch: 0, firstSequence: 2, recordCount: 1) == .next)
+        #expect(state.checkSequence(epoch: 0, firstSequence: 2, recordCount: 1) == .next)
         // The records are not stored, though their numbers are below the window. A "duplicate" would lose them.
         #expect(
-            state.verdict(epoch: 0, firstSequence: 100, recordCount: 1)
+            state.checkSequence(epoch: 0, firstSequence: 100, recordCount: 1)
                 == .refused(.outOfOrderSequence(expected: 2)))
     }
 
@@ -134,10 +134,11 @@ struct SequenceTests {
             let expected = left == 0 ? 0 : Int32.max - left + 1
             #expect(state.nextSequence == expected)
             #expect(
-                state.verdict(epoch: 0, firstSequence: 10, recordCount: 1)
+                state.checkSequence(epoch: 0, firstSequence: 10, recordCount: 1)
                     == .refused(.outOfOrderSequence(expected: expected)))
             #expect(
-                state.verdict(epoch: 0, firstSequence: .max - 100, recordCount: 1) == .refused(.duplicateSequence))
+                state.checkSequence(epoch: 0, firstSequence: .max - 100, recordCount: 1) == .refused(.duplicateSequence)
+            )
         }
     }
 

@@ -67,7 +67,8 @@ struct SnapshotTests {
             "transactions.initialize", "transactions.add", "transactions.addOffsets", "transactions.end",
             "transactions.expire", "offsets.commit", "offsets.delete", "offsets.expire", "groups.store",
             "groups.change", "groups.delete", "access.add", "access.remove", "access.setCredential", "quotas.set",
-            "configuration.set", "clock.confirm", "clock.doubt", "refused", "producers", "epochs", "trimmed", "open",
+            "configuration.set", "clock.confirm", "clock.reportSkew", "refused", "producers", "epochs", "trimmed",
+            "open",
             "aborted",
         ]
         for kind in wanted { #expect(seen[kind, default: 0] > 0, "\(kind): \(seen)") }
@@ -107,9 +108,9 @@ struct SnapshotTests {
         #expect(partition.byteCount == original.partitions[1].byteCount && partition.maxTimestamp() == 40_000)
         let state = try #require(partition.producers.state(of: producer.id))
         #expect(state.lastTimestamp == 50_000 && state.lastIndex == 11 && state.nextSequence == 9)
-        #expect(state.verdict(epoch: 0, firstSequence: 1, recordCount: 1) == .refused(.duplicateSequence))
+        #expect(state.checkSequence(epoch: 0, firstSequence: 1, recordCount: 1) == .refused(.duplicateSequence))
         #expect(
-            state.verdict(epoch: 0, firstSequence: 6, recordCount: 1)
+            state.checkSequence(epoch: 0, firstSequence: 6, recordCount: 1)
                 == .duplicate(
                     ProducerState.Batch(baseOffset: 6, appendTime: -1, firstSequence: 6, recordCount: 1)))
     }
@@ -136,7 +137,7 @@ struct SnapshotTests {
         }
         #expect(refuses { $0.index = PartitionIndex() })
         #expect(refuses { $0.logStartOffset = $0.endOffset })
-        #expect(refuses { $0.leaderEpochs.note(7, from: 2) })
+        #expect(refuses { $0.leaderEpochs.record(7, from: 2) })
         #expect(refuses { $0.index.restore(.init(index: 99, baseOffset: 2, maxTimestamp: 1, position: 9, length: 9)) })
     }
 

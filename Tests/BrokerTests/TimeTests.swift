@@ -58,8 +58,8 @@ struct TimeTests {
         try leader.confirmTime()
         leader.clock += 10
         try leader.run(commit(0, 3))
-        try leader.run(.clock(.doubt(since: leader.clock - 5)))
-        try leader.run(.clock(.doubt(since: leader.clock)))
+        try leader.run(.clock(.reportSkew(since: leader.clock - 5)))
+        try leader.run(.clock(.reportSkew(since: leader.clock)))
         #expect(leader.broker.doubtedSince == leader.clock - 5)
         try leader.run(.clock(.confirm(4 * Self.hour)))
         #expect(times(leader) == [4 * Self.hour, 3 * Self.hour])

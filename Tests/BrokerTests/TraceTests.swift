@@ -15,7 +15,7 @@ struct TraceTests {
         RecordName(key: key, producer: producer, sequence: sequence)
     }
 
-    private func trace(_ leader: Leader, _ name: RecordName) -> RecordTrace? {
+    private func trace(_ leader: Leader, _ name: RecordName) -> RecordStatus? {
         leader.broker.trace(name, admission: leader.admission)
     }
 
@@ -151,7 +151,7 @@ struct TraceTests {
     }
 
     private func check(
-        _ answer: RecordTrace, _ name: RecordName, _ twin: inout Twin, _ pending: [RecordName: Int64]
+        _ answer: RecordStatus, _ name: RecordName, _ twin: inout Twin, _ pending: [RecordName: Int64]
     ) throws {
         let offset = twin.stored[name]
         switch answer {

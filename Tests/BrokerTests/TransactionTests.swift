@@ -69,7 +69,7 @@ struct TransactionTests {
         let mended = intact.indices.compactMap { place in
             var bytes = intact
             bytes[place] ^= 0x10
-            return DamagedCommand.mend(ByteSlice(bytes), checksum: CRC32C.checksum(payload))
+            return DamagedCommand.repair(ByteSlice(bytes), checksum: CRC32C.checksum(payload))
         }
         #expect(mended.count == 2 * (RecordBatch.markerBytes - 21), "the bytes that a batch's checksum covers")
         #expect(mended.allSatisfy { $0.payload == payload && $0.lost.isEmpty })

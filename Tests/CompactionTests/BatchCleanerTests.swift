@@ -27,7 +27,7 @@ struct BatchCleanerTests {
 
     private func keys(_ batches: [ByteSlice], _ rules: CleaningRules) -> KeyMap {
         let keys = KeyMap()
-        for batch in batches { _ = BatchCleaner.note(batch, in: keys, rules) }
+        for batch in batches { _ = BatchCleaner.addKeys(of: batch, in: keys, rules) }
         return keys
     }
 
@@ -208,7 +208,7 @@ struct BatchCleanerTests {
                 var bytes = good.array
                 bytes[position] ^= 1 << UInt8(bit)
                 let damaged = ByteSlice(bytes)
-                _ = BatchCleaner.note(damaged, in: KeyMap(), rules())
+                _ = BatchCleaner.addKeys(of: damaged, in: KeyMap(), rules())
                 var cleaner = BatchCleaner(keys, rules())
                 if case .replaced(let smaller) = cleaner.clean(damaged) { try RecordBatch.validateStored(smaller) }
             }

@@ -45,7 +45,7 @@ extension FuzzTarget {
             let rules = CleaningRules(tombstonesBefore: tombstones, aborted: [aborted], lastOffset: .max)
             let keys = KeyMap()
             let batches = framed(choices.part(choices.remaining).detached())
-            for batch in batches { _ = BatchCleaner.note(batch, in: keys, rules) }
+            for batch in batches { _ = BatchCleaner.addKeys(of: batch, in: keys, rules) }
             var cleaner = BatchCleaner(keys, rules)
             for batch in batches {
                 guard case .replaced(let smaller) = cleaner.clean(batch) else { continue }

@@ -59,7 +59,7 @@ import Testing
 
     @Test func aFollowerThatCannotApplyDropsFlushedEntries() throws {
         let replica = try #require(follower.node?.replica)
-        replica.applier.state = .examining
+        replica.applier.state = .rechecking
         _ = try load(ticks: 150, stalled: nil)
         #expect(replica.storage.cache.bytes < Self.limit + 2_000)
         replica.applier.state = .idle
@@ -72,7 +72,7 @@ import Testing
     /// Longest time for which the leader counts as slow. One entry arrives in each tick. A sync takes `own` or `others`
     /// ticks, and covers the entries that were there when it began.
     private func slowest(own: UInt64, others: UInt64, phase: UInt64 = 0) -> Int {
-        var pace = DiskPace()
+        var pace = DiskLatencyTracker()
         return (1_000..<3_000 as Range<UInt64>).reduce(0) { slowest, now in
             pace.tick(
                 milliseconds: 10, last: now, own: now - (now + phase) % own - own,

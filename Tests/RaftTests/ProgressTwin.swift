@@ -14,9 +14,9 @@ struct ProgressTwin {
 
         func apply(to progress: inout Progress) {
             switch self {
-            case .send(let last, let bytes): progress.noteSent(through: last, bytes: bytes, commit: 0)
+            case .send(let last, let bytes): progress.recordSent(through: last, bytes: bytes, commit: 0)
             case .acknowledge(let index, let written): progress.acknowledge(index, written: written)
-            case .rejoin(let count): _ = progress.note(lossCount: count)
+            case .rejoin(let count): _ = progress.record(lossCount: count)
             case .reject(let index, let guess): _ = progress.reject(index, guess: guess, isCertain: false)
             case .disconnect: progress.becomeProbe()
             case .offer(let index): progress.becomeSnapshot(offering: Position(index: index, term: 1))

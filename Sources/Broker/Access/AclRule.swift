@@ -29,12 +29,12 @@ package enum AclOperation: UInt8, CaseIterable, Sendable {
 /// Allows or denies an operation to one user or to all users.
 package struct AclRule: Hashable, Sendable {
     /// Values of `principal` and `host` that stand for all users and for all addresses.
-    package static let anybody = "User:*"
-    package static let anywhere = "*"
+    package static let wildcardPrincipal = "User:*"
+    package static let wildcardHost = "*"
 
-    /// The user, as "User:NAME", or `anybody`.
+    /// The user, as "User:NAME", or `wildcardPrincipal`.
     package let principal: String
-    /// IP address of the client, or `anywhere`.
+    /// IP address of the client, or `wildcardHost`.
     package let host: String
     package let operation: AclOperation
     package let isDenial: Bool
@@ -48,9 +48,9 @@ package struct AclRule: Hashable, Sendable {
 
     func denies(_ other: AclOperation) -> Bool { isDenial && (operation == .all || operation == other) }
 
-    func concerns(_ principal: String, at host: String) -> Bool {
-        (self.principal == principal || self.principal == Self.anybody)
-            && (self.host == host || self.host == Self.anywhere)
+    func matches(_ principal: String, at host: String) -> Bool {
+        (self.principal == principal || self.principal == Self.wildcardPrincipal)
+            && (self.host == host || self.host == Self.wildcardHost)
     }
 
     func precedes(_ other: AclRule) -> Bool {

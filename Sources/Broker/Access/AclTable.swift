@@ -27,23 +27,23 @@ package struct AclTable: Sendable {
     mutating func add(_ bindings: [AclBinding], index: UInt64) {
         changedAt = index
         for binding in bindings {
-            let place = position(of: binding.resource)
-            if !isKnown(binding.resource, at: place) {
-                entries.insert(Entry(resource: binding.resource, rules: []), at: place)
+            let slot = position(of: binding.resource)
+            if !isKnown(binding.resource, at: slot) {
+                entries.insert(Entry(resource: binding.resource, rules: []), at: slot)
             }
-            let position = entries[place].rules.lowerBound { $0.precedes(binding.rule) }
-            if position < entries[place].rules.count, entries[place].rules[position] == binding.rule { continue }
-            entries[place].rules.insert(binding.rule, at: position)
+            let position = entries[slot].rules.lowerBound { $0.precedes(binding.rule) }
+            if position < entries[slot].rules.count, entries[slot].rules[position] == binding.rule { continue }
+            entries[slot].rules.insert(binding.rule, at: position)
         }
     }
 
     mutating func remove(_ bindings: [AclBinding], index: UInt64) {
         changedAt = index
         for binding in bindings {
-            let place = position(of: binding.resource)
-            guard isKnown(binding.resource, at: place) else { continue }
-            entries[place].rules.removeAll { $0 == binding.rule }
-            if entries[place].rules.isEmpty { entries.remove(at: place) }
+            let slot = position(of: binding.resource)
+            guard isKnown(binding.resource, at: slot) else { continue }
+            entries[slot].rules.removeAll { $0 == binding.rule }
+            if entries[slot].rules.isEmpty { entries.remove(at: slot) }
         }
     }
 }
@@ -68,7 +68,7 @@ extension AclTable {
             if denies(operation, by: principal, at: host ?? "") { return .denied }
             let isAllowed = entries.contains { entry in
                 entry.rules.contains {
-                    !$0.isDenial && $0.operation.implies(operation) && $0.concerns(principal, at: host ?? $0.host)
+                    !$0.isDenial && $0.operation.implies(operation) && $0.matches(principal, at: host ?? $0.host)
                 }
             }
             return isAllowed ? .allowed : entries.isEmpty ? .withoutACL : .denied
@@ -76,7 +76,7 @@ extension AclTable {
 
         /// True if a rule denies the operation. Unlike in `verdict`, it is not enough that no rule allows it.
         package func denies(_ operation: AclOperation, by principal: String, at host: String) -> Bool {
-            entries.contains { $0.rules.contains { $0.denies(operation) && $0.concerns(principal, at: host) } }
+            entries.contains { $0.rules.contains { $0.denies(operation) && $0.matches(principal, at: host) } }
         }
     }
 
@@ -94,7 +94,7 @@ extension AclTable {
         entries.contains { entry in
             entry.resource.type == type
                 && entry.rules.contains {
-                    !$0.isDenial && $0.operation.implies(operation) && $0.concerns(principal, at: host)
+                    !$0.isDenial && $0.operation.implies(operation) && $0.matches(principal, at: host)
                 }
                 && verdict(operation, on: type, entry.resource.name, by: principal, at: host) == .allowed
         }
@@ -105,13 +105,13 @@ extension AclTable {
         var found: [Entry] = []
         for exact in name == AclResource.any ? [name] : [name, AclResource.any] {
             let resource = AclResource(type: type, name: exact)
-            let place = position(of: resource)
-            if isKnown(resource, at: place) { found.append(entries[place]) }
+            let slot = position(of: resource)
+            if isKnown(resource, at: slot) { found.append(entries[slot]) }
         }
-        var place = position(of: AclResource(type: type, name: "", isPrefix: true))
-        while place < entries.count, entries[place].resource.type == type {
-            if entries[place].resource.covers(name) { found.append(entries[place]) }
-            place += 1
+        var slot = position(of: AclResource(type: type, name: "", isPrefix: true))
+        while slot < entries.count, entries[slot].resource.type == type {
+            if entries[slot].resource.covers(name) { found.append(entries[slot]) }
+            slot += 1
         }
         return found
     }

@@ -43,19 +43,19 @@ package struct ScramUsers: Sendable {
     package private(set) var entries: [Entry] = []
 
     package func credential(of name: String, _ mechanism: ScramMechanism) -> ScramCredential? {
-        let place = entries.lowerBound { $0.precedes(name, mechanism) }
-        guard place < entries.count, entries[place].name == name, entries[place].mechanism == mechanism else {
+        let position = entries.lowerBound { $0.precedes(name, mechanism) }
+        guard position < entries.count, entries[position].name == name, entries[position].mechanism == mechanism else {
             return nil
         }
-        return entries[place].credential
+        return entries[position].credential
     }
 
     mutating func set(_ name: String, _ mechanism: ScramMechanism, _ credential: ScramCredential?) {
         let isKnown = self.credential(of: name, mechanism) != nil
-        let place = entries.lowerBound { $0.precedes(name, mechanism) }
-        if isKnown { entries.remove(at: place) }
+        let position = entries.lowerBound { $0.precedes(name, mechanism) }
+        if isKnown { entries.remove(at: position) }
         guard let credential else { return }
-        entries.insert(Entry(name: name, mechanism: mechanism, credential: credential), at: place)
+        entries.insert(Entry(name: name, mechanism: mechanism, credential: credential), at: position)
     }
 }
 

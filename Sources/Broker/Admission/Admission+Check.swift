@@ -18,7 +18,7 @@ extension Admission {
         }
         if header.isTransactional && !header.hasProducer { throw .transactionMismatch }
         if settings.compacts { try requireKeys(field, header) }
-        if !settings.usesLogAppendTime { try requireTimely(header, settings, at: time) }
+        if !settings.usesLogAppendTime { try validateTimestamps(header, settings, at: time) }
         return header
     }
 
@@ -55,7 +55,7 @@ extension Admission {
 
     /// Throws if the batch is too old or too new for the topic (KIP-937). Only the first and the largest timestamp are
     /// checked here, because the others may be compressed. The gateway checks those.
-    private func requireTimely(
+    private func validateTimestamps(
         _ header: RecordBatchHeader, _ settings: TopicSettings, at time: ClosedRange<Int64>
     ) throws(BrokerError) {
         let limits = settings.timestampLimits

@@ -49,14 +49,14 @@ extension Admission {
             key: tails[tail].key, baseOffset: base, recordCount: UInt32(header.recordCount), position: 0,
             length: UInt32(batch.count), maxTimestamp: settings.usesLogAppendTime ? clock : header.maxTimestamp,
             flags: settings.usesLogAppendTime ? ProduceItem.logAppendTimeFlag : 0)
-        if header.hasProducer { note(header, producer, &item, tail: tail) }
+        if header.hasProducer { recordProducer(header, producer, &item, tail: tail) }
         let isRow = tails[tail].open.append(item, batch)
         openBytes += batch.count + (isRow ? ProduceItem.encodedSize : 0)
         openBatches += 1
         tails[tail].endOffset = base + Int64(header.recordCount)
     }
 
-    private mutating func note(
+    private mutating func recordProducer(
         _ header: RecordBatchHeader, _ producer: Sender, _ item: inout ProduceItem, tail: Int
     ) {
         item.producerId = header.producerId

@@ -2,27 +2,27 @@ import HoldfastRecords
 
 /// Compares batches of idempotent producers with their earlier batches, including those that are not applied yet.
 extension Admission {
-    enum Judgement {
+    enum SequenceCheck {
         /// The batch can be added. The value is the producer's state so far; nil if the partition does not know it.
         case next(ProducerState?)
         case answer(AdmissionOutcome)
     }
 
-    func judge(
+    func checkSequence(
         _ header: RecordBatchHeader, _ key: PartitionKey, tail: Int?, broker: Broker, slot: Int,
         _ earlier: EarlierBatches
-    ) -> Judgement {
+    ) -> SequenceCheck {
         let partition = Int(key.partition)
         let stored = stored(header.producerId, in: broker.directory.topics[slot].partitions[partition].producers)
         let atTail = tail.flatMap { tails[$0].producer(header.producerId) }
         if let known = atTail ?? stored {
-            switch known.verdict(of: header) {
+            switch known.checkSequence(of: header) {
             case .next: break
             case .duplicate(let batch):
                 return .answer(answer(to: batch, tail: tail, broker.directory.topics[slot].partitions[partition]))
             case .refused(.duplicateSequence) where atTail != nil:
                 return .answer(
-                    answerBeyondWindow(
+                    outcomeOfOldDuplicate(
                         header, stored: stored, tail: tail, broker.directory.topics[slot].partitions[partition]))
             case .refused(let error): return .answer(.rejected(error))
             }
@@ -32,7 +32,7 @@ extension Admission {
             return .answer(.rejected(.invalidProducerEpoch(current: registered.epoch)))
         }
         if atTail == nil, stored == nil, header.baseSequence != 0,
-            !mayBegin(behind: earlier, registered, broker.directory.topics[slot])
+            !allowsAnySequence(behind: earlier, registered, broker.directory.topics[slot])
         {
             return .answer(.rejected(.outOfOrderSequence(expected: nil)))
         }
@@ -51,7 +51,7 @@ extension Admission {
     /// So all earlier batches must have been refused permanently. If the gateway does not know that, any sequence is
     /// allowed only if the partition may have forgotten the producer. That is so if its id has expired, or if the topic
     /// was recreated after the id was assigned.
-    private func mayBegin(
+    private func allowsAnySequence(
         behind earlier: EarlierBatches, _ registered: ProducerRegistry.Entry?, _ topic: Topic
     ) -> Bool {
         switch earlier {
@@ -79,10 +79,10 @@ extension Admission {
     /// Answers a repeated batch that is older than its producer's last five. Clients treat the error
     /// `duplicateSequence` as success, so the batch must be applied first. It is not known which log entry contains the
     /// batch. So the answer waits until all accepted batches of the partition are applied.
-    private func answerBeyondWindow(
+    private func outcomeOfOldDuplicate(
         _ header: RecordBatchHeader, stored: ProducerState?, tail: Int?, _ partition: PartitionState
     ) -> AdmissionOutcome {
-        switch stored?.verdict(of: header) {
+        switch stored?.checkSequence(of: header) {
         case .duplicate(let batch): answer(to: batch, tail: tail, partition)
         case .refused(.duplicateSequence): .rejected(.duplicateSequence)
         case .next, .refused, nil:
@@ -94,7 +94,7 @@ extension Admission {
 }
 
 extension ProducerState {
-    func verdict(of header: RecordBatchHeader) -> SequenceVerdict {
-        verdict(epoch: header.producerEpoch, firstSequence: header.baseSequence, recordCount: header.recordCount)
+    func checkSequence(of header: RecordBatchHeader) -> SequenceCheckResult {
+        checkSequence(epoch: header.producerEpoch, firstSequence: header.baseSequence, recordCount: header.recordCount)
     }
 }

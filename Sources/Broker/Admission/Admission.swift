@@ -19,7 +19,7 @@ package struct Admission: Sendable {
     let leaderEpoch: Int32
     /// Clock for the timestamps of batches, in milliseconds since 1970. It never goes back.
     private(set) var clock: Int64
-    var tails: [TailPartition] = []
+    var tails: [PendingPartition] = []
     private var tailOfKey: [PartitionKey: Int] = [:]
     /// Unused positions in `tails`. More are freed when `tails` reaches the size `tailLimit`.
     private var freeTails: [Int] = []
@@ -30,7 +30,7 @@ package struct Admission: Sendable {
     var openTails: [Int] = []
     var sealed: [Sealed] = []
     var lastSealed: UInt64
-    var transactions = TailTransactions()
+    var transactions = PendingTransactions()
     /// Size in bytes of the log entry that is being filled; 0 if it is empty.
     package internal(set) var openBytes = 0
     package internal(set) var openBatches = 0
@@ -71,14 +71,14 @@ package struct Admission: Sendable {
         } catch {
             return .rejected(error)
         }
-        let tail = place(of: key)
+        let tail = tailSlot(of: key)
         var producer: ProducerState?
         var joins = false
         if first.hasProducer {
             do { joins = try checkTransaction(of: first, key, broker, mayJoin: mayJoin) } catch {
                 return .rejected(error)
             }
-            switch judge(first, key, tail: tail, broker: broker, slot: slot, earlier) {
+            switch checkSequence(first, key, tail: tail, broker: broker, slot: slot, earlier) {
             case .next(let state): producer = state
             case .answer(let outcome): return outcome
             }
@@ -92,33 +92,33 @@ package struct Admission: Sendable {
     }
 
     /// Changes of the partition that are not applied yet; nil if this leader has accepted no batches for it.
-    func tail(of key: PartitionKey) -> TailPartition? { place(of: key).map { tails[$0] } }
+    func tail(of key: PartitionKey) -> PendingPartition? { tailSlot(of: key).map { tails[$0] } }
 
     mutating func advanceClock(_ now: Int64, _ broker: Broker) { clock = max(clock, now, broker.clock) }
 
     /// Position of the partition in `tails`. The partition is added if it is missing.
     mutating func openTail(_ key: PartitionKey) -> Int {
-        if let place = place(of: key) { return place }
+        if let position = tailSlot(of: key) { return position }
         if freeTails.isEmpty, tails.count >= tailLimit { freeIdleTails() }
-        let place = freeTails.popLast() ?? tails.count
-        let tail = TailPartition(key: key)
-        if place == tails.count { tails.append(tail) } else { tails[place] = tail }
-        tailOfKey[key] = place
-        return place
+        let position = freeTails.popLast() ?? tails.count
+        let tail = PendingPartition(key: key)
+        if position == tails.count { tails.append(tail) } else { tails[position] = tail }
+        tailOfKey[key] = position
+        return position
     }
 
     /// Frees the slots of partitions whose batches are all applied. Otherwise, short-lived queues would fill the
     /// memory.
     private mutating func freeIdleTails() {
         freeTails = tails.indices.filter { !tails[$0].isCurrent }
-        for place in freeTails {
-            tailOfKey[tails[place].key] = nil
-            tails[place] = TailPartition(key: PartitionKey(topic: .max, partition: .max))
+        for position in freeTails {
+            tailOfKey[tails[position].key] = nil
+            tails[position] = PendingPartition(key: PartitionKey(topic: .max, partition: .max))
         }
         tailLimit = max(tailLimit, 2 * (tails.count - freeTails.count))
     }
 
-    func place(of key: PartitionKey) -> Int? {
+    func tailSlot(of key: PartitionKey) -> Int? {
         if recentTail < tails.count, tails[recentTail].key == key { return recentTail }
         return tailOfKey[key]
     }

@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// Collects a snapshot in chunks of about 1 MiB. One growing buffer would be copied each time it is full.
 struct SnapshotWriter {
-    static let pieceBytes = 1 << 20
+    static let chunkBytes = 1 << 20
 
     /// True if the snapshot contains the indexes of partitions, which differ from node to node.
     let hasIndex: Bool
@@ -11,24 +11,24 @@ struct SnapshotWriter {
 
     init(hasIndex: Bool) { self.hasIndex = hasIndex }
 
-    mutating func breakIfFull() {
-        if writer.count >= Self.pieceBytes { endPiece() }
+    mutating func endChunkIfFull() {
+        if writer.count >= Self.chunkBytes { endChunk() }
     }
 
     mutating func list(_ elements: [some Coded]) {
         writer.write(UInt32(elements.count))
         for element in elements {
             element.encode(into: &writer)
-            breakIfFull()
+            endChunkIfFull()
         }
     }
 
     mutating func finish() -> [ByteSlice] {
-        endPiece()
+        endChunk()
         return pieces
     }
 
-    private mutating func endPiece() {
+    private mutating func endChunk() {
         pieces.append(writer.finish())
     }
 }

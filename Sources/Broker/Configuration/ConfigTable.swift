@@ -23,8 +23,8 @@ package struct ConfigTable: Sendable {
         switch owner {
         case .brokers: return brokers
         case .group(let name):
-            let place = groups.lowerBound { $0.name < name }
-            return place < groups.count && groups[place].name == name ? groups[place].entries : []
+            let position = groups.lowerBound { $0.name < name }
+            return position < groups.count && groups[position].name == name ? groups[position].entries : []
         }
     }
 
@@ -33,7 +33,7 @@ package struct ConfigTable: Sendable {
     mutating func apply(_ command: ConfigCommand) -> ApplyResult {
         switch command {
         case .set(let owner, let changes, let replacesAll):
-            if let refusal = changes.map(\.name).refusalOfDuplicates { return .refused(refusal) }
+            if let refusal = changes.map(\.name).duplicateNameError { return .refused(refusal) }
             set(self[owner].applying(changes, replacesAll: replacesAll), of: owner)
             return .done
         }
@@ -43,9 +43,9 @@ package struct ConfigTable: Sendable {
         switch owner {
         case .brokers: brokers = entries
         case .group(let name):
-            let place = groups.lowerBound { $0.name < name }
-            if place < groups.count, groups[place].name == name { groups.remove(at: place) }
-            if !entries.isEmpty { groups.insert(Group(name: name, entries: entries), at: place) }
+            let position = groups.lowerBound { $0.name < name }
+            if position < groups.count, groups[position].name == name { groups.remove(at: position) }
+            if !entries.isEmpty { groups.insert(Group(name: name, entries: entries), at: position) }
         }
     }
 }
@@ -76,7 +76,7 @@ extension ConfigTable {
 extension [String] {
     /// Returns an error if a name is repeated. Only gateways check names and values: nodes of two versions may know
     /// different settings, but must apply each command in the same way.
-    var refusalOfDuplicates: BrokerError? {
+    var duplicateNameError: BrokerError? {
         let sorted = sorted()
         return zip(sorted, sorted.dropFirst()).first { $0 == $1 }.map { .duplicateConfig(name: $0.0) }
     }

@@ -28,24 +28,24 @@ package struct ConsumerMembership: Equatable, Sendable {
     package var isClassic: Bool { !members.isEmpty && members.allSatisfy { $0.classic != nil } }
 
     package func position(of id: String) -> Int? {
-        let place = place(of: id)
-        return place < members.count && members[place].id == id ? place : nil
+        let slot = insertionPoint(of: id)
+        return slot < members.count && members[slot].id == id ? slot : nil
     }
 
     /// Position of the static member with this `group.instance.id`.
     package func position(instance: String) -> Int? { members.firstIndex { $0.instance == instance } }
 
-    private func place(of id: String) -> Int { members.lowerBound { $0.id < id } }
+    private func insertionPoint(of id: String) -> Int { members.lowerBound { $0.id < id } }
 
     /// Adds the member, or replaces the member with the same id. Returns its position.
     @discardableResult package mutating func put(_ member: ConsumerMember) -> Int {
-        let place = place(of: member.id)
-        if place < members.count, members[place].id == member.id {
-            members[place] = member
+        let slot = insertionPoint(of: member.id)
+        if slot < members.count, members[slot].id == member.id {
+            members[slot] = member
         } else {
-            members.insert(member, at: place)
+            members.insert(member, at: slot)
         }
-        return place
+        return slot
     }
 
     package mutating func remove(_ id: String) {

@@ -40,11 +40,11 @@ extension Broker {
             for (number, partition) in topic.partitions.enumerated() {
                 let key = PartitionKey(topic: topic.number, partition: UInt32(number))
                 var next = partition.logStartOffset
-                partition.forEachPiece { piece in
-                    let (start, place) = (max(next, piece.baseOffset), indexes.lowerBound { $0 < piece.firstIndex })
-                    next = max(start, piece.endOffset)
-                    if start < next, place < indexes.count, indexes[place] <= piece.lastIndex {
-                        found.append((PartitionOffsets(key, start..<next), piece.firstIndex...piece.lastIndex))
+                partition.forEachBatchGroup { group in
+                    let (start, location) = (max(next, group.baseOffset), indexes.lowerBound { $0 < group.firstIndex })
+                    next = max(start, group.endOffset)
+                    if start < next, location < indexes.count, indexes[location] <= group.lastIndex {
+                        found.append((PartitionOffsets(key, start..<next), group.firstIndex...group.lastIndex))
                     }
                     return true
                 }

@@ -55,13 +55,13 @@ extension PartitionState {
         var kept = byteCount - sharedByteCount
         var start = endOffset
         var before = Int64.min
-        forEachPiece { piece in
-            let byteCount = piece.baseOffset < before ? 0 : piece.byteCount
-            before = piece.endOffset
+        forEachBatchGroup { group in
+            let byteCount = group.baseOffset < before ? 0 : group.byteCount
+            before = group.endOffset
             // A move in the log does not reset the age of records: the time when they were first stored counts.
-            let stored = storedBefore.index(before: piece.endOffset) ?? piece.lastIndex
-            guard limit.isTooOld(piece.maxTimestamp, through: stored) || kept - byteCount >= limit.bytes else {
-                start = piece.baseOffset
+            let stored = storedBefore.index(before: group.endOffset) ?? group.lastIndex
+            guard limit.isTooOld(group.maxTimestamp, through: stored) || kept - byteCount >= limit.bytes else {
+                start = group.baseOffset
                 return false
             }
             kept -= byteCount

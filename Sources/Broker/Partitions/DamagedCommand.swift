@@ -20,7 +20,7 @@ package enum DamagedCommand {
     ///
     /// A CRC is linear: damage changes the checksum of a batch by the same bits as the running checksum of the payload.
     /// So these bits are taken out again. If the result is `checksum`, the command and all other batches are intact.
-    package static func mend(
+    package static func repair(
         _ payload: ByteSlice, checksum: UInt32
     ) -> (payload: ByteSlice, lost: [PartitionOffsets])? {
         guard case .success(let command) = Result(catching: { try Command.decode(payload) }),

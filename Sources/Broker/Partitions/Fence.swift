@@ -19,7 +19,7 @@ struct Fence: Hashable, Sendable {
         self.byteCount = byteCount
     }
 
-    func place(of offset: Int64) -> SealedPlace { SealedPlace(index: index, lastIndex: lastIndex, offset: offset) }
+    func location(of offset: Int64) -> SealedPlace { SealedPlace(index: index, lastIndex: lastIndex, offset: offset) }
 
     /// Merges the next checkpoint into this one.
     mutating func add(_ next: Fence) {

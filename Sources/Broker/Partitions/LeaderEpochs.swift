@@ -15,7 +15,7 @@ package struct LeaderEpochs: Hashable, Sendable {
 
     package var latest: Int32? { starts.last?.epoch }
 
-    mutating func note(_ epoch: Int32, from offset: Int64) {
+    mutating func record(_ epoch: Int32, from offset: Int64) {
         if let latest, latest >= epoch {
             guard latest == epoch else { fatalError("LeaderEpochs: epoch \(epoch) after \(latest)") }
             return

@@ -58,7 +58,7 @@ extension PartitionIndex {
     func sealedPlace(of offset: Int64) -> SealedPlace? {
         if let first, first.baseOffset <= offset { return nil }
         let position = fences.lowerBound { $0.baseOffset <= offset } - 1
-        return position < 0 ? nil : fences[position].place(of: offset)
+        return position < 0 ? nil : fences[position].location(of: offset)
     }
 
     /// Finds the first batches that may have a record at or after `offset` with this timestamp or a later one.
@@ -66,7 +66,7 @@ extension PartitionIndex {
         for (number, fence) in fences.enumerated() where fence.maxTimestamp >= timestamp {
             let fenceEnd = number + 1 < fences.count ? fences[number + 1].baseOffset : first?.baseOffset ?? end
             if fenceEnd > offset {
-                return .sealed(fence.place(of: max(offset, fence.baseOffset)))
+                return .sealed(fence.location(of: max(offset, fence.baseOffset)))
             }
         }
         return range(reaching: timestamp, from: offset, end: end).map { .found($0) } ?? .none
@@ -75,15 +75,15 @@ extension PartitionIndex {
     /// Largest timestamp in the index; with `limit`, the largest below `limit`. It may be that of a deleted record.
     func maxTimestamp(below limit: Int64? = nil) -> Int64? {
         var largest: Int64?
-        func note(_ timestamp: Int64) {
+        func record(_ timestamp: Int64) {
             if limit.map({ timestamp < $0 }) ?? true { largest = max(largest ?? timestamp, timestamp) }
         }
-        for fence in fences { note(fence.maxTimestamp) }
+        for fence in fences { record(fence.maxTimestamp) }
         for chunk in chunks {
             if let limit, chunk.maxTimestamp >= limit {
-                for item in chunk.items { note(item.maxTimestamp) }
+                for item in chunk.items { record(item.maxTimestamp) }
             } else {
-                note(chunk.maxTimestamp)
+                record(chunk.maxTimestamp)
             }
         }
         return largest

@@ -14,7 +14,7 @@ extension PartitionIndex {
                 snapshot.writer.unsignedVarint(UInt64(item.length))
                 last = item
             }
-            snapshot.breakIfFull()
+            snapshot.endChunkIfFull()
         }
     }
 
@@ -27,7 +27,7 @@ extension PartitionIndex {
             snapshot.writer.unsignedVarint(fence.lastIndex - fence.index)
             snapshot.writer.varint(fence.maxTimestamp)
             snapshot.writer.unsignedVarint(UInt64(fence.byteCount))
-            snapshot.breakIfFull()
+            snapshot.endChunkIfFull()
             last = fence
         }
     }
@@ -53,19 +53,19 @@ extension PartitionIndex {
     private mutating func restoreFences(from reader: inout ByteReader, end: Int64) throws(DecodeError) {
         var last = Fence(baseOffset: -1, index: 0, lastIndex: 0)
         for _ in 0..<(try Self.count(&reader, minimumSize: 5)) {
-            let place = try Self.place(afterIndex: last.index, offset: max(last.baseOffset, 0), &reader)
-            let (lastIndex, isTooFar) = place.index.addingReportingOverflow(try reader.unsignedVarint())
-            if isTooFar || place.index < last.lastIndex { throw .badValue("fence index", -1) }
+            let start = try Self.rowStart(afterIndex: last.index, offset: max(last.baseOffset, 0), &reader)
+            let (lastIndex, isTooFar) = start.index.addingReportingOverflow(try reader.unsignedVarint())
+            if isTooFar || start.index < last.lastIndex { throw .badValue("fence index", -1) }
             let maxTimestamp = try reader.varint()
             let byteCount = try reader.unsignedVarint()
             guard let byteCount = Int64(exactly: byteCount), byteCount <= Int64.max >> 16 else {
                 throw .badValue("fence bytes", -1)
             }
-            if place.offset <= last.baseOffset || place.offset >= end {
-                throw .badValue("fence offset", place.offset)
+            if start.offset <= last.baseOffset || start.offset >= end {
+                throw .badValue("fence offset", start.offset)
             }
             let fence = Fence(
-                baseOffset: place.offset, index: place.index, lastIndex: lastIndex, maxTimestamp: maxTimestamp,
+                baseOffset: start.offset, index: start.index, lastIndex: lastIndex, maxTimestamp: maxTimestamp,
                 byteCount: byteCount)
             let (_, overflow) = self.byteCount.addingReportingOverflow(byteCount)
             if overflow { throw .badValue("fence bytes", byteCount) }
@@ -74,7 +74,7 @@ extension PartitionIndex {
         }
     }
 
-    private struct Place {
+    private struct RowStart {
         var index: UInt64
         var offset: Int64
     }
@@ -86,20 +86,20 @@ extension PartitionIndex {
         return count
     }
 
-    private static func place(
+    private static func rowStart(
         afterIndex lastIndex: UInt64, offset lastOffset: Int64, _ reader: inout ByteReader
-    ) throws(DecodeError) -> Place {
+    ) throws(DecodeError) -> RowStart {
         let (index, overflow) = lastIndex.addingReportingOverflow(try reader.unsignedVarint())
         if overflow { throw .badValue("entry index", -1) }
         let offsetDelta = try reader.unsignedVarint()
         guard let delta = Int64(exactly: offsetDelta), lastOffset <= Int64.max - delta else {
             throw .badValue("base offset", -1)
         }
-        return Place(index: index, offset: lastOffset + delta)
+        return RowStart(index: index, offset: lastOffset + delta)
     }
 
     private static func item(after last: Item, _ reader: inout ByteReader) throws(DecodeError) -> Item {
-        let place = try place(afterIndex: last.index, offset: last.baseOffset, &reader)
+        let start = try rowStart(afterIndex: last.index, offset: last.baseOffset, &reader)
         let maxTimestamp = last.maxTimestamp &+ (try reader.varint())
         let position = try reader.unsignedVarint()
         let length = try reader.unsignedVarint()
@@ -107,7 +107,7 @@ extension PartitionIndex {
             throw .badValue("position", -1)
         }
         return Item(
-            index: place.index, baseOffset: place.offset, maxTimestamp: maxTimestamp, position: position,
+            index: start.index, baseOffset: start.offset, maxTimestamp: maxTimestamp, position: position,
             length: length)
     }
 }

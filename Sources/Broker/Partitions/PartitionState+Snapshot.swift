@@ -11,7 +11,7 @@ extension PartitionState {
             if snapshot.hasIndex { run.index.encode(into: &snapshot) }
         }
         if snapshot.hasIndex { index.encode(into: &snapshot) }
-        snapshot.breakIfFull()
+        snapshot.endChunkIfFull()
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

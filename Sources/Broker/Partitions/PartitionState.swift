@@ -19,7 +19,7 @@ package struct PartitionState: Sendable {
     var storedBefore = StorageMarks()
     package internal(set) var cleaning = CleaningState()
     /// True if this partition is in `TopicDirectory.unsealed`, because it may have index rows in memory.
-    var isListed = false
+    var isInUnsealedList = false
 
     init() {}
 
@@ -87,7 +87,7 @@ package struct PartitionState: Sendable {
         let number = run(holding: offset)
         let end = runEnd(number)
         let rows = run(number)
-        if let place = rows.sealedPlace(of: offset) { return .sealed(place) }
+        if let location = rows.sealedPlace(of: offset) { return .sealed(location) }
         rows.locate(from: offset, before: limit, end: end, maximumBytes: maximumBytes, into: &ranges)
         return number < moved.count && end < limit && ranges.last?.nextOffset == end ? .foundPart : .found
     }
@@ -114,8 +114,10 @@ package struct PartitionState: Sendable {
         _ item: ProduceItem, index entryIndex: UInt64, epoch: Int32, now: Int64
     ) -> BrokerError? {
         if item.baseOffset != endOffset { return .offsetMismatch(expected: item.baseOffset, found: endOffset) }
-        if item.isIdempotent, let refusal = noteProducer(of: item, index: entryIndex, now: now) { return refusal }
-        if item.isTransactional { transactions.note(item.producerId, at: endOffset) }
+        if item.isIdempotent, let refusal = updateProducerState(of: item, index: entryIndex, now: now) {
+            return refusal
+        }
+        if item.isTransactional { transactions.record(item.producerId, at: endOffset) }
         take(item, index: entryIndex, epoch: epoch)
         return nil
     }
@@ -129,7 +131,7 @@ package struct PartitionState: Sendable {
     }
 
     private mutating func take(_ item: ProduceItem, index entryIndex: UInt64, epoch: Int32) {
-        leaderEpochs.note(epoch, from: endOffset)
+        leaderEpochs.record(epoch, from: endOffset)
         let row = PartitionIndex.Item(item, index: entryIndex)
         rowDigest.add(row)
         index.append(row, joins: !item.isTransactional)
@@ -138,18 +140,18 @@ package struct PartitionState: Sendable {
 
     /// Checks the sequence of the batch as the leader did, and remembers the batch. If the partition has forgotten the
     /// producer since the leader's check, any sequence is accepted.
-    private mutating func noteProducer(of item: ProduceItem, index: UInt64, now: Int64) -> BrokerError? {
+    private mutating func updateProducerState(of item: ProduceItem, index: UInt64, now: Int64) -> BrokerError? {
         let count = Int32(truncatingIfNeeded: item.recordCount)
         let batch = ProducerState.Batch(item)
-        let startsAnew = item.flags & ProduceItem.startsProducerFlag != 0
-        guard !startsAnew, var state = producers.state(of: item.producerId) else {
+        let isNewProducer = item.flags & ProduceItem.startsProducerFlag != 0
+        guard !isNewProducer, var state = producers.state(of: item.producerId) else {
             producers.put(
                 ProducerState(id: item.producerId, epoch: item.producerEpoch, batch: batch, index: index, at: now))
             return nil
         }
-        let verdict = state.verdict(
+        let result = state.checkSequence(
             epoch: item.producerEpoch, firstSequence: item.baseSequence, recordCount: count)
-        switch verdict {
+        switch result {
         case .next: break
         case .duplicate: return .duplicateSequence
         case .refused(let error): return error

@@ -45,7 +45,7 @@ package enum SegmentRowsFile {
             head.uint32(CRC32C.checksum(rows))
             head.uint32(0)
             body.writer.bytes(rows)
-            body.breakIfFull()
+            body.endChunkIfFull()
             firstRow += UInt32(slice.rows.index.itemCount)
         }
         head.patch(head.withWrittenBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[8...])) }, at: 4)

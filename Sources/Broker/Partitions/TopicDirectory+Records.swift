@@ -8,7 +8,7 @@ extension TopicDirectory {
         let partition = Int(key.partition)
         guard let slot = slot(key.topic), partition < topics[slot].partitions.count else { return nil }
         let result = change(&topics[slot].partitions[partition])
-        if !topics[slot].partitions[partition].isListed { list(key, slot: slot) }
+        if !topics[slot].partitions[partition].isInUnsealedList { list(key, slot: slot) }
         return result
     }
 

@@ -8,13 +8,13 @@ extension TopicDirectory {
             guard let slot = slot(key.topic) else { continue }
             let partition = Int(key.partition)
             topics[slot].partitions[partition].seal(through: index, maximumFences: maximumFences)
-            topics[slot].partitions[partition].isListed = false
+            topics[slot].partitions[partition].isInUnsealedList = false
             list(key, slot: slot)
         }
     }
 
     /// Fills `unsealed` after the topics were read from a snapshot.
-    mutating func listUnsealed() {
+    mutating func rebuildUnsealedList() {
         for slot in topics.indices {
             for partition in topics[slot].partitions.indices {
                 list(PartitionKey(topic: topics[slot].number, partition: UInt32(partition)), slot: slot)
@@ -26,7 +26,7 @@ extension TopicDirectory {
     mutating func list(_ key: PartitionKey, slot: Int) {
         let partition = Int(key.partition)
         if topics[slot].partitions[partition].lowestRowIndex == nil { return }
-        topics[slot].partitions[partition].isListed = true
+        topics[slot].partitions[partition].isInUnsealedList = true
         unsealed.append(key)
     }
 }

@@ -2,7 +2,7 @@
 extension Broker {
     /// Searches for the record; nil if its partition does not exist. The search relies on two guarantees of `apply`: in
     /// a partition, the epochs of a known producer never decrease, and the sequences of an epoch have no gap.
-    package func trace(_ name: RecordName, admission: Admission) -> RecordTrace? {
+    package func trace(_ name: RecordName, admission: Admission) -> RecordStatus? {
         guard let partition = partition(name.key) else { return nil }
         let known = trace(name, in: partition)
         switch known {
@@ -11,11 +11,11 @@ extension Broker {
         }
     }
 
-    private func trace(_ name: RecordName, in partition: PartitionState) -> RecordTrace {
+    private func trace(_ name: RecordName, in partition: PartitionState) -> RecordStatus {
         let registered = state.producers.entry(of: name.producer.id)
         let isFenced = registered.map { name.producer.epoch < $0.epoch } ?? false
         // While a producer's id is registered, partitions remember the producer. So an unknown record was never stored.
-        let absent: (Bool) -> RecordTrace = { isComplete in
+        let absent: (Bool) -> RecordStatus = { isComplete in
             isComplete ? .absent(isExcluded: isFenced) : .forgotten(before: partition.endOffset, isExcluded: isFenced)
         }
         guard let state = partition.producers.state(of: name.producer.id), state.epoch >= name.producer.epoch else {
@@ -24,7 +24,7 @@ extension Broker {
         if state.epoch > name.producer.epoch {
             return .forgotten(before: state.firstOffset, isExcluded: true)
         }
-        switch state.place(of: name.sequence) {
+        switch state.lookUp(sequence: name.sequence) {
         case .at(let offset): return .stored(at: offset)
         case .before(let offset): return .storedBefore(offset)
         // If this state did not begin with sequence 0, an older state that had the record may have been forgotten.
@@ -38,11 +38,11 @@ extension Admission {
     /// Finds a record that this leader has accepted, but not applied yet; nil if there is none. The leader knows only
     /// the newest epoch of a producer. For a record of an older epoch, the result is the partition's last entry that is
     /// not applied yet. Once it is applied, ask again.
-    func inFlight(_ name: RecordName) -> RecordTrace? {
+    func inFlight(_ name: RecordName) -> RecordStatus? {
         guard let tail = tail(of: name.key), let state = tail.producer(name.producer.id) else { return nil }
         if state.epoch > name.producer.epoch { return .inFlight(index: tail.lastEntry) }
         guard state.epoch == name.producer.epoch else { return nil }
-        switch state.place(of: name.sequence) {
+        switch state.lookUp(sequence: name.sequence) {
         case .at(let offset): return .inFlight(index: tail.entry(holding: offset))
         case .before: return .inFlight(index: tail.lastEntry)
         case .ahead, .unseen: return nil

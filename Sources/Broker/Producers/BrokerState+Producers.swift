@@ -16,10 +16,10 @@ extension BrokerState {
 
 extension TopicDirectory {
     fileprivate mutating func expireProducers(through index: UInt64, at level: ClusterLevel) {
-        forgetDeparted(through: index)
+        expireDeletedTopics(through: index)
         for slot in topics.indices {
             for partition in topics[slot].partitions.indices {
-                let open = topics[slot].partitions[partition].transactionsThatKeepProducers(at: level)
+                let open = topics[slot].partitions[partition].transactionsBlockingExpiry(at: level)
                 guard topics[slot].partitions[partition].producers.hasExpired(through: index, keeping: open) else {
                     continue
                 }
@@ -31,7 +31,7 @@ extension TopicDirectory {
 
 extension PartitionState {
     /// A producer with an open transaction does not expire: a batch that it repeats would be stored twice.
-    fileprivate func transactionsThatKeepProducers(at level: ClusterLevel) -> [PartitionTransactions.Open] {
+    fileprivate func transactionsBlockingExpiry(at level: ClusterLevel) -> [PartitionTransactions.Open] {
         level >= .fourth ? transactions.open : []
     }
 }
@@ -43,7 +43,7 @@ extension Broker {
         return state.producers.hasExpired(through: index) || state.directory.hasDeparted(through: index)
             || state.directory.topics.contains { topic in
                 topic.partitions.contains {
-                    $0.producers.hasExpired(through: index, keeping: $0.transactionsThatKeepProducers(at: level))
+                    $0.producers.hasExpired(through: index, keeping: $0.transactionsBlockingExpiry(at: level))
                 }
             }
     }

@@ -29,7 +29,7 @@ struct ProducerRegistry: Sendable {
     }
 
     /// Stores the new epoch of a transactional producer.
-    mutating func note(_ identity: ProducerIdentity) {
+    mutating func record(_ identity: ProducerIdentity) {
         if entry(of: identity.id) != nil { entries[Int(identity.id - firstId)].epoch = identity.epoch }
     }
 

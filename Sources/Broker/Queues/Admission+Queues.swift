@@ -51,7 +51,7 @@ extension Admission {
     /// Offset for the partition's next record, after all accepted ones; nil if there is no such partition.
     package func endOffset(of key: PartitionKey, _ broker: Broker) -> Int64? {
         guard let applied = broker.partition(key)?.endOffset else { return nil }
-        guard let tail = place(of: key), tails[tail].isCurrent else { return applied }
+        guard let tail = tailSlot(of: key), tails[tail].isCurrent else { return applied }
         return tails[tail].endOffset
     }
 }

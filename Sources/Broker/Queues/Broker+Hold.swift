@@ -28,7 +28,7 @@ extension Broker {
             return settings.unusedLifetime != nil || losesMessages && hasMessages ? queue.declaration.name : nil
         }
         if names.isEmpty { return [] }
-        _ = amend(Self.setHold("\(directory.nextNumber) \(LeaderEpochs.epoch(of: appliedTerm))"))
+        _ = applyUnlogged(Self.setHold("\(directory.nextNumber) \(LeaderEpochs.epoch(of: appliedTerm))"))
         return names
     }
 

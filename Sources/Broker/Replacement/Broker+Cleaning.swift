@@ -44,7 +44,7 @@ extension Broker {
             limits.newestIndex = state.lastIndex(storedBy: limits.newestTimestamp)
         }
         let lag = settings.maximumCompactionLag
-        if lag < time { limits.lateIndex = state.lastIndex(storedBy: time - lag) }
+        if lag < time { limits.overdueIndex = state.lastIndex(storedBy: time - lag) }
         return limits
     }
 }
@@ -59,49 +59,50 @@ private struct CleaningLimits {
     var newestIndex = UInt64.max
     var newestTimestamp = Int64.max
     /// Last log index that is older than `max.compaction.lag.ms`.
-    var lateIndex: UInt64 = 0
+    var overdueIndex: UInt64 = 0
 }
 
 extension PartitionState {
     /// Plans the compaction of the partition; nil if it is not due, or if `MovedRun.maximum` is reached.
     fileprivate func cleaning(_ key: PartitionKey, _ limits: CleaningLimits) -> Broker.CleaningPlan? {
-        guard canBegin else { return nil }
+        guard canAddMovedRun else { return nil }
         var end = logStartOffset
         var bytes: Int64 = 0
         var dirtyBytes: Int64 = 0
         var isLate = false
         let stable = lastStableOffset
         let total = byteCount
-        forEachPiece { piece in
-            let stored = storedBefore.index(before: piece.endOffset) ?? piece.lastIndex
-            if stored > limits.newestIndex || piece.maxTimestamp > limits.newestTimestamp { return false }
-            let bytesAfter = total - bytes - piece.byteCount
+        forEachBatchGroup { group in
+            let stored = storedBefore.index(before: group.endOffset) ?? group.lastIndex
+            if stored > limits.newestIndex || group.maxTimestamp > limits.newestTimestamp { return false }
+            let bytesAfter = total - bytes - group.byteCount
             if stored > limits.activeIndex, bytesAfter < limits.settings.segmentBytes { return false }
-            if piece.baseOffset >= stable { return false }
-            let dirty = piece.bytes(from: cleaning.through, before: stable)
-            isLate = isLate || dirty > 0 && min(stored, piece.firstIndex) <= limits.lateIndex
-            bytes += piece.byteCount
+            if group.baseOffset >= stable { return false }
+            let dirty = group.bytes(from: cleaning.through, before: stable)
+            isLate = isLate || dirty > 0 && min(stored, group.firstIndex) <= limits.overdueIndex
+            bytes += group.byteCount
             dirtyBytes += dirty
-            end = min(piece.endOffset, stable)
+            end = min(group.endOffset, stable)
             return true
         }
         let retention = limits.settings.deleteRetention
-        let mayForget =
-            cleaning.markOffset >= 0 && limits.time >= cleaning.markTime.saturatingAdding(retention)
+        let mayRemoveTombstones =
+            cleaning.tombstoneOffset >= 0 && limits.time >= cleaning.tombstoneTime.saturatingAdding(retention)
         let isDirty = dirtyBytes > 0
             && UInt64(dirtyBytes).multipliedFullWidth(by: 1_000_000)
                 > UInt64(bytes).multipliedFullWidth(by: UInt64(limits.settings.minimumDirtyMillionths))
         // Before `cleaning.through`, each key has only one record, so a compaction must go beyond this offset. To
         // remove old tombstones, it is enough to reach it.
-        let isDue = (isDirty || isLate) && end > cleaning.through || mayForget && end >= cleaning.through
+        let isDue = (isDirty || isLate) && end > cleaning.through || mayRemoveTombstones && end >= cleaning.through
         guard end > logStartOffset, isDue else { return nil }
         return Broker.CleaningPlan(
             key: key, generation: generation, from: logStartOffset, dirtyFrom: cleaning.through, end: end,
-            tombstonesBefore: mayForget ? cleaning.markOffset : 0, time: limits.time, dirtyBytes: dirtyBytes)
+            tombstonesBefore: mayRemoveTombstones ? cleaning.tombstoneOffset : 0, time: limits.time,
+            dirtyBytes: dirtyBytes)
     }
 }
 
-extension PartitionState.Piece {
+extension PartitionState.BatchGroup {
     /// Estimates how many of the `byteCount` bytes belong to records with offsets from `offset` up to `limit`.
     func bytes(from offset: Int64, before limit: Int64) -> Int64 {
         let (start, end) = (max(offset, baseOffset), min(limit, endOffset))

@@ -24,7 +24,7 @@ struct StorageMarks: Equatable, Sendable {
 
     private(set) var marks: [Mark] = []
 
-    mutating func note(before offset: Int64, storedBy index: UInt64) {
+    mutating func record(before offset: Int64, storedBy index: UInt64) {
         if let last = marks.last, offset <= last.endOffset { return }
         marks.append(Mark(endOffset: offset, index: max(index, marks.last?.index ?? 0)))
         guard marks.count > Self.maximum else { return }
@@ -50,25 +50,25 @@ package struct CleaningState: Equatable, Sendable {
     package var through: Int64 = 0
     /// Offset before which compactions may have removed records. It is above `through` if a compaction was abandoned.
     package var begun: Int64 = 0
-    /// Tombstones (records without a value) before `markOffset` may be removed `delete.retention.ms` after `markTime`,
-    /// which is in milliseconds since 1970. Both are -1 if there are none.
-    package var markOffset: Int64 = -1
-    package var markTime: Int64 = -1
+    /// Tombstones (records without a value) before `tombstoneOffset` may be removed `delete.retention.ms` after
+    /// `tombstoneTime`, which is in milliseconds since 1970. Both are -1 if there are none.
+    package var tombstoneOffset: Int64 = -1
+    package var tombstoneTime: Int64 = -1
 
-    /// Called when the records before `offset` are deleted. Resets `markOffset` if its tombstones were among them.
+    /// Called when the records before `offset` are deleted. Resets `tombstoneOffset` if its tombstones were among them.
     mutating func trim(before offset: Int64) {
-        if markOffset > offset { return }
-        markOffset = -1
-        markTime = -1
+        if tombstoneOffset > offset { return }
+        tombstoneOffset = -1
+        tombstoneTime = -1
     }
 
-    mutating func note(_ part: Replacement.Part) {
+    mutating func record(_ part: Replacement.Part) {
         if part.purpose != .move { begun = max(begun, part.nextOffset) }
         guard case .endOfCleaning(let cleaning) = part.purpose else { return }
         through = max(through, cleaning.through)
-        guard cleaning.usedMark || markOffset < 0 else { return }
-        markOffset = cleaning.hasTombstones ? cleaning.through : -1
-        markTime = cleaning.hasTombstones ? cleaning.time : -1
+        guard cleaning.usedMark || tombstoneOffset < 0 else { return }
+        tombstoneOffset = cleaning.hasTombstones ? cleaning.through : -1
+        tombstoneTime = cleaning.hasTombstones ? cleaning.time : -1
     }
 }
 
@@ -86,19 +86,19 @@ extension StorageMarks: Coded {
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         for mark in try reader.read() as [Mark] {
-            note(before: mark.endOffset, storedBy: mark.index)
+            record(before: mark.endOffset, storedBy: mark.index)
             if marks.last != mark { throw .badValue("storage mark", mark.endOffset) }
         }
     }
 }
 
 extension CleaningState: Coded {
-    func encode(into writer: inout ByteWriter) { writer.write(through, begun, markOffset, markTime) }
+    func encode(into writer: inout ByteWriter) { writer.write(through, begun, tombstoneOffset, tombstoneTime) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         through = try reader.read()
         begun = try reader.read()
-        markOffset = try reader.read()
-        markTime = try reader.read()
+        tombstoneOffset = try reader.read()
+        tombstoneTime = try reader.read()
     }
 }

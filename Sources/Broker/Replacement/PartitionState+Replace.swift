@@ -21,7 +21,7 @@ extension PartitionState {
             part.baseOffset <= logStartOffset || first > 0 && part.baseOffset == moved[first - 1].endOffset
         let runs = moved.count - (last - first) + (first == 0 ? 1 : 0)
         if !isBeginning || runs > MovedRun.maximum { return .replacedMeanwhile }
-        if last == moved.count { storedBefore.note(before: part.nextOffset, storedBy: part.storedIndex) }
+        if last == moved.count { storedBefore.record(before: part.nextOffset, storedBy: part.storedIndex) }
         var target = first == 0 ? MovedRun(endOffset: part.nextOffset) : moved[first - 1]
         for row in rows {
             let item = PartitionIndex.Item(row, index: entryIndex)
@@ -31,7 +31,7 @@ extension PartitionState {
         target.endOffset = part.nextOffset
         if first == 0 { target.index.trim(before: logStartOffset, end: part.nextOffset) }
         put(target, inPlaceOf: first...last)
-        cleaning.note(part)
+        cleaning.record(part)
         return nil
     }
 
@@ -66,7 +66,7 @@ extension PartitionState {
     func run(holding offset: Int64) -> Int { moved.lowerBound { $0.endOffset <= offset } }
 
     /// Group of batches that share an index row (`PartitionIndex`) or a `Fence`.
-    struct Piece {
+    struct BatchGroup {
         var baseOffset: Int64
         var endOffset: Int64
         /// Log indexes of the entries with the first and the last batch.
@@ -76,20 +76,20 @@ extension PartitionState {
         var byteCount: Int64
     }
 
-    func forEachPiece(_ body: (Piece) -> Bool) {
-        for number in 0..<runCount where !run(number).forEachPiece(end: runEnd(number), body) { return }
+    func forEachBatchGroup(_ body: (BatchGroup) -> Bool) {
+        for number in 0..<runCount where !run(number).forEachBatchGroup(end: runEnd(number), body) { return }
     }
 }
 
 extension PartitionIndex {
-    fileprivate func forEachPiece(end: Int64, _ body: (PartitionState.Piece) -> Bool) -> Bool {
+    fileprivate func forEachBatchGroup(end: Int64, _ body: (PartitionState.BatchGroup) -> Bool) -> Bool {
         let firstRow = first?.baseOffset ?? end
         for (number, fence) in fences.enumerated() {
             let next = number + 1 < fences.count ? fences[number + 1].baseOffset : firstRow
-            let piece = PartitionState.Piece(
+            let group = PartitionState.BatchGroup(
                 baseOffset: fence.baseOffset, endOffset: next, firstIndex: fence.index, lastIndex: fence.lastIndex,
                 maxTimestamp: fence.maxTimestamp, byteCount: fence.byteCount)
-            if !body(piece) { return false }
+            if !body(group) { return false }
         }
         var before: Item?
         for chunk in chunks {
@@ -102,7 +102,7 @@ extension PartitionIndex {
     }
 }
 
-extension PartitionState.Piece {
+extension PartitionState.BatchGroup {
     fileprivate init(_ item: PartitionIndex.Item, endOffset: Int64) {
         self.init(
             baseOffset: item.baseOffset, endOffset: endOffset, firstIndex: item.index, lastIndex: item.index,

@@ -50,7 +50,7 @@ package struct Replacement: Equatable, Sendable {
         package let time: Int64
         /// True if the compaction has kept tombstones that can be removed later.
         package let hasTombstones: Bool
-        /// True if the compaction has removed the tombstones before `CleaningState.markOffset`.
+        /// True if the compaction has removed the tombstones before `CleaningState.tombstoneOffset`.
         package let usedMark: Bool
 
         package init(through: Int64, time: Int64, hasTombstones: Bool, usedMark: Bool) {

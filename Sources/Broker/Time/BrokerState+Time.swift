@@ -10,7 +10,7 @@ extension BrokerState {
     mutating func apply(_ command: ClockCommand) -> ApplyResult {
         switch command {
         case .confirm(let time): confirm(time)
-        case .doubt(let time): doubtedSince = min(doubtedSince ?? .max, time)
+        case .reportSkew(let time): doubtedSince = min(doubtedSince ?? .max, time)
         }
         return .done
     }

@@ -18,7 +18,7 @@ struct StorageTimes: Equatable, Sendable {
 
     init() {}
 
-    mutating func note(_ index: UInt64, at time: Int64) {
+    mutating func record(_ index: UInt64, at time: Int64) {
         if let last = marks.last, time < last.time.saturatingAdding(distance) { return }
         append(Mark(index: index, time: time))
     }

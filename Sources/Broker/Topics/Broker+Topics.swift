@@ -26,9 +26,9 @@ extension Broker {
         guard let slot = directory.slot(number) else { return (0, 0) }
         var size = (records: -(directory.topics[slot].queue?.settled.count ?? 0), bytes: Int64(0))
         let partitions = directory.topics[slot].partitions
-        for place in partitions.indices {
-            size.records += partitions[place].endOffset - partitions[place].logStartOffset
-            size.bytes += partitions[place].byteCount
+        for position in partitions.indices {
+            size.records += partitions[position].endOffset - partitions[position].logStartOffset
+            size.bytes += partitions[position].byteCount
         }
         return size
     }

@@ -15,9 +15,10 @@ extension TopicDirectory {
     func preview(_ command: TopicCommand) -> ApplyResult {
         switch command {
         case .create(let name, let id, let partitionCount, let configs):
-            refusalToCreate(name, id, partitionCount, configs).map { .refused($0) } ?? .topicCreated(number: nextNumber)
-        case .addPartitions(let topic, let total): refusalToGrow(topic, total: total).map { .refused($0) } ?? .done
-        case .configure(let topic, let changes, _): refusalToConfigure(topic, changes).map { .refused($0) } ?? .done
+            validateCreate(name, id, partitionCount, configs).map { .refused($0) } ?? .topicCreated(number: nextNumber)
+        case .addPartitions(let topic, let total):
+            validateAddPartitions(topic, total: total).map { .refused($0) } ?? .done
+        case .configure(let topic, let changes, _): validateConfigure(topic, changes).map { .refused($0) } ?? .done
         case .delete(let topic): slot(topic) == nil ? .refused(.unknownTopic) : .done
         }
     }
@@ -26,7 +27,7 @@ extension TopicDirectory {
         _ name: String, _ id: TopicID, _ partitionCount: UInt32, _ configs: [ConfigEntry], index: UInt64,
         defaults: [ConfigEntry]
     ) -> ApplyResult {
-        if let refusal = refusalToCreate(name, id, partitionCount, configs) { return .refused(refusal) }
+        if let refusal = validateCreate(name, id, partitionCount, configs) { return .refused(refusal) }
         let overrides = configs.sorted { $0.name < $1.name }
         let topic = Topic(
             number: nextNumber, id: id, name: name, recreatedAt: hasDeparted(name) ? index : 0, overrides: overrides,
@@ -36,7 +37,7 @@ extension TopicDirectory {
         return .topicCreated(number: topic.number)
     }
 
-    private func refusalToCreate(
+    private func validateCreate(
         _ name: String, _ id: TopicID, _ partitionCount: UInt32, _ configs: [ConfigEntry]
     ) -> BrokerError? {
         if let fault = TopicName.fault(of: name) { return .invalidTopicName(name, fault) }
@@ -48,11 +49,11 @@ extension TopicDirectory {
         if topics.count - queueCount >= limits.topics || nextNumber >= Self.maximumNumbers {
             return .tooManyTopics(limit: limits.topics)
         }
-        return refusalOfPartitions(total: partitionCount, added: partitionCount)
-            ?? configs.map(\.name).refusalOfDuplicates
+        return validatePartitionCount(total: partitionCount, added: partitionCount)
+            ?? configs.map(\.name).duplicateNameError
     }
 
-    private func refusalOfPartitions(total: UInt32, added: UInt32) -> BrokerError? {
+    private func validatePartitionCount(total: UInt32, added: UInt32) -> BrokerError? {
         if total < 1 || Int(total) > limits.partitionsPerTopic {
             return .invalidPartitionCount(Int(total), limit: limits.partitionsPerTopic)
         }
@@ -69,32 +70,32 @@ extension TopicDirectory {
     }
 
     private mutating func addPartitions(_ topic: UInt32, total: UInt32) -> ApplyResult {
-        if let refusal = refusalToGrow(topic, total: total) { return .refused(refusal) }
+        if let refusal = validateAddPartitions(topic, total: total) { return .refused(refusal) }
         if let slot = slot(topic) { addPartitions(Int(total) - topics[slot].partitions.count, slot: slot) }
         return .done
     }
 
-    private func refusalToGrow(_ topic: UInt32, total: UInt32) -> BrokerError? {
+    private func validateAddPartitions(_ topic: UInt32, total: UInt32) -> BrokerError? {
         guard let slot = slot(topic) else { return .unknownTopic }
         if topics[slot].queue != nil { return .topicIsQueue }
         let current = topics[slot].partitions.count
         if Int(total) <= current { return .partitionCountNotLarger(current: current, requested: Int(total)) }
-        return refusalOfPartitions(total: total, added: total - UInt32(current))
+        return validatePartitionCount(total: total, added: total - UInt32(current))
     }
 
     private mutating func configure(
         _ topic: UInt32, _ changes: [ConfigChange], replacesAll: Bool, defaults: [ConfigEntry]
     ) -> ApplyResult {
-        if let refusal = refusalToConfigure(topic, changes) { return .refused(refusal) }
+        if let refusal = validateConfigure(topic, changes) { return .refused(refusal) }
         guard let slot = slot(topic) else { return .refused(.unknownTopic) }
         topics[slot].overrides = topics[slot].overrides.applying(changes, replacesAll: replacesAll)
         topics[slot].settings = TopicSettings(topics[slot].overrides, defaults: defaults)
         return .done
     }
 
-    private func refusalToConfigure(_ topic: UInt32, _ changes: [ConfigChange]) -> BrokerError? {
+    private func validateConfigure(_ topic: UInt32, _ changes: [ConfigChange]) -> BrokerError? {
         guard let slot = slot(topic) else { return .unknownTopic }
-        return topics[slot].queue != nil ? .topicIsQueue : changes.map(\.name).refusalOfDuplicates
+        return topics[slot].queue != nil ? .topicIsQueue : changes.map(\.name).duplicateNameError
     }
 
     /// Calculates the settings of all topics again, because their defaults have changed.

@@ -3,7 +3,7 @@ import HoldfastBytes
 /// All topics. Loops use the arrays, so that all nodes have the same order. The order of a dictionary is random.
 struct TopicDirectory: Sendable {
     /// A deleted topic. If it is created again, producers that wrote to it may continue their sequences.
-    struct Departed: Hashable, Sendable {
+    struct DeletedTopic: Hashable, Sendable {
         var name: String
         /// Log index of the entry that deleted the topic.
         var deletedAt: UInt64
@@ -34,9 +34,9 @@ struct TopicDirectory: Sendable {
     /// Memory of the queues, by the user who has declared them.
     private(set) var queueUsage = SharedUsage<ByteString>()
     /// Deleted topics, in the order of their deletion.
-    private(set) var departed: [Departed] = []
+    private(set) var deletedTopics: [DeletedTopic] = []
     /// For each name of a deleted topic, the log index of its last deletion.
-    private var departures: [String: UInt64] = [:]
+    private var deletionIndexes: [String: UInt64] = [:]
     private var numberOfName: [String: UInt32] = [:]
     private var numberOfMetricName: [String: UInt32] = [:]
     private var numberOfID: [TopicID: UInt32] = [:]
@@ -61,10 +61,10 @@ struct TopicDirectory: Sendable {
             fatalError("TopicDirectory: topic \(topic.number), next is \(nextNumber)")
         }
         slots.append()
-        place(topic)
+        register(topic)
     }
 
-    private mutating func place(_ topic: Topic) {
+    private mutating func register(_ topic: Topic) {
         numbersByName.insert(topic.number, at: namePosition(of: topic.name))
         slots[topic.number] = topics.count
         numberOfName[topic.name] = topic.number
@@ -96,8 +96,8 @@ struct TopicDirectory: Sendable {
         }
         // Queues are deleted often, and few have had idempotent producers.
         if topic.queue != nil, topic.partitions[0].producers.states.isEmpty { return }
-        departed.append(Departed(name: topic.name, deletedAt: index))
-        departures[topic.name] = index
+        deletedTopics.append(DeletedTopic(name: topic.name, deletedAt: index))
+        deletionIndexes[topic.name] = index
     }
 
     mutating func addPartitions(_ count: Int, slot: Int) {
@@ -106,15 +106,17 @@ struct TopicDirectory: Sendable {
     }
 
     /// True if a topic with this name was deleted, and producers that wrote to it may still be remembered.
-    func hasDeparted(_ name: String) -> Bool { departures[name] != nil }
+    func hasDeparted(_ name: String) -> Bool { deletionIndexes[name] != nil }
 
-    func hasDeparted(through index: UInt64) -> Bool { departed.first.map { $0.deletedAt <= index } ?? false }
+    func hasDeparted(through index: UInt64) -> Bool { deletedTopics.first.map { $0.deletedAt <= index } ?? false }
 
     /// Forgets topics that were deleted by entries up to `index`.
-    mutating func forgetDeparted(through index: UInt64) {
-        let expired = departed.lowerBound { $0.deletedAt <= index }
-        for old in departed[..<expired] where departures[old.name] == old.deletedAt { departures[old.name] = nil }
-        departed.removeFirst(expired)
+    mutating func expireDeletedTopics(through index: UInt64) {
+        let expired = deletedTopics.lowerBound { $0.deletedAt <= index }
+        for old in deletedTopics[..<expired] where deletionIndexes[old.name] == old.deletedAt {
+            deletionIndexes[old.name] = nil
+        }
+        deletedTopics.removeFirst(expired)
     }
 
     func names(from name: String, limit: Int) -> [String] {
@@ -128,10 +130,10 @@ struct TopicDirectory: Sendable {
     init() {}
 
     /// Begins to restore the topics from a snapshot. Topic numbers below `count` were used, perhaps for deleted topics.
-    init(numbersUsed count: Int, departed: [Departed]) {
+    init(numbersUsed count: Int, deletedTopics: [DeletedTopic]) {
         slots = TopicSlots(count: count)
-        self.departed = departed
-        for old in departed { departures[old.name] = old.deletedAt }
+        self.deletedTopics = deletedTopics
+        for old in deletedTopics { deletionIndexes[old.name] = old.deletedAt }
     }
 
     /// Adds a topic from a snapshot. Returns false if its number was never assigned, or if it is a duplicate.
@@ -140,12 +142,12 @@ struct TopicDirectory: Sendable {
         guard isFree, number(named: topic.name) == nil, number(id: topic.id) == nil,
             topic.queue != nil || number(collidingWith: topic.name) == nil
         else { return false }
-        place(topic)
+        register(topic)
         return true
     }
 }
 
-extension TopicDirectory.Departed: Coded {
+extension TopicDirectory.DeletedTopic: Coded {
     func encode(into writer: inout ByteWriter) { writer.write(name, deletedAt) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -157,7 +159,7 @@ extension TopicDirectory.Departed: Coded {
 extension TopicDirectory {
     func encode(into snapshot: inout SnapshotWriter) {
         snapshot.writer.write(nextNumber)
-        snapshot.list(departed)
+        snapshot.list(deletedTopics)
         snapshot.writer.write(UInt32(topics.count - queueCount))
         slots.forEach { if topics[$0].queue == nil { topics[$0].encode(into: &snapshot) } }
     }
@@ -165,7 +167,7 @@ extension TopicDirectory {
     init(from reader: inout ByteReader) throws(DecodeError) {
         let numbersUsed: UInt32 = try reader.read()
         if numbersUsed > Self.maximumNumbers { throw .badValue("topic numbers", Int64(numbersUsed)) }
-        self.init(numbersUsed: Int(numbersUsed), departed: try reader.read())
+        self.init(numbersUsed: Int(numbersUsed), deletedTopics: try reader.read())
         for _ in 0..<(try reader.uint32()) {
             let topic = try Topic(from: &reader)
             if !restore(topic) { throw .badValue("topic number", Int64(topic.number)) }

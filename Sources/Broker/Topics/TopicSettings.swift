@@ -42,7 +42,7 @@ package struct TopicSettings: Hashable, Sendable {
     /// Converts a decimal fraction from 0 to 1 into millionths. Digits after the sixth are ignored.
     private static func millionths(_ ratio: String) -> Int {
         let digits = ratio.utf8.compactMap { $0 == UInt8(ascii: ".") ? nil : Int($0) - Int(UInt8(ascii: "0")) }
-        return (0..<7).reduce(0) { value, place in value * 10 + (place < digits.count ? digits[place] : 0) }
+        return (0..<7).reduce(0) { value, position in value * 10 + (position < digits.count ? digits[position] : 0) }
     }
 
     private mutating func set(_ entry: ConfigEntry) {

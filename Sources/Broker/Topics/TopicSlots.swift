@@ -21,14 +21,14 @@ struct TopicSlots: Sendable {
 
     subscript(number: UInt32) -> Int? {
         get {
-            let (page, place) = Int(number).quotientAndRemainder(dividingBy: Self.pageSize)
-            guard page < pages.count, !pages[page].isEmpty, pages[page][place] >= 0 else { return nil }
-            return Int(pages[page][place])
+            let (page, position) = Int(number).quotientAndRemainder(dividingBy: Self.pageSize)
+            guard page < pages.count, !pages[page].isEmpty, pages[page][position] >= 0 else { return nil }
+            return Int(pages[page][position])
         }
         set {
-            let (page, place) = Int(number).quotientAndRemainder(dividingBy: Self.pageSize)
+            let (page, position) = Int(number).quotientAndRemainder(dividingBy: Self.pageSize)
             if pages[page].isEmpty { pages[page] = Array(repeating: -1, count: Self.pageSize) }
-            pages[page][place] = newValue.map { Int32($0) } ?? -1
+            pages[page][position] = newValue.map { Int32($0) } ?? -1
             if newValue == nil, pages[page].allSatisfy({ $0 < 0 }) { pages[page] = [] }
         }
     }

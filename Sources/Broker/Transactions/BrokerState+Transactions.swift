@@ -53,12 +53,12 @@ extension BrokerState {
     /// producer with the old identity can ask for the new one.
     private mutating func bump(_ slot: Int, keepsProducer: Bool) {
         let old = transactions[slot].producer
-        let isUsedUp = old.epoch >= Int16.max - 1
-        let new = isUsedUp
+        let isEpochExhausted = old.epoch >= Int16.max - 1
+        let new = isEpochExhausted
             ? producers.allocate(bumping: nil, index: appliedIndex)
             : ProducerIdentity(id: old.id, epoch: old.epoch + 1)
-        producers.note(new)
-        let remembersOld = keepsProducer && (!isUsedUp || level >= .fourth)
+        producers.record(new)
+        let remembersOld = keepsProducer && (!isEpochExhausted || level >= .fourth)
         transactions.update(slot) { transaction in
             transaction.producer = new
             transaction.previous = remembersOld ? old : nil

@@ -23,7 +23,7 @@ package struct PartitionTransactions: Equatable, Sendable {
     package private(set) var aborted: [Aborted] = []
 
     /// Handles a transactional batch at `offset`. The first batch opens the producer's transaction in this partition.
-    mutating func note(_ producer: Int64, at offset: Int64) {
+    mutating func record(_ producer: Int64, at offset: Int64) {
         if !open.contains(where: { $0.producer == producer }) {
             open.append(Open(producer: producer, firstOffset: offset))
         }

@@ -98,9 +98,9 @@ package struct Transaction: Equatable, Sendable {
 
     /// Keeps offsets of a group until the transaction ends. Returns an error if they are refused.
     mutating func add(_ offsets: [CommittedOffset], group: String) -> BrokerError? {
-        guard isOngoing, let place = position(ofGroup: group) else { return .invalidTransactionState }
+        guard isOngoing, let slot = position(ofGroup: group) else { return .invalidTransactionState }
         if groups.reduce(offsets.count, { $0 + $1.offsets.count }) > Limits.offsets { return .transactionTooLarge }
-        for offset in offsets { groups[place].offsets.put(offset) }
+        for offset in offsets { groups[slot].offsets.put(offset) }
         return nil
     }
 

@@ -31,12 +31,12 @@ package struct BackupFiles {
     /// Reads every file. Damaged and missing entries are in the image's `damage`; other problems are thrown.
     package func image() throws -> ClusterImage {
         let last = manifest.last
-        let source: MendedLog.Source = { first, body in
+        let source: RepairedLog.Source = { first, body in
             if first <= last.index { try forEachEntry { if $0.entry.index >= first { try body($0) } } }
         }
         let state = try Broker(snapshot: try encodedState())
         return ClusterImage(
-            try MendedLog(source, from: manifest.first, snapshot: state, at: last.index),
+            try RepairedLog(source, from: manifest.first, snapshot: state, at: last.index),
             configuration: manifest.configuration, oldest: manifest.first, last: last.index, term: last.term)
     }
 
@@ -56,7 +56,7 @@ package struct BackupFiles {
             for index in next..<end { try body(FoundEntry(headless: index, term: previous?.term ?? 1)) }
         }
         for name in try disk.list("").map(\.name) where BackupPart.first(ofFile: name) != nil {
-            for found in BackupPart.find(in: try remains(of: name)) {
+            for found in BackupPart.find(in: try salvagedBytes(of: name)) {
                 let entry = found.entry
                 guard entry.index >= next, entry.index <= manifest.last.index else { continue }
                 guard previous.map({ entry.index > next || entry.continues($0.chain) }) ?? true,
@@ -74,7 +74,7 @@ package struct BackupFiles {
         try skip(to: manifest.last.index + 1)
     }
 
-    private func remains(of name: String) throws(DiskFailure) -> ByteSlice {
+    private func salvagedBytes(of name: String) throws(DiskFailure) -> ByteSlice {
         let file = try disk.open(name, .readOnly)
         defer { disk.close(file) }
         return try disk.salvage(file, offset: 0, count: Int(try disk.size(file))).bytes

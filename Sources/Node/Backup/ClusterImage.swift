@@ -25,13 +25,13 @@ package struct ClusterImage {
     package let last: UInt64
     /// Term of entry `last`.
     let term: UInt64
-    private let entries: MendedLog
+    private let entries: RepairedLog
 
     /// Damaged entries, which are left out of the new log. The caller decides whether that is acceptable.
     package var damage: LogDamage { entries.damage }
 
     /// `entries` has all from `oldest` to `last`. Those before the first one with needed records are left out.
-    init(_ entries: MendedLog, configuration: GroupConfiguration, oldest: UInt64, last: UInt64, term: UInt64) {
+    init(_ entries: RepairedLog, configuration: GroupConfiguration, oldest: UInt64, last: UInt64, term: UInt64) {
         (self.entries, state, self.configuration) = (entries, entries.state, configuration)
         (first, self.last, self.term) = (max(entries.state.lowestLiveIndex ?? last + 1, oldest), last, term)
     }

@@ -28,13 +28,13 @@ package struct Survivor {
         guard log.lastIndex >= max(restored.appliedIndex, 1) else {
             throw BackupError("node \(identity.node) had not finished copying the log; use another node or a backup")
         }
-        let source: MendedLog.Source = { first, body in
+        let source: RepairedLog.Source = { first, body in
             var replay = log.replay(from: first)
             while let found = try replay.find(term: { log.term(at: $0) ?? log.lastTerm }) { try body(found) }
         }
         let first = log.firstLiveIndex(of: restored.broker, through: restored.appliedIndex)
         image = ClusterImage(
-            try MendedLog(source, from: first, snapshot: restored.broker, at: restored.appliedIndex),
+            try RepairedLog(source, from: first, snapshot: restored.broker, at: restored.appliedIndex),
             configuration: restored.configurations.newest, oldest: first, last: log.lastIndex, term: log.lastTerm)
         isDamaged = !image.damage.isEmpty || !recovered.damaged.isEmpty
     }

@@ -28,7 +28,7 @@ package final class Leader {
     package private(set) var queueService: (any QueueService)?
 
     private var waiters = WaiterQueue()
-    private var proposals = OwnProposals()
+    private var proposals = PendingProposals()
     private var readBarriers = ReadBarriers()
     private var tasks: LeaderTasks?
 
@@ -87,7 +87,7 @@ package final class Leader {
     }
 
     /// Proposes the entry with the records accepted in this turn of the event loop, if there are any.
-    package func sealTurn() {
+    package func flushOpenEntry() {
         guard isActive, admission.openBytes > 0 else { return }
         let isRelaxed = admission.isOpenRelaxed && !context.settings.isSpool
         let expected = openEntryIndex
@@ -104,7 +104,7 @@ package final class Leader {
             return .refused(.messageTooLarge(size: payload.count, limit: settings.maximumProposalBytes))
         }
         if let refusal = command.refusal(at: machine.broker.level)
-            ?? machine.broker.lackOfMemory(for: command, limit: settings.groupStateBytes)
+            ?? machine.broker.memoryLimitError(for: command, limit: settings.groupStateBytes)
         {
             return .refused(refusal)
         }
@@ -143,7 +143,7 @@ package final class Leader {
     private func appendInOrder(
         _ waiter: any CommitWaiter, _ ticket: UInt64, payload: (_ index: UInt64) -> [ByteSlice]
     ) -> AppendResult {
-        sealTurn()
+        flushOpenEntry()
         return append(waiter: waiter, ticket: ticket, payload: payload).map { .appended(index: $0) } ?? .notLeading
     }
 
@@ -161,7 +161,7 @@ package final class Leader {
         guard acceptsProposals else { return nil }
         let limit = context.settings.maximumProposalBytes
         if batches.count > limit { return .rejected(.messageTooLarge(size: batches.count, limit: limit)) }
-        if admission.openBytes + batches.count > context.settings.maximumEntryBytes { sealTurn() }
+        if admission.openBytes + batches.count > context.settings.maximumEntryBytes { flushOpenEntry() }
         guard isActive else { return nil }
         var now = appender.nextTimestamp
         if machine.broker.queueCount > 0, machine.broker.queue(ofTopic: key.topic) != nil {

@@ -27,7 +27,7 @@ package final class ClusterClock {
 
     func onReport(_ milliseconds: Int64, from peer: NodeID) {
         if !consensus.members.isStranger(peer) {
-            clocks.note(milliseconds, of: peer, now: context.clock.now)
+            clocks.record(milliseconds, of: peer, now: context.clock.now)
         }
     }
 

@@ -22,11 +22,11 @@ struct DiskRoom {
     private var others: [NodeID: SpaceReport] = [:]
     private(set) var isIntakeStopped = false
     private var isReading = false
-    /// Whether the last reading was low even without the estimate `takenBytes`.
-    private var wasReadLow = false
+    /// Whether the last reading was low even without the estimate `estimatedUsedBytes`.
+    private var wasLastReadingLow = false
     private var hasFailed = false
     /// Estimated space in bytes that entries have used since the last reading began.
-    private var takenBytes: UInt64 = 0
+    private var estimatedUsedBytes: UInt64 = 0
 
     init(of node: NodeID, minimumFreeBytes: UInt64) {
         self.node = node
@@ -40,7 +40,7 @@ struct DiskRoom {
     mutating func beginReading() -> Bool {
         if isReading { return false }
         isReading = true
-        takenBytes = 0
+        estimatedUsedBytes = 0
         return true
     }
 
@@ -50,19 +50,19 @@ struct DiskRoom {
     mutating func onRead(_ space: DiskSpace) -> ReplicaEvent? {
         isReading = false
         hasFailed = false
-        wasReadLow = space.free < minimumFreeBytes + (wasReadLow ? minimumFreeBytes / 4 : 0)
-        return judge(space.less(takenBytes))
+        wasLastReadingLow = space.free < minimumFreeBytes + (wasLastReadingLow ? minimumFreeBytes / 4 : 0)
+        return update(space.less(estimatedUsedBytes))
     }
 
     /// Lowers the free space by `bytes` until the next reading.
     mutating func take(_ bytes: UInt64) -> ReplicaEvent? {
-        takenBytes += bytes
-        return own.flatMap { judge($0.space.less(bytes)) }
+        estimatedUsedBytes += bytes
+        return own.flatMap { update($0.space.less(bytes)) }
     }
 
-    private mutating func judge(_ space: DiskSpace) -> ReplicaEvent? {
+    private mutating func update(_ space: DiskSpace) -> ReplicaEvent? {
         let wasLow = isLow(node)
-        let isLow = wasReadLow || space.free < minimumFreeBytes
+        let isLow = wasLastReadingLow || space.free < minimumFreeBytes
         own = SpaceReport(space: space, isLow: isLow)
         return isLow == wasLow ? nil : isLow ? .diskLow(space) : .diskHasRoom(space)
     }
@@ -74,7 +74,7 @@ struct DiskRoom {
         return hasFailed ? nil : .jobFailed(failure)
     }
 
-    mutating func note(_ report: SpaceReport, of peer: NodeID) { others[peer] = report }
+    mutating func record(_ report: SpaceReport, of peer: NodeID) { others[peer] = report }
 
     func reports(to peers: [NodeID]) -> [ReplicaAction] {
         own.map { report in peers.map { .send(.space(report), to: $0) } } ?? []
@@ -106,7 +106,7 @@ struct DiskRoom {
     }
 
     private func hasRoom(_ voter: MemberID, _ raft: borrowing Raft) -> Bool {
-        raft.isInTouch(voter) && !isLow(NodeID(voter))
+        raft.isRecentlyActive(voter) && !isLow(NodeID(voter))
     }
 
     /// A voter with free space and nearly all entries, to take over from a leader whose disk is low; nil if there is

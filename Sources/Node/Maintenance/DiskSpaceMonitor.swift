@@ -6,13 +6,13 @@ import HoldfastRaft
 /// Refuses records before a disk is full, because a full disk would stop the node. Commands are still accepted: they
 /// are small, and may free space. Acknowledged records are never deleted to free space.
 package final class DiskSpaceMonitor {
-    private static let handOverPauseMilliseconds = 2_000
+    private static let transferBackoffMilliseconds = 2_000
 
     /// Called after each reading that finds this node's disk low.
     var onLow: () -> Void = {}
     private var capacity: DiskRoom
     /// Earliest tick for the next leadership transfer.
-    private var nextHandOver = 0
+    private var nextTransferTick = 0
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -40,8 +40,8 @@ package final class DiskSpaceMonitor {
             readSpace()
         }
         if context.isDue(every: context.settings.clockMilliseconds, atOnce: true) { report(to: consensus.otherMembers) }
-        if context.ticks >= nextHandOver, let successor = capacity.successor(consensus.raft) {
-            nextHandOver = context.tick(in: Self.handOverPauseMilliseconds)
+        if context.ticks >= nextTransferTick, let successor = capacity.successor(consensus.raft) {
+            nextTransferTick = context.tick(in: Self.transferBackoffMilliseconds)
             context.report(.handingOverForSpace(to: successor))
             transfer.begin(to: successor)
         }
@@ -56,7 +56,7 @@ package final class DiskSpaceMonitor {
     func report(to peers: [NodeID]) { consensus.perform(capacity.reports(to: peers)) }
 
     func onReport(_ report: SpaceReport, from peer: NodeID) {
-        if !consensus.members.isStranger(peer) { capacity.note(report, of: peer) }
+        if !consensus.members.isStranger(peer) { capacity.record(report, of: peer) }
     }
 
     private func readSpace() {

@@ -3,7 +3,7 @@ import HoldfastLogStore
 import HoldfastRaft
 
 /// Detects when nothing was written to the log for a second.
-struct Idleness {
+struct IdleDetector {
     private static let milliseconds = 1_000
 
     private var ticks = 0
@@ -31,7 +31,7 @@ final class LogMaintenance {
 
     /// Called after each background job. It may have prepared a file for a new log.
     var onJobEnded: () -> Void = {}
-    private var idleness = Idleness()
+    private var idleDetector = IdleDetector()
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -70,12 +70,12 @@ final class LogMaintenance {
         if context.settings.isSpool, context.isDue(every: Self.spoolSnapshotMilliseconds),
             storage.log.newestSnapshot?.index != machine.appliedIndex
         {
-            snapshots.takeSoon()
+            snapshots.requestSnapshot()
         }
         if mayReleaseSlots, context.isDue(every: Self.releaseMilliseconds), let snapshot = storage.log.newestSnapshot {
             storage.log.releaseSlots(before: min(snapshot.index, consensus.raft.commitIndex, machine.appliedIndex))
         }
-        let isIdle = idleness.tick(
+        let isIdle = idleDetector.tick(
             isWriting: !storage.isIdle, lastIndex: storage.log.lastIndex,
             milliseconds: context.settings.tickMilliseconds)
         if isIdle { saveFlushedMark() }

@@ -15,7 +15,7 @@ struct PeerClocks {
 
     private var readings: [NodeID: Reading] = [:]
 
-    mutating func note(_ wallMilliseconds: Int64, of node: NodeID, now: Instant) {
+    mutating func record(_ wallMilliseconds: Int64, of node: NodeID, now: Instant) {
         readings[node] = Reading(wallMilliseconds: wallMilliseconds, readAt: now)
     }
 

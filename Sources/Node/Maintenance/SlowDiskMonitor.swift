@@ -10,11 +10,11 @@ final class SlowDiskMonitor {
     /// Maximum time for which a leader's disk may be slow. The limit is a quarter of this if clients already wait for
     /// the disk.
     private static let slowDiskMilliseconds = 2_000
-    private static let slowDiskPauseMilliseconds = 10_000
+    private static let transferBackoffMilliseconds = 10_000
 
-    private var pace = DiskPace()
+    private var latency = DiskLatencyTracker()
     /// Earliest tick for the next leadership transfer.
-    private var nextHandOver = 0
+    private var nextTransferTick = 0
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -35,19 +35,20 @@ final class SlowDiskMonitor {
         self.diskSpace = diskSpace
     }
 
-    func onRoleChange() { pace = DiskPace() }
+    func onRoleChange() { latency = DiskLatencyTracker() }
 
     func tick() {
         guard consensus.isLeader else { return evictUnapplied() }
         let majority = consensus.raft.flushedIndex(copies: Quorum.size(voters: consensus.raft.membership.voters.count))
-        pace.tick(
+        latency.tick(
             milliseconds: context.settings.tickMilliseconds, last: storage.log.lastIndex,
             own: consensus.raft.flushedIndex, majority: majority)
         let isBacklogFull = appender.unflushedBytes > context.settings.maximumUnflushedBytes
-        guard pace.slowMilliseconds >= Self.slowDiskMilliseconds / (isBacklogFull ? 4 : 1),
-            context.ticks >= nextHandOver, consensus.raft.transferTarget == nil, let successor = voter(having: majority)
+        guard latency.slowMilliseconds >= Self.slowDiskMilliseconds / (isBacklogFull ? 4 : 1),
+            context.ticks >= nextTransferTick, consensus.raft.transferTarget == nil,
+            let successor = voter(having: majority)
         else { return }
-        nextHandOver = context.tick(in: Self.slowDiskPauseMilliseconds)
+        nextTransferTick = context.tick(in: Self.transferBackoffMilliseconds)
         context.report(.handingOverForSlowDisk(to: successor, unflushedBytes: appender.unflushedBytes))
         transfer.begin(to: successor)
     }
@@ -55,7 +56,7 @@ final class SlowDiskMonitor {
     /// Another voter that answers, has free disk space, and has flushed entry `index`; nil if there is none.
     private func voter(having index: UInt64) -> NodeID? {
         consensus.raft.membership.voters.map { NodeID($0) }.first { voter in
-            voter != context.node && consensus.raft.isInTouch(voter.rawValue) && !diskSpace.isLow(voter)
+            voter != context.node && consensus.raft.isRecentlyActive(voter.rawValue) && !diskSpace.isLow(voter)
                 && consensus.raft.progress(of: voter.rawValue)?.matched ?? 0 >= index
         }
     }

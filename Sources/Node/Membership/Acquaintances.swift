@@ -9,9 +9,9 @@ struct Acquaintances {
     /// Unknown peers: those whose data directory is not the one that the log records for their id.
     private(set) var strangers: Set<MemberID> = []
     /// Peers that say that this node is not a member, each with the log index of the configuration that shows it.
-    var outsideBy: [MemberID: UInt64] = [:]
+    var notMemberIndexes: [MemberID: UInt64] = [:]
     /// Whether the leader must compare the member records in the log with `introductions`, and write what is missing.
-    var isRecordDue = true
+    var needsRecordUpdate = true
 
     init(
         _ identity: NodeIdentity, _ advertisement: Advertisement = Advertisement(),
@@ -24,12 +24,12 @@ struct Acquaintances {
 
     mutating func add(_ peer: MemberID, _ introduction: Introduction, _ configuration: GroupConfiguration) {
         introductions[peer] = introduction
-        judge(by: configuration)
+        verify(against: configuration)
     }
 
     mutating func remove(_ peer: MemberID) {
         introductions[peer] = nil
-        outsideBy[peer] = nil
+        notMemberIndexes[peer] = nil
         strangers.remove(peer)
     }
 
@@ -52,13 +52,13 @@ struct Acquaintances {
 
     /// Updates `strangers`. A voter without a recorded data directory must be a founder of the cluster: the directory
     /// of a node that joins later is recorded before it can vote.
-    mutating func judge(by configuration: GroupConfiguration) {
+    mutating func verify(against configuration: GroupConfiguration) {
         strangers = Set(introductions.filter { peer, introduction in
             let known = configuration.record(of: peer).incarnation
             if known != 0 { return known != introduction.incarnation }
             return configuration.membership.voters.contains(peer) && !introduction.isFounder
         }.keys)
-        isRecordDue = true
+        needsRecordUpdate = true
     }
 
     /// Ids of the peers that have sent a `Hello`, ascending.

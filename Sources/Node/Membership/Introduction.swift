@@ -19,7 +19,7 @@ struct Introduction: Equatable, Sendable {
         let incarnation: UInt64
     }
 
-    var knowsOnlyItself: Bool { directories.map(\.incarnation) == [incarnation] }
+    var listsOnlyOwnDirectory: Bool { directories.map(\.incarnation) == [incarnation] }
 
     /// Whether this node, which has the id `node`, and `peer` belong to two clusters with the same id and key. That is
     /// so after two restores of one backup. They then disagree about a member's directory, and agree about none.

@@ -11,11 +11,11 @@ struct Members {
     private(set) var acquaintances: Acquaintances
     private(set) var removedAt: UInt64?
     /// Log index of the newest configuration without this node, as reported by peers; nil if none was reported.
-    private var outsideSince: UInt64?
+    private var notMemberSince: UInt64?
     /// Whether the node has started from a snapshot. A directory without member records has one only after a restore.
     private let hasSnapshot: Bool
     /// Connected peers that belong to another cluster with the same id (`Introduction.isForeign`).
-    private(set) var foreigners: Set<NodeID> = []
+    private(set) var otherClusterPeers: Set<NodeID> = []
 
     init(_ identity: NodeIdentity, _ settings: NodeSettings, _ restored: RestoredReplica) {
         node = identity.node.rawValue
@@ -31,14 +31,14 @@ struct Members {
 
     mutating func append(_ configuration: GroupConfiguration, at index: UInt64) {
         configurations.append(configuration, at: index)
-        acquaintances.judge(by: newest)
+        acquaintances.verify(against: newest)
     }
 
     /// Forgets the configurations after `index`. Returns false if there were none.
     mutating func truncate(after index: UInt64) -> Bool {
         guard configurations.lastIndex > index else { return false }
         configurations.truncate(after: index)
-        acquaintances.judge(by: newest)
+        acquaintances.verify(against: newest)
         return true
     }
 
@@ -48,7 +48,7 @@ struct Members {
         let former = configurations.entry(at: before).configuration
         configurations = known
         let actions = forgetFormerMembers(of: former, applied: applied)
-        acquaintances.judge(by: newest)
+        acquaintances.verify(against: newest)
         return actions
     }
 
@@ -101,21 +101,21 @@ struct Members {
 
     /// Refuses the peers of another cluster while they are connected. `other` is the `Hello` that `peer` has just sent.
     /// This node stops only if the refused peers are a majority of its voters: then this node is in the wrong cluster.
-    mutating func refuseForeigners(after other: Introduction, of peer: NodeID) -> [ReplicaAction] {
-        var (own, judged) = (introduction, [(id: peer.rawValue, told: other)])
+    mutating func rejectOtherClusters(after other: Introduction, of peer: NodeID) -> [ReplicaAction] {
+        var (own, candidates) = (introduction, [(id: peer.rawValue, hello: other)])
         // A restored node without member records also trusts the peers that have none either.
-        if newest.records.isEmpty, own.knowsOnlyItself {
-            judged += acquaintances.peers.compactMap { id in
+        if newest.records.isEmpty, own.listsOnlyOwnDirectory {
+            candidates += acquaintances.peers.compactMap { id in
                 acquaintances.introductions[id].flatMap { id == peer.rawValue ? nil : (id, $0) }
             }
-            own.directories += judged.filter(\.told.knowsOnlyItself).flatMap(\.told.directories)
+            own.directories += candidates.filter(\.hello.listsOnlyOwnDirectory).flatMap(\.hello.directories)
         }
-        let found = judged.filter { own.isForeign(node, to: $0.told, of: $0.id) }.map { NodeID($0.id) }
+        let found = candidates.filter { own.isForeign(node, to: $0.hello, of: $0.id) }.map { NodeID($0.id) }
         if found.isEmpty { return [] }
-        for foreigner in found { acquaintances.remove(foreigner.rawValue) }
-        foreigners.formUnion(found)
+        for id in found { acquaintances.remove(id.rawValue) }
+        otherClusterPeers.formUnion(found)
         let voters = newest.membership.voters
-        let isOutvoted = voters.count { foreigners.contains(NodeID($0)) } >= Quorum.size(voters: voters.count)
+        let isOutvoted = voters.count { otherClusterPeers.contains(NodeID($0)) } >= Quorum.size(voters: voters.count)
         return found.map { .report(.foreignerRefused($0)) } + (isOutvoted ? [.stop(.foreignData(NodeID(node)))] : [])
     }
 
@@ -123,26 +123,30 @@ struct Members {
         _ introduction: Introduction, of peer: NodeID, applied: UInt64
     ) -> [ReplicaAction] {
         acquaintances.add(peer.rawValue, introduction, newest)
-        let refusal: [ReplicaAction] = isStranger(peer)
-            ? [.report(.strangerRefused(peer)), .send(.otherData(configuration: configurations.lastIndex), to: peer)]
+        let refusal: [ReplicaAction] =
+            isStranger(peer)
+            ? [
+                .report(.strangerRefused(peer)),
+                .send(.incarnationMismatch(configuration: configurations.lastIndex), to: peer),
+            ]
             : []
         return refusal + notices(to: [peer.rawValue], applied: applied)
     }
 
     mutating func remove(_ peer: NodeID) {
         acquaintances.remove(peer.rawValue)
-        foreigners.remove(peer)
+        otherClusterPeers.remove(peer)
     }
 
     /// Member records that the leader should write into the log; nil if the log has all data directories and addresses.
-    mutating func takeDueRecords() -> [MemberRecord]? {
-        guard acquaintances.isRecordDue else { return nil }
-        acquaintances.isRecordDue = false
+    mutating func takeRecordUpdate() -> [MemberRecord]? {
+        guard acquaintances.needsRecordUpdate else { return nil }
+        acquaintances.needsRecordUpdate = false
         return acquaintances.completing(newest, self: node)
     }
 
     /// Called when Raft has refused the entry with the member records, so that they are proposed again.
-    mutating func keepRecordsDue() { acquaintances.isRecordDue = true }
+    mutating func retryRecordUpdate() { acquaintances.needsRecordUpdate = true }
 
     // MARK: This node's membership
 
@@ -157,8 +161,8 @@ struct Members {
     /// Whether this node waits to be added to the cluster: it never was a member, and a peer has sent `notMember`. If
     /// the log has a member with this node's id, that member is another machine.
     var awaitsMembership: Bool {
-        guard let outsideSince, !wasMember else { return false }
-        return !newest.membership.contains(node) || outsideSince > lastMembership
+        guard let notMemberSince, !wasMember else { return false }
+        return !newest.membership.contains(node) || notMemberSince > lastMembership
     }
 
     /// Log index of the newest configuration that has this node's id as a member; 0 if there is none.
@@ -168,7 +172,7 @@ struct Members {
 
     /// Whether the log records another data directory for this node's id. Such a node must not campaign. It still
     /// answers vote requests: its log may be out of date, and the candidate decides whether the vote counts.
-    var isOtherData: Bool {
+    var hasIncarnationMismatch: Bool {
         let known = newest.record(of: node).incarnation
         return known != 0 && known != acquaintances.own.incarnation
     }
@@ -180,10 +184,10 @@ struct Members {
         if wasMember, index > lastMembership { return leave(at: index) }
         var actions: [ReplicaAction] = []
         let wasAwaiting = awaitsMembership
-        outsideSince = max(outsideSince ?? 0, index)
+        notMemberSince = max(notMemberSince ?? 0, index)
         if awaitsMembership, !wasAwaiting { actions.append(.report(.awaitingMembership)) }
-        if acquaintances.outsideBy[peer.rawValue].map({ $0 < index }) ?? true {
-            acquaintances.outsideBy[peer.rawValue] = index
+        if acquaintances.notMemberIndexes[peer.rawValue].map({ $0 < index }) ?? true {
+            acquaintances.notMemberIndexes[peer.rawValue] = index
             actions.append(introduction(to: peer))
         }
         return actions
@@ -191,8 +195,8 @@ struct Members {
 
     /// Called when a peer says that the configuration at `index` records another data directory for this node's id. If
     /// this log already has that configuration, the message may be outdated, and the newest configuration decides.
-    func onOtherData(configuration index: UInt64) -> [ReplicaAction] {
-        guard index > configurations.lastIndex || isOtherData else { return [] }
+    func onIncarnationMismatch(configuration index: UInt64) -> [ReplicaAction] {
+        guard index > configurations.lastIndex || hasIncarnationMismatch else { return [] }
         return [wasMember ? .stop(.foreignData(NodeID(node))) : .report(.knownWithOtherData)]
     }
 

@@ -33,7 +33,7 @@ extension MembershipManager {
 
     /// Sends the committed level to a peer whose build is too old. That peer could not decode a snapshot with this
     /// level.
-    func tellLevel(to peer: NodeID, supporting levels: ClosedRange<ClusterLevel>) {
+    func sendLevel(to peer: NodeID, supporting levels: ClosedRange<ClusterLevel>) {
         guard let level = configurations.entry(at: machine.appliedIndex).configuration.level, level > levels.upperBound
         else {
             return

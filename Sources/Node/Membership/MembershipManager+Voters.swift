@@ -38,7 +38,7 @@ extension MembershipManager {
     }
 
     /// Number of voters that answer this leader, itself included; 0 on a node that does not lead.
-    package var votersInTouch: Int { consensus.raft.membership.voters.count { consensus.raft.isInTouch($0) } }
+    package var votersInTouch: Int { consensus.raft.membership.voters.count { consensus.raft.isRecentlyActive($0) } }
 
     /// Number of nodes that must have a record before it is acknowledged; 0 if the commit is enough. `minimum` is the
     /// topic's `min.insync.replicas`.
@@ -63,7 +63,7 @@ extension MembershipManager {
         let voters = consensus.raft.membership.voters.filter { $0 != context.node.rawValue }.map { voter in
             VoterMonitor.Observation(
                 node: NodeID(voter), isConnected: consensus.raft.isConnected(voter),
-                answers: consensus.raft.isInTouch(voter),
+                answers: consensus.raft.isRecentlyActive(voter),
                 matched: consensus.raft.progress(of: voter)?.matched ?? 0)
         }
         let hasChanged = voterMonitor.update(

@@ -66,7 +66,7 @@ package final class MembershipManager {
         _ answer: @escaping (ChangeOutcome) -> Void
     ) {
         guard let leader else { return answer(.refused(consensus.raft.refusal(of: change) ?? .notReady)) }
-        leader.sealTurn()
+        leader.flushOpenEntry()
         // A voter needs a recorded data directory. Otherwise another machine with the same id could vote in its place.
         if case .promote(let member) = change, consensus.raft.refusal(of: change) == nil,
             let progress = consensus.raft.progress(of: member), configuration.record(of: member).incarnation == 0
@@ -103,9 +103,9 @@ package final class MembershipManager {
 
     /// Leader: writes into the log which data directory each member has, and at which addresses clients find it.
     func recordIntroductions(_ leader: Leader) {
-        guard consensus.raft.isReady, let records = consensus.members.takeDueRecords() else { return }
-        leader.sealTurn()
-        if case .refused = propose(.restate, records: records, by: leader) { consensus.members.keepRecordsDue() }
+        guard consensus.raft.isReady, let records = consensus.members.takeRecordUpdate() else { return }
+        leader.flushOpenEntry()
+        if case .refused = propose(.restate, records: records, by: leader) { consensus.members.retryRecordUpdate() }
         consensus.drain()
     }
 
@@ -121,9 +121,9 @@ package final class MembershipManager {
     }
 
     func onIntroduction(_ introduction: Introduction, from peer: NodeID) {
-        consensus.perform(consensus.members.refuseForeigners(after: introduction, of: peer))
+        consensus.perform(consensus.members.rejectOtherClusters(after: introduction, of: peer))
         if consensus.isForeign(peer) { return }
-        tellLevel(to: peer, supporting: introduction.levels)
+        sendLevel(to: peer, supporting: introduction.levels)
         consensus.perform(consensus.members.onIntroduction(introduction, of: peer, applied: machine.appliedIndex))
     }
 }

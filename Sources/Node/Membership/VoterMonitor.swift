@@ -3,7 +3,7 @@ import HoldfastPorts
 
 /// The leader's view of the voters. It only informs clients and operators: no commit depends on it.
 package struct VoterStatus: Equatable, Sendable {
-    /// Voters that have not answered the leader for `VoterMonitor.silenceMilliseconds`.
+    /// Voters that have not answered the leader for `VoterMonitor.offlineTimeoutMilliseconds`.
     package var offline: [NodeID] = []
     /// Voters that are offline, do not answer now, or lack entries that were committed `VoterMonitor.lagMilliseconds`
     /// ago. A voter that has been away is out of sync until it has caught up.
@@ -31,7 +31,7 @@ struct VoterMonitor {
     /// Time without an answer after which a voter is offline, also if its link has closed. It is Kafka's
     /// `broker.session.timeout.ms`. librdkafka never reconnects to a broker that has left the metadata. If its group
     /// coordinator leaves within a second of a failover, `send_offsets_to_transaction` waits forever.
-    static let silenceMilliseconds: Int64 = 9_000
+    static let offlineTimeoutMilliseconds: Int64 = 9_000
     static let lagMilliseconds: Int64 = 5_000
 
     /// A voter as the leader sees it now.
@@ -75,7 +75,7 @@ struct VoterMonitor {
                     watch.goal = (commit, now)
                 }
             }
-            let isOffline = now - (watch.answeredAt ?? .min / 2) > Self.silenceMilliseconds
+            let isOffline = now - (watch.answeredAt ?? .min / 2) > Self.offlineTimeoutMilliseconds
             if isOffline { next.offline.append(voter.node) }
             if isOffline || !voter.isConnected { (watch.caughtUpAt, watch.goal) = (nil, (commit, now)) }
             if !voter.answers || now - (watch.caughtUpAt ?? .min / 2) > Self.lagMilliseconds {

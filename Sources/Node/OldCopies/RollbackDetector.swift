@@ -6,7 +6,7 @@ import HoldfastRaft
 final class RollbackDetector {
     /// Time that a copy of the only voter waits for peers. The cluster may have grown since the copy was made, and the
     /// new members need up to five seconds to connect.
-    private static let aloneMilliseconds = 7_000
+    private static let peerWaitMilliseconds = 7_000
 
     private var startReports: StartReports
 
@@ -37,7 +37,7 @@ final class RollbackDetector {
     func report(to peer: NodeID) {
         var report = ownReport
         if let progress = consensus.raft.progress(of: peer.rawValue), let lossCount = progress.lossCount {
-            report.promise = .init(
+            report.acknowledged = .init(
                 directory: consensus.members.newest.record(of: peer.rawValue).incarnation,
                 matched: Position(index: progress.matched, term: consensus.raft.term(at: progress.matched) ?? 0),
                 lossCount: lossCount)
@@ -56,11 +56,11 @@ final class RollbackDetector {
         if !isOldCopy {
             context.report(.oldCopy(knownBy: peer, isLate: consensus.raft.leader != nil && !consensus.raft.isRejoining))
         }
-        let lossCount = report.promise.directory == directory ? report.promise.lossCount : 0
+        let lossCount = report.acknowledged.directory == directory ? report.acknowledged.lossCount : 0
         announceStarts(after: storage.log.noteOldCopy(start: report.starts.newest(of: directory), lossCount: lossCount))
         appender.reportLoss()
         consensus.raft.mustNotCampaign = true
-        consensus.raft.standDown(term: consensus.raft.term)
+        consensus.raft.revertToFollower(term: consensus.raft.term)
         consensus.drain()
     }
 
@@ -69,11 +69,11 @@ final class RollbackDetector {
     /// Whether the sender remembers a boot epoch, a loss or an acknowledgement that this node does not know.
     private func provesOldCopy(_ report: StartReport) -> Bool {
         if let start = report.starts.newest(of: directory), !storage.log.starts.includes(start) { return true }
-        let promise = report.promise
+        let acknowledged = report.acknowledged
         // A later leader may have replaced the entries that a leader of an earlier term remembers.
-        guard promise.directory == directory, report.term >= consensus.raft.term else { return false }
-        return promise.lossCount > storage.log.lossCount
-            || promise.lossCount == storage.log.lossCount && consensus.raft.lacks(promise.matched)
+        guard acknowledged.directory == directory, report.term >= consensus.raft.term else { return false }
+        return acknowledged.lossCount > storage.log.lossCount
+            || acknowledged.lossCount == storage.log.lossCount && consensus.raft.lacks(acknowledged.matched)
     }
 
     func tick() {
@@ -95,12 +95,12 @@ final class RollbackDetector {
         var reports = startReports.received.filter {
             $0.value.term > 0 || !consensus.members.isStranger(NodeID($0.key))
         }
-        let isAlone =
-            context.settings.isSpool || context.ticks * context.settings.tickMilliseconds >= Self.aloneMilliseconds
-        guard !reports.isEmpty || isAlone else { return }
+        let isSoleVoter =
+            context.settings.isSpool || context.ticks * context.settings.tickMilliseconds >= Self.peerWaitMilliseconds
+        guard !reports.isEmpty || isSoleVoter else { return }
         reports[context.node.rawValue] = ownReport
         guard let term = StartReports.currentTerm(by: reports) else { return }
-        consensus.raft.standDown(term: term)
+        consensus.raft.revertToFollower(term: term)
         consensus.drain()
         announceStarts(after: storage.log.endOldCopy())
         context.report(.termLearned(term))

@@ -6,7 +6,7 @@ import HoldfastRaft
 /// sends it on each new link before any Raft message, and again with each new boot epoch.
 struct StartReport: Equatable, Sendable {
     /// The receiver's acknowledgements, as a leader remembers them.
-    struct Promise: Equatable, Sendable {
+    struct AcknowledgedState: Equatable, Sendable {
         /// Data directory that the log records for the receiver (`NodeIdentity.incarnation`); 0 if the sender knows no
         /// acknowledgements.
         var directory: UInt64 = 0
@@ -24,7 +24,7 @@ struct StartReport: Equatable, Sendable {
     /// The sender's last log entry, and the members that its log names.
     var last: Position
     var membership: Membership
-    var promise = Promise()
+    var acknowledged = AcknowledgedState()
 }
 
 /// Byte layout: the fields in declaration order.
@@ -34,11 +34,11 @@ extension StartReport {
             directory: try reader.uint64(), starts: try Starts(reading: &reader), term: try reader.uint64(),
             isOldCopy: try PeerFrame.flag(&reader), last: try PeerFrame.position(&reader),
             membership: try Membership(reading: &reader),
-            promise: Promise(
+            acknowledged: AcknowledgedState(
                 directory: try reader.uint64(), matched: try PeerFrame.position(&reader),
                 lossCount: try reader.uint64()))
-        guard promise.lossCount < RaftMessage.limit else {
-            throw .badValue("number of losses", Int64(truncatingIfNeeded: promise.lossCount))
+        guard acknowledged.lossCount < RaftMessage.limit else {
+            throw .badValue("number of losses", Int64(truncatingIfNeeded: acknowledged.lossCount))
         }
     }
 
@@ -49,8 +49,8 @@ extension StartReport {
         writer.bytes.uint8(isOldCopy ? 1 : 0)
         writer.position(last)
         membership.encode(into: &writer.bytes)
-        writer.bytes.uint64(promise.directory)
-        writer.position(promise.matched)
-        writer.bytes.uint64(promise.lossCount)
+        writer.bytes.uint64(acknowledged.directory)
+        writer.position(acknowledged.matched)
+        writer.bytes.uint64(acknowledged.lossCount)
     }
 }

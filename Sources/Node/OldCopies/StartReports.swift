@@ -23,8 +23,8 @@ struct StartReports {
             ($0.last.term, $0.last.index) < ($1.last.term, $1.last.index)
         }
         guard let voters = newest?.membership.voters, !voters.isEmpty else { return nil }
-        let sure = voters.count { reports[$0]?.isOldCopy == false }
-        guard sure > voters.count - Quorum.size(voters: voters.count) || voters.allSatisfy({ reports[$0] != nil })
+        let upToDate = voters.count { reports[$0]?.isOldCopy == false }
+        guard upToDate > voters.count - Quorum.size(voters: voters.count) || voters.allSatisfy({ reports[$0] != nil })
         else { return nil }
         return reports.values.map(\.term).max()
     }

@@ -7,7 +7,7 @@ import HoldfastRaft
 /// this log still has, so it does not matter who sends them.
 final class LogRepair {
     /// Called when all entries that were suspected of damage have been read again.
-    var onExamined: () -> Void = {}
+    var onRechecked: () -> Void = {}
     /// Called when damaged entries may have become readable, or were deleted.
     var onReadable: () -> Void = {}
     /// Called after a damaged range was repaired.
@@ -15,7 +15,7 @@ final class LogRepair {
 
     private var repair = Repair()
     /// Number of entries that are being read a second time, because the first read found damage.
-    private var examinations = 0
+    private var pendingRechecks = 0
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -36,7 +36,7 @@ final class LogRepair {
         self.recovery = recovery
     }
 
-    var isExamining: Bool { examinations > 0 }
+    var isRechecking: Bool { pendingRechecks > 0 }
 
     /// Called with a peer's snapshot that `recovery` has asked for.
     func onSnapshotFetched(_ fetched: FetchedSnapshot) {
@@ -54,19 +54,19 @@ final class LogRepair {
             return reader.restoreSlots(of: segment) { [unowned self] isFound in if isFound { suspect(index) } }
         }
         guard let location = storage.log.location(of: index), index <= storage.log.flushedIndex else { return }
-        examine(location)
+        recheck(location)
     }
 
-    private func examine(_ location: EntryLocation) {
-        examinations += 1
+    private func recheck(_ location: EntryLocation) {
+        pendingRechecks += 1
         storage.readEntry(location) { [unowned self] entry in
-            examinations -= 1
-            examined(location, entry)
-            if !isExamining { onExamined() }
+            pendingRechecks -= 1
+            onEntryRechecked(location, entry)
+            if !isRechecking { onRechecked() }
         }
     }
 
-    private func examined(_ location: EntryLocation, _ entry: LogEntry?) {
+    private func onEntryRechecked(_ location: EntryLocation, _ entry: LogEntry?) {
         if let range = storage.log.damagedRange(at: location.index), storage.log.place(of: range) == location {
             if let entry, !repair.isWriting { readableAgain(range, entry) }
             return
@@ -93,28 +93,28 @@ final class LogRepair {
         let answer = consensus.leaderID.flatMap { repair.answer(of: $0) }
         let termless = storage.log.damagedRanges.compactMap(\.termless)
         consensus.raft.onDamage(
-            from: storage.log.damagedRanges.first?.first, isReplaceable: answer?.isOtherHistory ?? false,
+            from: storage.log.damagedRanges.first?.first, isReplaceable: answer?.lacksEntries ?? false,
             guessed: termless.first.map { $0.lowerBound...termless[termless.count - 1].upperBound })
     }
 
     // MARK: Requesting copies
 
     func tick() {
-        askForCopies()
+        requestCopies()
         recovery.fetchMissingState()
     }
 
-    private func askForCopies() {
+    private func requestCopies() {
         onDamageChanged()
         onReadable()
         guard let range = storage.log.damagedRanges.first else { return }
         switch repair.tick(range, milliseconds: context.settings.tickMilliseconds) {
         case .wait: break
         case .ask: ask(range)
-        case .judge:
+        case .evaluate:
             recovery.skipDeletedDamage(range, repair)
             checkLoss(of: range)
-            repair.beginRound(hasAllAnswers: consensus.otherMembers.allSatisfy { repair.answer(of: $0) != nil })
+            repair.beginAttempt(hasAllAnswers: consensus.otherMembers.allSatisfy { repair.answer(of: $0) != nil })
             ask(range)
         }
     }
@@ -126,16 +126,16 @@ final class LogRepair {
         let question = PeerFrame.repairRead(
             first: repair.request?.next ?? range.first, last: storage.log.endOfProof(of: range))
         for member in asked { consensus.send(question, to: member) }
-        if let place = storage.log.place(of: range) { examine(place) }
+        if let place = storage.log.place(of: range) { recheck(place) }
     }
 
     /// Stops the node if the damaged entries may be committed and no member can have a copy. If the voters are not
     /// known, because their list was in a damaged snapshot, the node waits instead.
     private func checkLoss(of range: DamagedRange) {
         let answers = consensus.otherMembers.map { repair.answer(of: $0) }
-        let verdict = RepairTable.judge(
+        let status = RepairTable.evaluate(
             range.first...range.last, answers, voters: consensus.raft.membership.voters.count)
-        guard repair.isGivenUp(verdict), case .lost(let first, let last) = verdict else { return }
+        guard repair.isLossConfirmed(status), case .lost(let first, let last) = status else { return }
         context.stop(.noCopyLeft(group: context.group, first: first, last: last))
     }
 
@@ -196,14 +196,14 @@ final class LogRepair {
         guard let request = repair.request(from: first) else { return }
         switch answer {
         case .absent(let base):
-            repair.note(.absent(base: base), of: peer)
+            repair.record(.absent(base: base), of: peer)
             onDamageChanged()
-        case .damaged(let first, let last): repair.note(.damaged(first: first, last: last), of: peer)
-        case .entries(let entries): copiesArrived(entries, of: request.range, from: peer)
+        case .damaged(let first, let last): repair.record(.damaged(first: first, last: last), of: peer)
+        case .entries(let entries): onCopiesReceived(entries, of: request.range, from: peer)
         }
     }
 
-    private func copiesArrived(_ entries: [LogEntry], of range: DamagedRange, from peer: NodeID) {
+    private func onCopiesReceived(_ entries: [LogEntry], of range: DamagedRange, from peer: NodeID) {
         guard !entries.isEmpty, let site = storage.log.repairSite(of: range), let next = repair.add(entries) else {
             return
         }
@@ -222,7 +222,7 @@ final class LogRepair {
         switch storage.log.repair(site, found: found, with: copies) {
         case nil:
             repair.endWriting()
-            repair.note(.unfit, of: peer)
+            repair.record(.mismatch, of: peer)
             onDamageChanged()
             context.report(.repairRefused(first: range.first, last: range.last, from: peer))
         case .inPlace(let operations, let isAsKnown)?:
@@ -249,7 +249,7 @@ final class LogRepair {
     private func segmentRebuilt(_ job: RebuildJob) {
         let (operations, isInPlace) = storage.log.onRebuilt(job)
         guard isInPlace else { return storage.submit(operations) { [unowned self] in repair.endWriting() } }
-        storage.restartProcess(.repairedAnew(first: job.range.first, last: job.range.last), after: operations)
+        storage.restartProcess(.restartAfterRepair(first: job.range.first, last: job.range.last), after: operations)
     }
 
     /// False if the entry is a configuration that Raft lacks, because it was unreadable when the process started.
@@ -264,7 +264,7 @@ final class LogRepair {
     /// Ends the repair of `range`. `isAsKnown` is false if Raft has a wrong term for a repaired entry, or does not know
     /// the list of members in it. Then the process must start again, so that Raft learns the right values.
     private func repaired(_ range: DamagedRange, isAsKnown: Bool) {
-        if !isAsKnown { return context.stop(.repairedAnew(first: range.first, last: range.last)) }
+        if !isAsKnown { return context.stop(.restartAfterRepair(first: range.first, last: range.last)) }
         onDamageChanged()
         onReadable()
         onRepaired()

@@ -9,7 +9,7 @@ enum ProcessRestart {
     /// The new log or state is being written. The process ends when it is durable; until then, no entries are applied.
     case writing(replacesLog: Bool)
 
-    var isUnderWay: Bool { if case .writing = self { true } else { false } }
+    var isInProgress: Bool { if case .writing = self { true } else { false } }
 
     /// Whether the log on disk is no longer the one that Raft knows.
     var hasReplacedLog: Bool { if case .writing(replacesLog: true) = self { true } else { false } }

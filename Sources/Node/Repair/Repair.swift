@@ -5,20 +5,20 @@ import HoldfastRaft
 /// Repair of the first damaged range of the log. In each attempt, this node asks all members for copies, and collects
 /// answers for a second. Attempts are repeated until no copy is missing. Copies may come in several answers, in order.
 struct Repair {
-    private static let roundMilliseconds = 1_000
+    private static let attemptMilliseconds = 1_000
     /// Number of attempts with the result `.lost` (no copy is left) after which the node stops. `.safe` resets the
     /// count.
     private static let lossLimit = 3
 
     enum Answer: Equatable {
         /// The member has sent copies, but they are not the entries that this node has lost.
-        case unfit
+        case mismatch
         /// The member never had the entries, or has deleted them. Its log begins after `base` (zero if unknown).
         case absent(base: LogPoint)
         case damaged(first: UInt64, last: UInt64)
 
         /// Whether the member's log lacks the damaged entries. If the member leads, its entries may replace them.
-        var isOtherHistory: Bool { if case .damaged = self { false } else { true } }
+        var lacksEntries: Bool { if case .damaged = self { false } else { true } }
     }
 
     struct Request {
@@ -26,7 +26,7 @@ struct Repair {
         fileprivate(set) var copies: [LogEntry] = []
         fileprivate(set) var answers: [NodeID: Answer] = [:]
         fileprivate var ticks = 0
-        fileprivate var lostRounds = 0
+        fileprivate var lostAttempts = 0
 
         init(_ range: DamagedRange) { self.range = range }
 
@@ -46,7 +46,7 @@ struct Repair {
         case wait
         case ask
         /// The timeout has passed: evaluate the answers, then ask all members again.
-        case judge
+        case evaluate
     }
 
     private var state = State.idle
@@ -76,7 +76,7 @@ struct Repair {
         case .asking(var request) where request.range == range:
             request.ticks += 1
             state = .asking(request)
-            return request.ticks * milliseconds >= Self.roundMilliseconds ? .judge : .wait
+            return request.ticks * milliseconds >= Self.attemptMilliseconds ? .evaluate : .wait
         case .idle, .asking:
             state = .asking(Request(range))
             return .ask
@@ -84,7 +84,7 @@ struct Repair {
     }
 
     /// Called before each new attempt. Keeps the copies so far, unless every member has refused to send the rest.
-    mutating func beginRound(hasAllAnswers: Bool) {
+    mutating func beginAttempt(hasAllAnswers: Bool) {
         update { request in
             if hasAllAnswers { request.copies = [] }
             request.answers = [:]
@@ -93,15 +93,15 @@ struct Repair {
     }
 
     /// Counts the attempts with the result `.lost`. Returns true if the node must stop (see `lossLimit`).
-    mutating func isGivenUp(_ verdict: LossVerdict) -> Bool {
+    mutating func isLossConfirmed(_ status: DataLossStatus) -> Bool {
         update { request in
-            switch verdict {
+            switch status {
             case .open: break
-            case .safe: request.lostRounds = 0
-            case .lost: request.lostRounds += 1
+            case .safe: request.lostAttempts = 0
+            case .lost: request.lostAttempts += 1
             }
         }
-        if case .lost = verdict { return request?.lostRounds ?? 0 >= Self.lossLimit }
+        if case .lost = status { return request?.lostAttempts ?? 0 >= Self.lossLimit }
         return false
     }
 
@@ -111,7 +111,7 @@ struct Repair {
         return request
     }
 
-    mutating func note(_ answer: Answer, of member: NodeID) { update { $0.answers[member] = answer } }
+    mutating func record(_ answer: Answer, of member: NodeID) { update { $0.answers[member] = answer } }
 
     /// Adds copies, which follow the earlier ones. Returns the first entry that is still missing.
     mutating func add(_ copies: [LogEntry]) -> UInt64? {

@@ -3,7 +3,7 @@ import HoldfastPorts
 
 /// State of a damaged range of the log, after the other members were asked for copies. Entries are called *obsolete* if
 /// no partition needs records from them any more.
-struct DamageFacts {
+struct DamageState {
     enum Copies: Equatable {
         /// Copies of the damaged entries may still come: a member has not answered yet, or must repair its own first.
         case possible
@@ -14,21 +14,21 @@ struct DamageFacts {
     var isLeader: Bool
     var copies: Copies
     /// Last entry of the damaged segment; nil unless the segment is completely applied and no partition needs it.
-    var deadSegmentEnd: UInt64?
+    var obsoleteSegmentEnd: UInt64?
     /// The entry after which a peer's log begins, if this log can begin there, too, to leave out the damage. Nil if
     /// this node has not applied that entry, or if the damage reaches beyond it.
     var sharedBase: LogPoint?
     /// The entry after which this log could begin, to leave out the damage. Nil unless this node has applied that
     /// entry, and no partition needs records from it or from earlier entries.
-    var deadPoint: LogPoint?
+    var obsoletePoint: LogPoint?
     /// Last entry to be deleted, to leave out the damage; nil if unknown. Partitions may still need records up to it.
     var end: UInt64?
 }
 
 enum DamageDecision: Equatable {
-    case askAgain
+    case retry
     /// Let another member lead, because this one cannot get past the damaged entries now.
-    case giveUpLeadership
+    case resignLeadership
     /// Delete the log through this entry, the last one of the damaged segment. The other members have deleted it, too.
     case deleteSegment(through: UInt64)
     case beginLog(after: LogPoint)
@@ -37,7 +37,7 @@ enum DamageDecision: Equatable {
 }
 
 /// Properties of a peer's snapshot that was fetched because of damage in this log.
-struct FetchedStateFacts {
+struct FetchedSnapshotState {
     enum History: CaseIterable {
         /// The snapshot covers the same entries as this log has.
         case same
@@ -48,33 +48,33 @@ struct FetchedStateFacts {
         case unprovable
     }
 
-    /// True if the snapshot covers all entries up to `DamageFacts.end`, and the broker state in it shows that no
+    /// True if the snapshot covers all entries up to `DamageState.end`, and the broker state in it shows that no
     /// partition needs records from these entries any more.
     var coversDamage: Bool
     var isFromLeader: Bool
-    /// True if the sender's log begins after `DamageFacts.end`: it has deleted all damaged entries.
+    /// True if the sender's log begins after `DamageState.end`: it has deleted all damaged entries.
     var isAllDeleted: Bool
     /// Whether this node has already waited for a newer snapshot of the leader.
     var hasWaited: Bool
     var history: History
 }
 
-enum FetchedStateDecision: Equatable {
+enum FetchedSnapshotDecision: Equatable {
     /// Adopt the snapshot, and let this log begin after the damage.
     case adopt
     /// Ask the sender for this log's last entry first. If the sender has the same one, the snapshot can be adopted.
-    case askForProof
+    case requestProof
     /// Do not use the snapshot. Another one is fetched later.
     case ignore
     /// Wait for the leader's next snapshot. It will cover the damage and show that no partition needs these entries.
     case awaitNext
     /// Delete this log, and begin a new one where the leader's log begins. This node then lacks entries that it has
     /// acknowledged. Until the leader has sent them again, this node's vote counts only in a unanimous election.
-    case beginAnew
+    case resetLog
 }
 
 /// Whether damaged entries are permanently lost, according to the answers of the other members.
-enum LossVerdict: Equatable {
+enum DataLossStatus: Equatable {
     /// Unknown, because a member has not answered, or because the voters are not known.
     case open
     /// No entry is damaged on a majority of the voters. So committed entries are not lost.
@@ -86,33 +86,35 @@ enum LossVerdict: Equatable {
 /// Decides what a node does with damaged entries if nobody sends copies. An entry that may be committed and needed is
 /// never given up, except that a leader's log may replace it.
 enum RepairTable {
-    static func decide(_ facts: DamageFacts) -> DamageDecision {
-        switch (facts.isLeader, facts.copies, facts.deadSegmentEnd, facts.sharedBase, facts.deadPoint, facts.end) {
-        case (true, .possible, _, _, _, _): .askAgain
+    static func decide(_ facts: DamageState) -> DamageDecision {
+        switch (
+            facts.isLeader, facts.copies, facts.obsoleteSegmentEnd, facts.sharedBase, facts.obsoletePoint, facts.end
+        ) {
+        case (true, .possible, _, _, _, _): .retry
         case (_, _, let end?, _, _, _): .deleteSegment(through: end)
-        case (true, .deleted, nil, _, _, _): .giveUpLeadership
+        case (true, .deleted, nil, _, _, _): .resignLeadership
         case (false, _, nil, let base?, _, _): .beginLog(after: base)
-        case (false, .possible, nil, nil, _, _): .askAgain
+        case (false, .possible, nil, nil, _, _): .retry
         case (false, .deleted, nil, nil, let point?, _): .beginLog(after: point)
         case (false, .deleted(let peer, let base), nil, nil, nil, let end?):
             .fetchState(through: end, peer: peer, base: base)
-        case (false, .deleted, nil, nil, nil, nil): .askAgain
+        case (false, .deleted, nil, nil, nil, nil): .retry
         }
     }
 
-    static func decide(_ facts: FetchedStateFacts) -> FetchedStateDecision {
+    static func decide(_ facts: FetchedSnapshotState) -> FetchedSnapshotDecision {
         switch (facts.coversDamage, facts.history, facts.isFromLeader, facts.isAllDeleted, facts.hasWaited) {
         case (true, .same, _, _, _): .adopt
-        case (true, .provable, _, _, _): .askForProof
+        case (true, .provable, _, _, _): .requestProof
         case (true, .other, _, _, _), (true, .unprovable, _, _, _), (false, _, false, _, _): .ignore
         case (false, _, true, true, false): .awaitNext
-        case (false, _, true, true, true), (false, _, true, false, _): .beginAnew
+        case (false, _, true, true, true), (false, _, true, false, _): .resetLog
         }
     }
 
     /// Decides whether entries of the damaged `range` are lost: a majority of the voters, this node included, must have
     /// damage in the same entry. `answers` has one element for each other member: nil if that member has not answered.
-    static func judge(_ range: ClosedRange<UInt64>, _ answers: [Repair.Answer?], voters: Int) -> LossVerdict {
+    static func evaluate(_ range: ClosedRange<UInt64>, _ answers: [Repair.Answer?], voters: Int) -> DataLossStatus {
         if voters == 0 || answers.contains(nil) { return .open }
         var lost = 1
         var (first, last) = (range.lowerBound, range.upperBound)

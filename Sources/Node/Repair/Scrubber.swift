@@ -42,7 +42,7 @@ final class Scrubber {
 
     private func checkLocatedEntries() {
         guard let job = scrub.nextJob(storage.log, maximumBytes: context.settings.scrubBytes) else {
-            return checkOtherFiles()
+            return checkMetadataFiles()
         }
         scrub.isBusy = true
         storage.run(job.work) { [unowned self] result in
@@ -89,16 +89,16 @@ final class Scrubber {
     }
 
     /// Checks the file with term and vote, and the newest snapshot. Both can be written again from memory.
-    func checkOtherFiles() {
+    func checkMetadataFiles() {
         if scrub.isBusy { return }
         scrub.isBusy = true
         storage.run(storage.log.otherScrubJob()) { [unowned self] result in
             scrub.isBusy = false
-            if let damage = result.value { otherFilesChecked(damage) }
+            if let damage = result.value { onMetadataChecked(damage) }
         }
     }
 
-    private func otherFilesChecked(_ damage: OtherDamage) {
+    private func onMetadataChecked(_ damage: OtherDamage) {
         if damage.isStateDamaged {
             context.report(.fileDamaged("term-and-vote"))
             context.metrics.rewrittenFiles += 1

@@ -11,8 +11,8 @@ import HoldfastRaft
 ///   peer has sent its state, the node votes and acknowledges, but applies nothing, does not lead and serves no client.
 ///   Any peer may send the state, because a snapshot holds committed entries only.
 final class StateRecovery {
-    private static let fetchPauseMilliseconds = 5_000
-    private static let missingStatePauseMilliseconds = 200
+    private static let fetchBackoffMilliseconds = 5_000
+    private static let missingStateBackoffMilliseconds = 200
 
     /// A fetched snapshot. It is adopted when the sender has proved that it has this log's last entry.
     private struct Candidate {
@@ -55,21 +55,21 @@ final class StateRecovery {
     func skipDeletedDamage(_ range: DamagedRange, _ repair: Repair) {
         let segmentEnd = storage.log.sealedEnd(of: range.first)
         let point = storage.log.pointAfter(range)
-        let facts = DamageFacts(
+        let facts = DamageState(
             isLeader: consensus.isLeader,
             copies: consensus.isLeader ? copiesForLeader(repair) : copiesForFollower(repair),
-            deadSegmentEnd: segmentEnd.flatMap { isAppliedAndDead(through: $0) ? $0 : nil },
+            obsoleteSegmentEnd: segmentEnd.flatMap { isAppliedAndObsolete(through: $0) ? $0 : nil },
             sharedBase: consensus.isLeader ? nil : sharedBase(behind: range, repair),
-            deadPoint: point.flatMap { isAppliedAndDead(through: $0.index) ? $0 : nil },
+            obsoletePoint: point.flatMap { isAppliedAndObsolete(through: $0.index) ? $0 : nil },
             end: point?.index ?? segmentEnd)
         switch RepairTable.decide(facts) {
-        case .askAgain: break
-        case .giveUpLeadership: giveUpLeadership(because: range)
+        case .retry: break
+        case .resignLeadership: resignLeadership(because: range)
         case .deleteSegment(let end): deleteApplied(through: end)
         case .beginLog(let point): beginApplied(after: point)
         case .fetchState(let end, let peer, let base):
             guard context.ticks >= nextFetch, !transfers.isReplacingLog, !transfers.isActive else { return }
-            transfers.fetch(.passDamage(through: end, base: base), from: peer)
+            transfers.fetch(.skipDamage(through: end, base: base), from: peer)
         }
     }
 
@@ -77,7 +77,7 @@ final class StateRecovery {
 
     /// For a leader: `.deleted` if all members that have answered lack the entries. A leader does not wait for members
     /// that are down: until it can apply its log, it serves nobody.
-    private func copiesForLeader(_ repair: Repair) -> DamageFacts.Copies {
+    private func copiesForLeader(_ repair: Repair) -> DamageState.Copies {
         let answers = consensus.otherMembers.compactMap { member in repair.answer(of: member).map { (member, $0) } }
         guard case .absent(let base)? = answers.first?.1, answers.allSatisfy({ repair.isAbsent(at: $0.0) }) else {
             return .possible
@@ -87,27 +87,27 @@ final class StateRecovery {
 
     /// For a follower: `.deleted` if its leader lacks the entries. If there is no leader, any member that lacks them is
     /// enough: this log may be the longest one left, and then no other node can be elected.
-    private func copiesForFollower(_ repair: Repair) -> DamageFacts.Copies {
+    private func copiesForFollower(_ repair: Repair) -> DamageState.Copies {
         guard let peer = consensus.leaderID ?? nextSource(of: consensus.otherMembers.filter(repair.isAbsent)),
             case .absent(let base) = repair.answer(of: peer)
         else { return .possible }
         return .deleted(peer: peer, base: base)
     }
 
-    private func isAppliedAndDead(through index: UInt64) -> Bool {
-        machine.appliedIndex >= index && isDead(through: index, in: machine.broker)
+    private func isAppliedAndObsolete(through index: UInt64) -> Bool {
+        machine.appliedIndex >= index && isObsolete(through: index, in: machine.broker)
     }
 
-    private func isDead(through index: UInt64, in state: Broker) -> Bool {
+    private func isObsolete(through index: UInt64, in state: Broker) -> Bool {
         state.lowestLiveIndex.map { $0 > index } ?? true
     }
 
-    /// Finds `DamageFacts.sharedBase`. If a peer has deleted the damaged entries, no partition needs them, even if this
+    /// Finds `DamageState.sharedBase`. If a peer has deleted the damaged entries, no partition needs them, even if this
     /// node's own broker state does not show that yet.
     private func sharedBase(behind range: DamagedRange, _ repair: Repair) -> LogPoint? {
         for member in consensus.otherMembers {
             guard case .absent(let base) = repair.answer(of: member), base.index >= range.last,
-                base.index <= machine.appliedIndex, base.index < storage.log.lastIndex, isOurs(base)
+                base.index <= machine.appliedIndex, base.index < storage.log.lastIndex, isInLocalLog(base)
             else { continue }
             return base
         }
@@ -115,7 +115,7 @@ final class StateRecovery {
     }
 
     /// Whether this log has entry `base`. Without its checksum, the index is enough: all nodes apply the same entry.
-    private func isOurs(_ base: LogPoint) -> Bool {
+    private func isInLocalLog(_ base: LogPoint) -> Bool {
         if let chain = storage.log.chain(at: base.index) { return chain == base.chain }
         return storage.log.releasedSegment(of: base.index) != nil
             || storage.log.damagedRanges.contains { $0.last == base.index }
@@ -135,7 +135,7 @@ final class StateRecovery {
         if transfers.isReplacingLog { return }
         if let snapshot = storage.log.newestSnapshot, snapshot.index >= point.index {
             storage.restartProcess(
-                .damagePassed(through: point.index), after: storage.log.begin(amid: point, with: snapshot))
+                .damageSkipped(through: point.index), after: storage.log.begin(amid: point, with: snapshot))
         } else if snapshots.canTake {
             snapshots.take()
         }
@@ -144,7 +144,7 @@ final class StateRecovery {
     /// Transfers leadership to the member with the longest log. But if that log ends within the damage, the member
     /// would wait for entries that this node cannot send. Then this node only steps down, and the others elect a
     /// leader.
-    private func giveUpLeadership(because range: DamagedRange) {
+    private func resignLeadership(because range: DamagedRange) {
         let voters = consensus.raft.membership.voters.filter { $0 != context.node.rawValue }
         let matched = { (member: MemberID) in self.consensus.raft.progress(of: member)?.matched ?? 0 }
         guard let successor = voters.max(by: { matched($0) < matched($1) }) else { return }
@@ -158,7 +158,7 @@ final class StateRecovery {
     // MARK: With the state of a peer
 
     func onFetched(_ fetched: FetchedSnapshot, isRepairWriting: Bool) {
-        guard case .passDamage(let end, let base) = fetched.purpose else {
+        guard case .skipDamage(let end, let base) = fetched.purpose else {
             return replaceState(with: fetched.metadata, from: fetched.peer)
         }
         use(fetched, through: end, base: base, mayReplaceLog: !isRepairWriting)
@@ -168,19 +168,19 @@ final class StateRecovery {
     private func use(_ fetched: FetchedSnapshot, through end: UInt64, base: LogPoint, mayReplaceLog: Bool) {
         let (snapshot, state, peer) = (fetched.metadata, fetched.state, fetched.peer)
         let range = storage.log.damagedRanges.first
-        let coversDamage = range != nil && snapshot.index >= end && isDead(through: end, in: state)
-        if !coversDamage { nextFetch = context.tick(in: Self.fetchPauseMilliseconds) }
+        let coversDamage = range != nil && snapshot.index >= end && isObsolete(through: end, in: state)
+        if !coversDamage { nextFetch = context.tick(in: Self.fetchBackoffMilliseconds) }
         guard let range else { return awaited = nil }
-        let facts = FetchedStateFacts(
+        let facts = FetchedSnapshotState(
             coversDamage: coversDamage, isFromLeader: peer == consensus.leaderID, isAllDeleted: base.index >= end,
             hasWaited: awaited == range,
             history: history(before: snapshot) ?? (range.last < storage.log.lastIndex ? .provable : .unprovable))
         switch RepairTable.decide(facts) {
         case .ignore: break
         case .adopt: beginLog(makeCandidate(snapshot, state, from: peer, behind: range))
-        case .askForProof: askForProof(of: makeCandidate(snapshot, state, from: peer, behind: range))
+        case .requestProof: requestProof(of: makeCandidate(snapshot, state, from: peer, behind: range))
         case .awaitNext: awaited = range
-        case .beginAnew: if mayReplaceLog { replaceLog(after: base, with: snapshot) }
+        case .resetLog: if mayReplaceLog { replaceLog(after: base, with: snapshot) }
         }
     }
 
@@ -188,13 +188,13 @@ final class StateRecovery {
         _ snapshot: SnapshotMetadata, _ state: Broker, from peer: NodeID, behind range: DamagedRange
     ) -> Candidate {
         let end = storage.log.sealedEnd(of: range.first)
-        let isSegmentDead = end.map { snapshot.index >= $0 && isDead(through: $0, in: state) } ?? false
+        let isSegmentObsolete = end.map { snapshot.index >= $0 && isObsolete(through: $0, in: state) } ?? false
         return Candidate(
-            range: range, segmentEnd: isSegmentDead ? end : nil, snapshot: snapshot, peer: peer)
+            range: range, segmentEnd: isSegmentObsolete ? end : nil, snapshot: snapshot, peer: peer)
     }
 
     /// Compares the last entry of `snapshot` with this log. Nil if that entry is damaged or missing here.
-    private func history(before snapshot: SnapshotMetadata) -> FetchedStateFacts.History? {
+    private func history(before snapshot: SnapshotMetadata) -> FetchedSnapshotState.History? {
         guard snapshot.index <= storage.log.lastIndex else { return nil }
         // Both the snapshot and a released segment hold committed entries only.
         if storage.log.releasedSegment(of: snapshot.index) != nil { return .same }
@@ -203,12 +203,12 @@ final class StateRecovery {
 
     /// Asks the sender of the snapshot for this log's last entry. If the sender has the same one, both logs are equal
     /// up to it. The entries that the snapshot covers are then committed in this log, too.
-    private func askForProof(of candidate: Candidate) {
+    private func requestProof(of candidate: Candidate) {
         self.candidate = candidate
         consensus.send(.repairRead(first: storage.log.lastIndex, last: storage.log.lastIndex), to: candidate.peer)
     }
 
-    /// Whether `answer` is the reply to `askForProof`. If it has this log's last entry, the snapshot is adopted.
+    /// Whether `answer` is the reply to `requestProof`. If it has this log's last entry, the snapshot is adopted.
     func isProof(_ answer: PeerFrame.RepairAnswer, first: UInt64, from peer: NodeID) -> Bool {
         guard case .entries(let entries) = answer, let candidate, candidate.peer == peer,
             first == storage.log.lastIndex, let entry = entries.first
@@ -226,10 +226,10 @@ final class StateRecovery {
         if let end = candidate.segmentEnd {
             guard storage.log.sealedEnd(of: range.first) == end else { return }
             let operations = storage.log.begin(after: end, with: snapshot)
-            if !operations.isEmpty { storage.restartProcess(.damagePassed(through: end), after: operations) }
+            if !operations.isEmpty { storage.restartProcess(.damageSkipped(through: end), after: operations) }
         } else if let point = storage.log.pointAfter(range), point.index <= snapshot.index {
             storage.restartProcess(
-                .damagePassed(through: point.index), after: storage.log.begin(amid: point, with: snapshot))
+                .damageSkipped(through: point.index), after: storage.log.begin(amid: point, with: snapshot))
         }
     }
 
@@ -255,7 +255,7 @@ final class StateRecovery {
         guard case .waiting(let base, let snapshot) = storage.restart, storage.isIdle else { return }
         storage.restart = .notNeeded
         guard isNeeded(base), let operations = storage.log.reset(to: snapshot, base: base) else { return }
-        storage.restartProcess(.damagePassed(through: base.index), after: operations, replacesLog: true)
+        storage.restartProcess(.damageSkipped(through: base.index), after: operations, replacesLog: true)
     }
 
     // MARK: Missing state
@@ -265,7 +265,7 @@ final class StateRecovery {
         guard consensus.raft.lacksState, context.ticks >= nextFetch, !transfers.isReplacingLog, !transfers.isActive,
             let peer = nextSource(of: consensus.otherMembers) ?? consensus.leaderID
         else { return }
-        nextFetch = context.tick(in: Self.missingStatePauseMilliseconds)
+        nextFetch = context.tick(in: Self.missingStateBackoffMilliseconds)
         transfers.fetch(.replaceState(asOf: storage.log.firstIndex - 1), from: peer)
     }
 
@@ -280,7 +280,7 @@ final class StateRecovery {
         switch history(before: snapshot) {
         case .same: adoptState(snapshot)
         case nil where storage.log.lastIndex >= storage.log.firstIndex:
-            askForProof(of: .init(range: nil, segmentEnd: nil, snapshot: snapshot, peer: peer))
+            requestProof(of: .init(range: nil, segmentEnd: nil, snapshot: snapshot, peer: peer))
         case nil: adoptState(snapshot)
         default: break
         }

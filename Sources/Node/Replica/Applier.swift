@@ -13,7 +13,7 @@ final class Applier {
         /// Entries are read back from the disk, because memory no longer holds them.
         case reading
         /// The read has found damage, so each of its entries is read again, alone.
-        case examining
+        case rechecking
     }
 
     var state = State.idle
@@ -49,7 +49,7 @@ final class Applier {
     var isPaused: Bool { state == .paused && !storage.restart.hasReplacedLog }
 
     func applyCommitted() {
-        guard state == .idle, !consensus.raft.lacksState, !storage.restart.isUnderWay else { return }
+        guard state == .idle, !consensus.raft.lacksState, !storage.restart.isInProgress else { return }
         let before = machine.appliedIndex
         var steps = 0
         while machine.appliedIndex < consensus.raft.commitIndex, !pause(after: steps) {
@@ -71,8 +71,8 @@ final class Applier {
     }
 
     /// Called when all entries that were suspected of damage have been read again.
-    func onExamined() {
-        guard state == .examining else { return }
+    func onRechecked() {
+        guard state == .rechecking else { return }
         state = .idle
         applyCommitted()
     }
@@ -113,7 +113,7 @@ final class Applier {
             applyCommitted()
         } else if storage.log.location(of: run.start.index) == run.start {
             reader.suspect(run)
-            state = .examining
+            state = .rechecking
         } else {
             // The log was replaced during the read.
             state = .idle

@@ -44,7 +44,9 @@ final class Consensus {
     // MARK: Peers
 
     /// Whether the peer belongs to another cluster with the same id. No frame passes between the two.
-    func isForeign(_ peer: NodeID) -> Bool { !members.foreigners.isEmpty && members.foreigners.contains(peer) }
+    func isForeign(_ peer: NodeID) -> Bool {
+        !members.otherClusterPeers.isEmpty && members.otherClusterPeers.contains(peer)
+    }
 
     /// Sends a frame, or drops it if the link is down. Raft repeats the messages that matter.
     func send(_ frame: PeerFrame, to peer: NodeID) {

@@ -55,8 +55,8 @@ package struct EntryCache {
     /// Drops the oldest entries while more than `limit` bytes are held, but none after entry `index`.
     package mutating func evict(through index: UInt64, downTo limit: Int) {
         // A small entry takes about a kilobyte with its buffers, far more than its payload.
-        let mostEntries = max(limit / 1024, 1024)
-        while bytes > limit || entries.count > mostEntries, !isEmpty, firstIndex <= index {
+        let maximumEntries = max(limit / 1024, 1024)
+        while bytes > limit || entries.count > maximumEntries, !isEmpty, firstIndex <= index {
             count(entries.removeFirst(), sign: -1)
             firstIndex += 1
         }

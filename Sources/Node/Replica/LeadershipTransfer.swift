@@ -17,7 +17,7 @@ final class LeadershipTransfer {
     init(_ context: ReplicaContext, _ consensus: Consensus) { (self.context, self.consensus) = (context, consensus) }
 
     /// Whether this node transfers leadership, and no new leader is known yet.
-    var isUnderWay: Bool { ticks != nil }
+    var isInProgress: Bool { ticks != nil }
 
     /// Asks `target` to take over leadership (thesis §3.10).
     @discardableResult func begin(to target: NodeID) -> TransferResult {

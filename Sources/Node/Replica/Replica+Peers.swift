@@ -30,7 +30,8 @@ extension Replica {
         case .starts(let report): rollback.onReport(report, from: peer)
         case .level(let level): consensus.requireSupport(of: level)
         case .notMember(let index): consensus.perform(consensus.members.onNotMember(by: peer, configuration: index))
-        case .otherData(let index): consensus.perform(consensus.members.onOtherData(configuration: index))
+        case .incarnationMismatch(let index):
+            consensus.perform(consensus.members.onIncarnationMismatch(configuration: index))
         case .forward, .forwardReply, .relay:
             fatalError("clients' requests are the node's, not a group's")
         }
@@ -62,7 +63,8 @@ extension Replica {
 
     func send(_ message: RaftMessage, to peer: MemberID) {
         switch message {
-        case .preVoteRequest where consensus.members.isOtherData, .voteRequest where consensus.members.isOtherData:
+        case .preVoteRequest where consensus.members.hasIncarnationMismatch,
+            .voteRequest where consensus.members.hasIncarnationMismatch:
             return
         case .append(let request):
             guard let entries = followers.entries(for: request, to: peer) else { return }

@@ -59,7 +59,7 @@ extension Replica {
 
     /// Whether this node transfers leadership, and no new leader is known yet. Gateways then hold requests back. A
     /// client that got the error "not the leader" at once would look for the new leader too early, and then pause.
-    package var isHandingOver: Bool { transfer.isUnderWay }
+    package var isHandingOver: Bool { transfer.isInProgress }
 
     /// Asks `target` to take over leadership (thesis §3.10).
     @discardableResult package func transferLeadership(to target: NodeID) -> TransferResult {

@@ -28,7 +28,7 @@ package final class Replica {
     let appender: LogAppender
     let applier: Applier
     let transfer: LeadershipTransfer
-    let followers: FollowerFeed
+    let followers: FollowerEntryLoader
     let snapshots: Snapshotter
     let snapshotTransfers: SnapshotTransfers
     let repair: LogRepair
@@ -56,7 +56,7 @@ package final class Replica {
         reader = PartitionReader(context, storage, machine, entries)
         appender = LogAppender(context, storage, consensus, lastTimestamp: restored.lastTimestamp)
         applier = Applier(context, storage, consensus, machine, entries)
-        followers = FollowerFeed(context, storage, consensus, entries)
+        followers = FollowerEntryLoader(context, storage, consensus, entries)
         transfer = LeadershipTransfer(context, consensus)
         membership = MembershipManager(context, consensus, machine, transfer)
         rollback = RollbackDetector(context, storage, consensus, appender)
@@ -85,7 +85,7 @@ package final class Replica {
         applier.onProgress = { [unowned self] in onApplyProgress() }
         transfer.flush = { [unowned self] includingQueues in
             if includingQueues { leader?.queueService?.flush() }
-            leader?.sealTurn()
+            leader?.flushOpenEntry()
         }
         reader.entries.onSuspect = { [unowned self] in repair.suspect($0) }
         diskSpace.onLow = { [unowned self] in snapshots.freeSpace() }
@@ -96,7 +96,7 @@ package final class Replica {
             repair.onDamageChanged()
             applier.applyCommitted()
         }
-        repair.onExamined = { [unowned self] in applier.onExamined() }
+        repair.onRechecked = { [unowned self] in applier.onRechecked() }
         repair.onReadable = { [unowned self] in followers.resumeLoads() }
         repair.onRepaired = { [unowned self] in
             reader.forgetFailures()
@@ -143,18 +143,18 @@ package final class Replica {
             backups.expireSessions()
         }
         // An entry that is being rechecked may need its position for a repair.
-        maintenance.tick(mayReleaseSlots: !repair.isExamining)
+        maintenance.tick(mayReleaseSlots: !repair.isRechecking)
     }
 
     /// Whether this node must not campaign: its id belongs to another data directory, it is an old copy, or its log
     /// lacks applied entries. Such a log may lack the newest configuration, and so count votes wrongly.
     private var mustNotCampaign: Bool {
-        consensus.members.isOtherData || isOldCopy || machine.appliedIndex > storage.log.lastIndex
+        consensus.members.hasIncarnationMismatch || isOldCopy || machine.appliedIndex > storage.log.lastIndex
     }
 
     func endTurn() {
         applier.resume()
-        leader?.sealTurn()
+        leader?.flushOpenEntry()
         leader?.queueService?.endTurn()
     }
 

@@ -13,14 +13,14 @@ final class Cleaning: RewriteTask {
     private let plan: Broker.CleaningPlan
     private let keys = KeyMap()
     private var reader: RangeReader
-    private var isNoting = true
+    private var isBuildingKeyMap = true
     private var generation: UInt64
     private var step = ReplacementStep()
     private var part: ReplacementStep.OpenPart?
-    private var lastBatch: CleanedStretch.Batch?
+    private var lastBatch: CleanedBatches.Batch?
     private var hasTombstones = false
     private var hasUnreadable = false
-    private var isOver = false
+    private var isFinished = false
 
     init(_ rewriter: Rewriter, _ replica: Replica, _ plan: Broker.CleaningPlan) {
         self.rewriter = rewriter
@@ -30,14 +30,14 @@ final class Cleaning: RewriteTask {
         reader = RangeReader(replica.reader, plan.key, from: max(plan.dirtyFrom, plan.from), to: plan.end)
     }
 
-    func goOn() {
-        if isNoting && reader.offset >= reader.end { beginReplacing(to: reader.offset) }
+    func proceed() {
+        if isBuildingKeyMap && reader.offset >= reader.end { beginReplacing(to: reader.offset) }
         if rewriter.mayRead() { read() }
     }
 
     /// Begins the second pass, up to offset `end`: the keys of all records before it are in the key map.
     private func beginReplacing(to end: Int64) {
-        isNoting = false
+        isBuildingKeyMap = false
         reader = RangeReader(replica.reader, plan.key, from: plan.from, to: end)
     }
 
@@ -49,7 +49,7 @@ final class Cleaning: RewriteTask {
             guard let stretch else { return rewriter.finish() }
             rewriter.charge(stretch.byteCount)
             let rules = rules(for: stretch, from: start)
-            isNoting ? note(stretch, rules, from: start, epoch) : clean(stretch, rules, from: start, epoch)
+            isBuildingKeyMap ? addKeys(stretch, rules, from: start, epoch) : clean(stretch, rules, from: start, epoch)
         }
     }
 
@@ -63,29 +63,29 @@ final class Cleaning: RewriteTask {
             lastOffset: (partition?.lastStableOffset ?? plan.end) - 1)
     }
 
-    private func note(_ stretch: RangeReader.Stretch, _ rules: CleaningRules, from start: Int64, _ epoch: UInt64) {
+    private func addKeys(_ stretch: RangeReader.Stretch, _ rules: CleaningRules, from start: Int64, _ epoch: UInt64) {
         let keys = keys
         let limit = replica.settings.cleaningKeyBytes
-        replica.compute({ stretch.note(from: start, in: keys, limit: limit, rules) }) { [self] noted in
+        replica.compute({ stretch.addKeys(from: start, in: keys, limit: limit, rules) }) { [self] mappedEnd in
             guard rewriter.epoch == epoch else { return }
-            guard let noted, noted > start else { return rewriter.finish() }
+            guard let mappedEnd, mappedEnd > start else { return rewriter.finish() }
             // If the key map is full, only the records that it covers can be compacted now.
-            if noted < stretch.nextOffset || keys.byteCount > limit { beginReplacing(to: noted) }
-            goOn()
+            if mappedEnd < stretch.nextOffset || keys.byteCount > limit { beginReplacing(to: mappedEnd) }
+            proceed()
         }
     }
 
     private func clean(_ stretch: RangeReader.Stretch, _ rules: CleaningRules, from start: Int64, _ epoch: UInt64) {
         let (keys, limit) = (keys, replica.settings.rewriteStepBytes)
         let cleaner = BatchCleaner(keys, rules, hasUnreadable: hasUnreadable)
-        replica.compute({ CleanedStretch(stretch, from: start, limit: limit, cleaner) }) { [self] cleaned in
+        replica.compute({ CleanedBatches(stretch, from: start, limit: limit, cleaner) }) { [self] cleaned in
             guard rewriter.epoch == epoch else { return }
             guard let cleaned else { return rewriter.finish() }
             take(cleaned, stretch, from: start)
         }
     }
 
-    private func take(_ cleaned: CleanedStretch, _ stretch: RangeReader.Stretch, from start: Int64) {
+    private func take(_ cleaned: CleanedBatches, _ stretch: RangeReader.Stretch, from start: Int64) {
         var part = self.part ?? .init(key: plan.key, generation: generation, baseOffset: start)
         for row in cleaned.rows { part.append(row) }
         part.nextOffset = cleaned.nextOffset
@@ -95,10 +95,12 @@ final class Cleaning: RewriteTask {
         hasUnreadable = cleaned.hasUnreadable
         lastBatch = cleaned.lastBatch ?? lastBatch
         self.part = part
-        isOver = reader.offset >= reader.end
-        if part.isTooWide { return rewriter.finish() }
-        if isOver || part.isWide || part.byteCount >= replica.settings.rewriteStepBytes { return propose(part) }
-        goOn()
+        isFinished = reader.offset >= reader.end
+        if part.exceedsOffsetLimit { return rewriter.finish() }
+        if isFinished || part.reachesOffsetLimit || part.byteCount >= replica.settings.rewriteStepBytes {
+            return propose(part)
+        }
+        proceed()
     }
 
     /// Proposes the new batches. The last one stays even without records: consumers may still ask for its offsets.
@@ -114,22 +116,24 @@ final class Cleaning: RewriteTask {
         guard let time = replica.clusterClock.agreedMilliseconds else { return rewriter.finish() }
         let summary = Replacement.Cleaning(
             through: reader.end, time: time, hasTombstones: hasTombstones, usedMark: plan.tombstonesBefore > 0)
-        step.close(part, by: isOver ? .endOfCleaning(summary) : .cleaning)
+        step.close(part, by: isFinished ? .endOfCleaning(summary) : .cleaning)
         self.part = nil
         rewriter.propose(&step)
     }
 
     func replaced(refused: [PartitionKey]) {
-        if isOver, refused.isEmpty { replica.context.report(.cleaned(plan.key, through: reader.end)) }
+        if isFinished, refused.isEmpty { replica.context.report(.cleaned(plan.key, through: reader.end)) }
         // The topic's settings may have changed, so that it is no longer compacted.
-        if isOver || !refused.isEmpty || !replica.broker.isCompacted(topic: plan.key.topic) { return rewriter.finish() }
+        if isFinished || !refused.isEmpty || !replica.broker.isCompacted(topic: plan.key.topic) {
+            return rewriter.finish()
+        }
         generation += 1
-        goOn()
+        proceed()
     }
 }
 
 /// Result of compacting the batches of one read.
-struct CleanedStretch: Sendable {
+struct CleanedBatches: Sendable {
     struct Batch: Sendable {
         let bytes: ByteSlice
         let nextOffset: Int64
@@ -177,16 +181,16 @@ struct CleanedStretch: Sendable {
 extension RangeReader.Stretch {
     /// Adds the keys of all batches that end at or after `start` to `keys`, until these take more than `limit` bytes.
     /// Returns the offset after the last added batch; nil if the bytes are not batches.
-    fileprivate func note(from start: Int64, in keys: KeyMap, limit: Int, _ rules: CleaningRules) -> Int64? {
-        var noted = start
+    fileprivate func addKeys(from start: Int64, in keys: KeyMap, limit: Int, _ rules: CleaningRules) -> Int64? {
+        var mappedEnd = start
         var isFull = false
         let isReadable = forEachBatch { batch, header in
             if isFull || header.lastOffset < start { return }
-            isFull = !BatchCleaner.note(batch, in: keys, rules)
+            isFull = !BatchCleaner.addKeys(of: batch, in: keys, rules)
             if isFull { return }
-            noted = header.lastOffset + 1
+            mappedEnd = header.lastOffset + 1
             isFull = keys.byteCount > limit
         }
-        return isReadable ? (isFull ? noted : nextOffset) : nil
+        return isReadable ? (isFull ? mappedEnd : nextOffset) : nil
     }
 }

@@ -8,7 +8,7 @@ final class Relocation: RewriteTask {
     private let rewriter: Rewriter
     private unowned let replica: Replica
     /// Finds the batches of a partition to be moved next; nil if there are none.
-    private let next: (Broker, PartitionKey) -> Broker.Movable?
+    private let next: (Broker, PartitionKey) -> Broker.RelocationRange?
     private var keys: ArraySlice<PartitionKey>
     /// Partitions to check again when the proposal is applied: they may have more batches to move.
     private var later: [PartitionKey] = []
@@ -21,7 +21,7 @@ final class Relocation: RewriteTask {
     private var movedBytes = 0
 
     /// Moves all batches out of the entries up to `end`, so that their segments can be deleted.
-    static func outOfEntries(through end: UInt64, _ rewriter: Rewriter, _ replica: Replica) -> Relocation {
+    static func emptyingSegments(through end: UInt64, _ rewriter: Rewriter, _ replica: Replica) -> Relocation {
         let broker = replica.broker
         let keys = broker.topicNumbers.flatMap { broker.partitions(ofTopic: $0, within: end) }
         return Relocation(rewriter, replica, keys) { $0.movable($1, within: end) }
@@ -34,7 +34,7 @@ final class Relocation: RewriteTask {
 
     private init(
         _ rewriter: Rewriter, _ replica: Replica, _ keys: [PartitionKey],
-        _ next: @escaping (Broker, PartitionKey) -> Broker.Movable?
+        _ next: @escaping (Broker, PartitionKey) -> Broker.RelocationRange?
     ) {
         self.rewriter = rewriter
         self.replica = replica
@@ -42,7 +42,7 @@ final class Relocation: RewriteTask {
         self.next = next
     }
 
-    func goOn() {
+    func proceed() {
         while reader == nil {
             if isFull { return propose() }
             if keys.isEmpty, !step.isEmpty { return propose() }
@@ -77,11 +77,11 @@ final class Relocation: RewriteTask {
         let bytes = min(replica.settings.rewriteStepBytes, disposable.isEmpty ? .max : PartitionIndex.mergedBytes)
         reader.next(maximumBytes: bytes) { [self] stretch in
             guard rewriter.epoch == epoch else { return }
-            guard let stretch else { return giveUp() }
+            guard let stretch else { return skipPartition() }
             rewriter.charge(stretch.byteCount)
             replica.compute({ [disposable] in stretch.rows(from: start, without: disposable) }) { [self] rows in
                 guard rewriter.epoch == epoch else { return }
-                guard let rows, !rows.isEmpty else { return giveUp() }
+                guard let rows, !rows.isEmpty else { return skipPartition() }
                 take(rows, from: start, to: stretch.nextOffset, lastIndex: stretch.lastIndex)
             }
         }
@@ -94,24 +94,24 @@ final class Relocation: RewriteTask {
         part.nextOffset = end
         part.storedIndex = max(part.storedIndex, lastIndex)
         self.part = part
-        if part.isTooWide || part.rows.last?.nextOffset != part.nextOffset { return giveUp() }
+        if part.exceedsOffsetLimit || part.rows.last?.nextOffset != part.nextOffset { return skipPartition() }
         let isEnd = reader.offset >= reader.end
-        if isEnd || part.isWide || step.byteCount + part.byteCount >= replica.settings.rewriteStepBytes {
+        if isEnd || part.reachesOffsetLimit || step.byteCount + part.byteCount >= replica.settings.rewriteStepBytes {
             step.close(part)
             self.part = nil
             self.reader = nil
             later.append(reader.key)
             keys = keys.dropFirst()
         }
-        goOn()
+        proceed()
     }
 
-    /// Skips this partition until the next `RewriteSurvey`, because its batches were deleted or cannot be read now.
-    private func giveUp() {
+    /// Skips this partition until the next `RewriteScanner`, because its batches were deleted or cannot be read now.
+    private func skipPartition() {
         part = nil
         reader = nil
         keys = keys.dropFirst()
-        goOn()
+        proceed()
     }
 
     private func propose() {
@@ -127,7 +127,7 @@ final class Relocation: RewriteTask {
     func replaced(refused: [PartitionKey]) {
         let gone = Set(refused)
         later.removeAll { gone.contains($0) }
-        goOn()
+        proceed()
     }
 }
 

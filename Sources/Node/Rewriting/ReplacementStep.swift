@@ -21,8 +21,8 @@ struct ReplacementStep {
         }
 
         /// Whether the part must end now, even if it has few bytes: `ProduceItem` has only 32 bits to count offsets.
-        var isWide: Bool { nextOffset - baseOffset >= RangeReader.maximumSpan }
-        var isTooWide: Bool { nextOffset - baseOffset > 3 * RangeReader.maximumSpan }
+        var reachesOffsetLimit: Bool { nextOffset - baseOffset >= RangeReader.maximumSpan }
+        var exceedsOffsetLimit: Bool { nextOffset - baseOffset > 3 * RangeReader.maximumSpan }
 
         mutating func append(_ row: RewrittenRow) {
             byteCount += row.byteCount

@@ -9,15 +9,15 @@ final class Rewriter: CommitWaiter {
     private let leader: Leader
     private let schedule: TaskSchedule
     /// Whether disk space is low. Only the oldest segment is then emptied: rewriting takes space before it frees any.
-    private var isShortOfSpace = false
-    private var survey: RewriteSurvey?
+    private var isDiskLow = false
+    private var scanner: RewriteScanner?
     /// Work that the last search has found, in order.
     private var plans: [Plan] = []
     private var current: (any RewriteTask)?
     /// Number of the current task. An answer with another number belongs to an earlier task, and is ignored.
     private(set) var epoch: UInt64 = 0
     /// Whether the current task is throttled: it has exceeded its rate, or producers are under backpressure.
-    private var isShort = false
+    private var isThrottled = false
 
     private enum Plan {
         case merge([PartitionKey])
@@ -30,8 +30,8 @@ final class Rewriter: CommitWaiter {
     }
 
     func tick() {
-        if isShortOfSpace != replica.diskSpace.isIntakeStopped {
-            isShortOfSpace.toggle()
+        if isDiskLow != replica.diskSpace.isIntakeStopped {
+            isDiskLow.toggle()
             stop()
         }
         let settings = replica.settings
@@ -39,37 +39,37 @@ final class Rewriter: CommitWaiter {
             settings.rewriteBytesPerSecond
             / max(1.converted(from: .seconds, to: .milliseconds) / settings.tickMilliseconds, 1)
         schedule.rewriteCredit = min(schedule.rewriteCredit + max(perTick, 1), settings.rewriteBytesPerSecond)
-        if isShort, mayGoOn {
-            isShort = false
-            current?.goOn()
+        if isThrottled, mayProceed {
+            isThrottled = false
+            current?.proceed()
         }
-        if current == nil { plans.isEmpty ? lookAround() : beginNext() }
+        if current == nil { plans.isEmpty ? scanForWork() : beginNext() }
     }
 
-    /// Gives up all work, because this node no longer leads, or because `isShortOfSpace` has changed.
+    /// Gives up all work, because this node no longer leads, or because `isDiskLow` has changed.
     func stop() {
-        if current == nil, survey == nil, plans.isEmpty { return }
+        if current == nil, scanner == nil, plans.isEmpty { return }
         epoch += 1
         current = nil
-        survey = nil
+        scanner = nil
         plans = []
-        isShort = false
+        isThrottled = false
     }
 
-    private func lookAround() {
+    private func scanForWork() {
         let now = replica.context.clock.now
-        if survey == nil {
+        if scanner == nil {
             guard now >= schedule.rewrite else { return }
-            survey = RewriteSurvey(replica)
+            scanner = RewriteScanner(replica)
         }
-        guard survey?.step(replica) == true, let finished = survey else { return }
-        survey = nil
+        guard scanner?.step(replica) == true, let finished = scanner else { return }
+        scanner = nil
         schedule.rewrite = now + .milliseconds(replica.settings.rewriteCheckMilliseconds)
-        if !isShortOfSpace {
-            if !finished.scattered.isEmpty { plans.append(.merge(finished.scattered)) }
+        if !isDiskLow {
+            if !finished.fragmented.isEmpty { plans.append(.merge(finished.fragmented)) }
             plans += finished.cleanings.sorted { $0.dirtyBytes > $1.dirtyBytes }.map { .clean($0) }
         }
-        let sparseEnd = finished.sparseEnd(replica, segments: isShortOfSpace ? 1 : .max)
+        let sparseEnd = finished.sparseEnd(replica, segments: isDiskLow ? 1 : .max)
         if let sparseEnd { plans.append(.empty(through: sparseEnd)) }
     }
 
@@ -83,22 +83,22 @@ final class Rewriter: CommitWaiter {
                 let plan = replica.broker.cleaning(of: plan.key, at: time)
             else { return }
             task = Cleaning(self, replica, plan)
-        case .empty(let end): task = Relocation.outOfEntries(through: end, self, replica)
+        case .empty(let end): task = Relocation.emptyingSegments(through: end, self, replica)
         }
         current = task
-        task.goOn()
+        task.proceed()
     }
 
     // MARK: For the current task
 
     /// Whether the current task may continue. It waits if it has exceeded its rate, and while producers are under
     /// backpressure.
-    var mayGoOn: Bool { schedule.rewriteCredit > 0 && !leader.isCongested }
+    var mayProceed: Bool { schedule.rewriteCredit > 0 && !leader.isCongested }
 
-    /// Whether the task may read now. If not, its `goOn` is called later.
+    /// Whether the task may read now. If not, its `proceed` is called later.
     func mayRead() -> Bool {
-        if mayGoOn { return true }
-        isShort = true
+        if mayProceed { return true }
+        isThrottled = true
         return false
     }
 
@@ -127,7 +127,7 @@ final class Rewriter: CommitWaiter {
 
 protocol RewriteTask: AnyObject {
     /// Called at the beginning, and when the task may read again.
-    func goOn()
+    func proceed()
     /// Called when the proposed batches have replaced the old ones. In `refused` partitions, the old ones stay.
     func replaced(refused: [PartitionKey])
 }

@@ -17,7 +17,7 @@ struct SnapshotTransfer {
         /// The log will be replaced by one that begins after the offered entry. `chain` is this entry's chain checksum.
         case restart(SnapshotOffer, chain: UInt64)
         /// The log will leave out damaged entries up to `through`. The peer's log begins after `base`.
-        case passDamage(through: UInt64, base: LogPoint)
+        case skipDamage(through: UInt64, base: LogPoint)
         /// The state before the log's first entry is lost. A snapshot that covers entry `asOf` will replace it.
         case replaceState(asOf: UInt64)
     }
@@ -37,10 +37,10 @@ struct SnapshotTransfer {
     fileprivate var waiting = 0
 
     /// The snapshot must cover at least this entry.
-    var leastIndex: UInt64 {
+    var minimumIndex: UInt64 {
         switch purpose {
         case .restart(let offer, _): offer.position.index
-        case .passDamage(let index, _), .replaceState(let index): index
+        case .skipDamage(let index, _), .replaceState(let index): index
         }
     }
 }
@@ -53,27 +53,27 @@ struct SnapshotDownload {
         /// The file is complete. Verify and install it.
         case install(SnapshotTransfer, Position)
         /// The transfer is aborted. Raft may offer or accept another one.
-        case giveUp(NodeID)
+        case abort(NodeID)
     }
 
     /// Timeout for one chunk: a peer may never answer, although its link is up.
-    private static let patienceMilliseconds = 5_000
+    private static let timeoutMilliseconds = 5_000
 
-    private let pieceBytes: UInt32
+    private let chunkBytes: UInt32
     private(set) var transfer: SnapshotTransfer?
     /// Number of transfers begun since the process started.
     private(set) var count: UInt64 = 0
     /// Chain checksum of the log entry that the leader's newest snapshot offer names.
     var offeredChain: UInt64 = 0
 
-    init(pieceBytes: Int) { self.pieceBytes = UInt32(pieceBytes) }
+    init(chunkBytes: Int) { self.chunkBytes = UInt32(chunkBytes) }
 
     var isActive: Bool { transfer?.isActive ?? false }
 
     mutating func begin(_ purpose: SnapshotTransfer.Purpose, from peer: NodeID) -> Action {
         count += 1
         var next = SnapshotTransfer(number: count, purpose: purpose, peer: peer)
-        if let earlier = transfer, let source = earlier.source, source.index >= next.leastIndex {
+        if let earlier = transfer, let source = earlier.source, source.index >= next.minimumIndex {
             next.source = source
             next.received = earlier.received
             next.total = earlier.total
@@ -85,7 +85,7 @@ struct SnapshotDownload {
         transfer = current
         transfer?.waiting = 0
         let frame = PeerFrame.snapshotRead(
-            snapshot: current.source?.index ?? current.leastIndex, offset: current.received, length: pieceBytes)
+            snapshot: current.source?.index ?? current.minimumIndex, offset: current.received, length: chunkBytes)
         return .ask(frame, of: current.peer)
     }
 
@@ -94,9 +94,9 @@ struct SnapshotDownload {
         // This chunk is stored already. It was asked for twice, because the first answer was late.
         if current.source == part.source, part.offset < current.received { return nil }
         let isExpected = current.source == nil || current.source == part.source
-        guard part.total > 0, isExpected, part.offset == current.received, part.source.index >= current.leastIndex,
+        guard part.total > 0, isExpected, part.offset == current.received, part.source.index >= current.minimumIndex,
             !part.bytes.isEmpty, part.offset <= part.total, UInt64(part.bytes.count) <= part.total - part.offset
-        else { return startOver() }
+        else { return discardProgress() }
         current.source = part.source
         current.total = part.total
         current.isStoring = true
@@ -107,7 +107,7 @@ struct SnapshotDownload {
     /// Called when a chunk was stored. `size` is the current size of the file; nil if the disk refused the chunk.
     mutating func onStored(_ size: UInt64?, transfer number: UInt64) -> Action? {
         guard var current = transfer, current.number == number, let source = current.source else { return nil }
-        guard let size else { return startOver() }
+        guard let size else { return discardProgress() }
         current.isStoring = false
         current.received = size
         transfer = current
@@ -118,7 +118,7 @@ struct SnapshotDownload {
     }
 
     /// Aborts the transfer, and discards all received data. The next transfer starts from the beginning.
-    private mutating func startOver() -> Action? {
+    private mutating func discardProgress() -> Action? {
         guard let peer = transfer?.peer else { return nil }
         transfer?.source = nil
         transfer?.received = 0
@@ -129,12 +129,12 @@ struct SnapshotDownload {
     mutating func interrupt(from peer: NodeID) -> Action? {
         guard let current = transfer, current.isActive, current.peer == peer else { return nil }
         transfer?.isActive = false
-        return .giveUp(peer)
+        return .abort(peer)
     }
 
     mutating func tick(milliseconds: Int) -> Action? {
         guard let current = transfer, current.isActive, !current.isStoring else { return nil }
         transfer?.waiting += 1
-        return current.waiting * milliseconds >= Self.patienceMilliseconds ? interrupt(from: current.peer) : nil
+        return current.waiting * milliseconds >= Self.timeoutMilliseconds ? interrupt(from: current.peer) : nil
     }
 }

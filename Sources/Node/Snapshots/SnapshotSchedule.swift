@@ -5,9 +5,9 @@ import HoldfastPorts
 /// Decides when this node takes its next snapshot. Keeps track of the peers that fetch the newest one.
 struct SnapshotSchedule {
     /// Timeout after which a peer that requests no chunk no longer counts as fetching the snapshot.
-    private static let servingMilliseconds = 1_000
+    private static let fetchTimeoutMilliseconds = 1_000
     /// Shorter timeout for a peer that has requested only the first chunk: it may never request the second.
-    private static let beginningMilliseconds = 200
+    private static let firstChunkTimeoutMilliseconds = 200
     /// Maximum number of snapshot intervals by which a peer's download delays the next snapshot.
     private static let servingIntervals = 10
     /// The log grows by this many times the size of a snapshot before the next one is due. A larger factor would save
@@ -48,7 +48,7 @@ struct SnapshotSchedule {
     mutating func onApplied(payloadBytes: Int) { bytesSince += payloadBytes }
 
     /// Marks the interval as elapsed. A large snapshot, or a peer that fetches it, still delays the next one.
-    mutating func hasten() { bytesSince = max(bytesSince, intervalBytes) }
+    mutating func expedite() { bytesSince = max(bytesSince, intervalBytes) }
 
     func isDue(applied: UInt64, tick: Int) -> Bool {
         guard bytesSince >= intervalBytes || applied - lastIndex >= intervalEntries else { return false }
@@ -89,7 +89,7 @@ struct SnapshotSchedule {
     /// Keeps the newest snapshot for some more time, unless the peer asks only for the first chunk repeatedly.
     mutating func onServed(from offset: UInt64, tick: Int) {
         if offset == 0, tick < servedUntil { return }
-        let time = offset == 0 ? Self.beginningMilliseconds : Self.servingMilliseconds
+        let time = offset == 0 ? Self.firstChunkTimeoutMilliseconds : Self.fetchTimeoutMilliseconds
         servedUntil = tick + time / tickMilliseconds
     }
 

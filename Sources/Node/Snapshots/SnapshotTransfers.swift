@@ -55,7 +55,7 @@ final class SnapshotTransfers {
         self.appender = appender
         self.snapshots = snapshots
         self.scrubber = scrubber
-        download = SnapshotDownload(pieceBytes: context.settings.snapshotPieceBytes)
+        download = SnapshotDownload(chunkBytes: context.settings.snapshotPieceBytes)
     }
 
     /// Whether a snapshot is being fetched.
@@ -80,7 +80,7 @@ final class SnapshotTransfers {
         let count = Int(min(UInt64(length), UInt64(context.settings.snapshotPieceBytes), newest.fileSize - offset))
         storage.run(storage.log.snapshotReadJob(newest, offset: offset, count: count)) { [unowned self] result in
             guard let bytes = result.value else {
-                scrubber.checkOtherFiles()
+                scrubber.checkMetadataFiles()
                 return sendNoSnapshot(to: peer)
             }
             // The read may have taken long. So the time for which the snapshot is kept for this peer begins again.
@@ -90,7 +90,7 @@ final class SnapshotTransfers {
                 term: consensus.raft.term, source: source, offset: offset, total: newest.fileSize, bytes: bytes)
             consensus.send(part, to: peer)
         }
-        if offset == 0, snapshots.onFetchBegun(newest.index, by: peer) { scrubber.checkOtherFiles() }
+        if offset == 0, snapshots.onFetchBegun(newest.index, by: peer) { scrubber.checkMetadataFiles() }
     }
 
     private func sendNoSnapshot(to peer: NodeID) {
@@ -133,7 +133,7 @@ final class SnapshotTransfers {
                 perform(download.onStored(result.value, transfer: transfer))
             }
         case .install(let transfer, let source): install(transfer, source)
-        case .giveUp(let peer): consensus.raft.onSnapshotFailed(from: peer.rawValue)
+        case .abort(let peer): consensus.raft.onSnapshotFailed(from: peer.rawValue)
         case nil: break
         }
     }
@@ -167,7 +167,7 @@ final class SnapshotTransfers {
             let received = try Broker(snapshot: state)
             let known = try SnapshotCodec.decodeConfigurations(metadata.membership)
             switch transfer.purpose {
-            case .passDamage, .replaceState:
+            case .skipDamage, .replaceState:
                 onFetched(
                     FetchedSnapshot(
                         metadata: metadata, state: received, peer: transfer.peer, purpose: transfer.purpose))

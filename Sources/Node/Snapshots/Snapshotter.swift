@@ -6,12 +6,12 @@ import HoldfastRaft
 
 /// Takes snapshots, and deletes the segments that are not needed any more because of them.
 final class Snapshotter {
-    private static let renewalPauseMilliseconds = 60_000
-    private static let spacePauseMilliseconds = 5_000
+    private static let renewalIntervalMilliseconds = 60_000
+    private static let lowSpaceIntervalMilliseconds = 5_000
 
     var schedule: SnapshotSchedule
     /// Earliest tick at which `freeSpace` may take another snapshot.
-    private var nextForSpace = 0
+    private var nextLowSpaceTick = 0
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -46,12 +46,12 @@ final class Snapshotter {
 
     func takeIfDue() {
         guard schedule.isDue(applied: machine.appliedIndex, tick: context.ticks) else { return }
-        if canTake { take() } else { takeBehind() }
+        if canTake { take() } else { takeWhenFlushed() }
     }
 
     /// Keeps the current state, and writes it as a snapshot when all its entries are durable here. On a slow disk, the
     /// newest state may never be durable while records keep arriving.
-    private func takeBehind() {
+    private func takeWhenFlushed() {
         guard machine.appliedIndex > consensus.raft.flushedIndex, !consensus.raft.lacksState, !schedule.isWriting,
             storage.pendingRestart == nil
         else {
@@ -98,7 +98,7 @@ final class Snapshotter {
             !schedule.isServing(applied: machine.appliedIndex, tick: context.ticks),
             storage.log.newestSnapshot?.index ?? 0 < machine.appliedIndex
         else { return }
-        if consensus.isLeader { schedule.nextRenewal = context.tick(in: Self.renewalPauseMilliseconds) }
+        if consensus.isLeader { schedule.nextRenewal = context.tick(in: Self.renewalIntervalMilliseconds) }
         take()
     }
 
@@ -106,13 +106,13 @@ final class Snapshotter {
     /// begin again anyway.
     func replaceDamaged() {
         schedule.newestBytes = 0
-        schedule.hasten()
+        schedule.expedite()
         if canTake { take() }
     }
 
     /// Takes a snapshot as soon as the schedule allows it, even if only a few entries were applied since the last one.
-    func takeSoon() {
-        schedule.hasten()
+    func requestSnapshot() {
+        schedule.expedite()
         takeIfDue()
     }
 
@@ -137,11 +137,11 @@ final class Snapshotter {
     func freeSpace() {
         guard let end = storage.log.sealedEnd(of: storage.log.firstIndex) else { return }
         deleteObsoleteSegments()
-        guard context.ticks >= nextForSpace, canTake, end == storage.log.sealedEnd(of: storage.log.firstIndex),
+        guard context.ticks >= nextLowSpaceTick, canTake, end == storage.log.sealedEnd(of: storage.log.firstIndex),
             end > storage.log.newestSnapshot?.index ?? 0, end <= machine.appliedIndex,
             end < machine.broker.lowestLiveIndex ?? UInt64.max
         else { return }
-        nextForSpace = context.tick(in: Self.spacePauseMilliseconds)
+        nextLowSpaceTick = context.tick(in: Self.lowSpaceIntervalMilliseconds)
         take()
     }
 
@@ -152,7 +152,7 @@ final class Snapshotter {
             machine.broker.lowestLiveIndex.map({ $0 > end }) ?? true
         else { return }
         if let snapshot = storage.log.newestSnapshot, snapshot.index >= end { return deleteObsoleteSegments() }
-        takeSoon()
+        requestSnapshot()
     }
 
     /// Deletes the oldest segments if the newest snapshot covers them, no partition needs records from them, and no
@@ -169,7 +169,7 @@ final class Snapshotter {
         if consensus.isLeader {
             for member in consensus.raft.membership.voters + consensus.raft.membership.learners {
                 guard let matched = consensus.raft.progress(of: member)?.matched, matched >= damaged else { continue }
-                if diskSpace.isLow(context.node), !consensus.raft.isInTouch(member) { continue }
+                if diskSpace.isLow(context.node), !consensus.raft.isRecentlyActive(member) { continue }
                 if consensus.raft.lastPosition.index - matched <= context.settings.followerReachEntries {
                     keep = min(keep, matched + 1)
                 }
@@ -183,7 +183,7 @@ final class Snapshotter {
         let base = storage.log.base
         // Raft may have only a guess of a damaged entry's term. Then the process must start again.
         guard consensus.raft.term(at: base.index) == base.term else {
-            return storage.restartProcess(.damagePassed(through: base.index), after: operations)
+            return storage.restartProcess(.damageSkipped(through: base.index), after: operations)
         }
         storage.submit(operations)
         consensus.raft.onSnapshotTaken(Position(index: base.index, term: base.term))

@@ -32,10 +32,11 @@ import Testing
             try writer.produce(Array(kept[next]))
         }
 
-        /// Starts a node. If `isWide`, its segments are large, so that it goes on writing to the one it has.
-        func start(_ member: SimulatedCluster.Member, isWide: Bool) throws {
+        /// Starts a node. If `reachesOffsetLimit`, its segments are large, so that it goes on writing to the one it
+        /// has.
+        func start(_ member: SimulatedCluster.Member, reachesOffsetLimit: Bool) throws {
             let usual = cluster.settings.log.segmentBytes
-            if isWide { cluster.settings.log.segmentBytes = wideBytes }
+            if reachesOffsetLimit { cluster.settings.log.segmentBytes = wideBytes }
             defer { cluster.settings.log.segmentBytes = usual }
             try cluster.start(member)
         }
@@ -63,7 +64,7 @@ import Testing
         var scene = Scene(cluster: cluster, writer: try Writer(cluster), wideBytes: wideBytes)
         if let wide {
             cluster.crash(cluster.members[wide], losesPower: false)
-            try scene.start(cluster.members[wide], isWide: true)
+            try scene.start(cluster.members[wide], reachesOffsetLimit: true)
             #expect(cluster.run(until: { cluster.leader != nil }))
         }
         try scene.produce(Self.deletedCount)
@@ -123,10 +124,10 @@ import Testing
         var begun = 0
         let isWhole = scene.cluster.run(
             until: {
-                if case .damagePassed = member.fault {
+                if case .damageSkipped = member.fault {
                     begun += 1
                     scene.cluster.crash(member, losesPower: true)
-                    do { try scene.start(member, isWide: true) } catch { Issue.record("\(error)") }
+                    do { try scene.start(member, reachesOffsetLimit: true) } catch { Issue.record("\(error)") }
                 }
                 return scene.whole(member)
             })
@@ -148,7 +149,7 @@ import Testing
         let isWhole = cluster.run(
             until: {
                 if let replica = others[0].node?.replica { lowest = min(lowest, replica.log.lastIndex) }
-                if case .damagePassed = others[0].fault {
+                if case .damageSkipped = others[0].fault {
                     begun += 1
                     cluster.crash(others[0], losesPower: true)
                     do { try cluster.start(others[0]) } catch { Issue.record("\(error)") }
@@ -253,16 +254,16 @@ import Testing
         let member = try #require(cluster.members.first { $0.id != cluster.leader?.id })
         try leaveBehind(member, &scene, 1)
         let replica = try #require(member.node?.replica)
-        for _ in 0..<10_000 where !replica.storage.restart.isUnderWay {
+        for _ in 0..<10_000 where !replica.storage.restart.isInProgress {
             cluster.tick()
-            while !replica.storage.restart.isUnderWay, cluster.step() {}
+            while !replica.storage.restart.isInProgress, cluster.step() {}
         }
-        try #require(replica.storage.restart.isUnderWay && member.fault == nil)
+        try #require(replica.storage.restart.isInProgress && member.fault == nil)
         let applied = replica.appliedIndex
         replica.applier.applyCommitted()
         #expect(replica.appliedIndex == applied && replica.raft.commitIndex > applied)
         cluster.settle()
-        guard case .damagePassed = member.fault else {
+        guard case .damageSkipped = member.fault else {
             Issue.record("\(String(describing: member.fault))")
             return
         }
@@ -306,12 +307,12 @@ import Testing
             #expect(member.node?.replica.log.firstIndex == 1)
             try damage(member, 12)
         } else {
-            try scene.start(member, isWide: true)
+            try scene.start(member, reachesOffsetLimit: true)
         }
         let begun = try mend(member, scene)
         #expect(begun == 1 && member.node?.replica.log.firstIndex == first)
         cluster.crash(member, losesPower: true)
-        try scene.start(member, isWide: true)
+        try scene.start(member, reachesOffsetLimit: true)
         try scene.produce(3)
         cluster.run(milliseconds: 1_000)
         #expect(scene.whole(member) && member.node?.replica.log.firstIndex == first)
@@ -335,7 +336,7 @@ import Testing
         try #require(first > 12 && member.node?.replica.log.firstIndex == 1)
         if isBeginningDamaged {
             try crash(member, losingHeadersOf: [12, first - 1], scene)
-            try scene.start(member, isWide: true)
+            try scene.start(member, reachesOffsetLimit: true)
             #expect(member.node?.replica.log.damagedRanges.map(\.last) == [12, first - 1])
         } else {
             try damage(member, 12)
@@ -362,7 +363,7 @@ import Testing
         let damaged = (first - 1..<needed + live).compactMap { log.location(of: $0)?.headerOffset }
         cluster.crash(member, losesPower: true)
         for offset in damaged { member.disk.flip("group-0/00000000000000000001.log", byte: Int(offset) + 20, mask: 4) }
-        try scene.start(member, isWide: true)
+        try scene.start(member, reachesOffsetLimit: true)
         let range = try #require(member.node?.replica.log.damagedRanges.first)
         #expect(range.first == first - 1 && range.last == needed - 1 + live)
         let begun = try mend(member, scene)
@@ -386,7 +387,7 @@ import Testing
         try scene.produce(1)
         cluster.run(milliseconds: 1_000)
         for member in cluster.members { cluster.crash(member, losesPower: true) }
-        try scene.start(member, isWide: isActive)
+        try scene.start(member, reachesOffsetLimit: isActive)
         try damage(member, 12)
         #expect((member.node?.replica.log.sealedEnd(of: 12) == nil) == isActive)
         cluster.run(milliseconds: 1_000)
@@ -398,7 +399,7 @@ import Testing
         try cluster.start(others[count / 2])
         let isWhole = cluster.run(
             until: {
-                if case .damagePassed = member.fault {
+                if case .damageSkipped = member.fault {
                     cluster.crash(member, losesPower: true)
                     do { try cluster.start(member) } catch { Issue.record("\(error)") }
                 }

@@ -10,15 +10,15 @@ import Testing
     private let base = LogPoint(index: 30, term: 1, chain: 3)
     private let point = LogPoint(index: 20, term: 1, chain: 2)
 
-    private var allDamageFacts: [DamageFacts] {
-        var all: [DamageFacts] = []
+    private var allDamageFacts: [DamageState] {
+        var all: [DamageState] = []
         for isLeader in [false, true] {
-            for copies in [DamageFacts.Copies.possible, .deleted(peer: peer, base: base)] {
+            for copies in [DamageState.Copies.possible, .deleted(peer: peer, base: base)] {
                 for bits in 0..<16 {
                     all.append(
-                        DamageFacts(
-                            isLeader: isLeader, copies: copies, deadSegmentEnd: bits & 1 == 0 ? nil : 40,
-                            sharedBase: bits & 2 == 0 ? nil : base, deadPoint: bits & 4 == 0 ? nil : point,
+                        DamageState(
+                            isLeader: isLeader, copies: copies, obsoleteSegmentEnd: bits & 1 == 0 ? nil : 40,
+                            sharedBase: bits & 2 == 0 ? nil : base, obsoletePoint: bits & 4 == 0 ? nil : point,
                             end: bits & 8 == 0 ? nil : 20))
                 }
             }
@@ -31,53 +31,55 @@ import Testing
         for facts in allDamageFacts {
             let isDeleted = facts.copies != .possible
             switch RepairTable.decide(facts) {
-            case .askAgain: break
-            case .giveUpLeadership: #expect(facts.isLeader && isDeleted && facts.deadSegmentEnd == nil, "\(facts)")
-            case .deleteSegment(let end): #expect(facts.deadSegmentEnd == end, "\(facts)")
+            case .retry: break
+            case .resignLeadership: #expect(facts.isLeader && isDeleted && facts.obsoleteSegmentEnd == nil, "\(facts)")
+            case .deleteSegment(let end): #expect(facts.obsoleteSegmentEnd == end, "\(facts)")
             case .beginLog(let start):
                 #expect(!facts.isLeader, "a leader does not begin again: \(facts)")
-                #expect(start == facts.sharedBase || start == facts.deadPoint && isDeleted, "\(facts)")
+                #expect(start == facts.sharedBase || start == facts.obsoletePoint && isDeleted, "\(facts)")
             case .fetchState(let end, let source, _):
                 #expect(!facts.isLeader && isDeleted && source == peer && facts.end == end, "\(facts)")
-                #expect(facts.deadSegmentEnd == nil && facts.sharedBase == nil && facts.deadPoint == nil, "\(facts)")
+                #expect(
+                    facts.obsoleteSegmentEnd == nil && facts.sharedBase == nil && facts.obsoletePoint == nil, "\(facts)"
+                )
             }
         }
     }
 
     /// Without a copy, a node asks again only while its log could not begin anywhere else.
     @Test func nobodyWaitsForCopiesThatAreDeleted() {
-        for facts in allDamageFacts where facts.copies != .possible && RepairTable.decide(facts) == .askAgain {
+        for facts in allDamageFacts where facts.copies != .possible && RepairTable.decide(facts) == .retry {
             #expect(!facts.isLeader && facts.end == nil, "\(facts)")
         }
     }
 
     @Test func theWholeLogIsGivenUpOnlyForALeaders() {
-        var counts: [FetchedStateDecision: Int] = [:]
+        var counts: [FetchedSnapshotDecision: Int] = [:]
         for bits in 0..<16 {
-            for history in FetchedStateFacts.History.allCases {
-                let facts = FetchedStateFacts(
+            for history in FetchedSnapshotState.History.allCases {
+                let facts = FetchedSnapshotState(
                     coversDamage: bits & 1 == 1, isFromLeader: bits & 2 == 2, isAllDeleted: bits & 4 == 4,
                     hasWaited: bits & 8 == 8, history: history)
                 let decision = RepairTable.decide(facts)
                 counts[decision, default: 0] += 1
                 switch decision {
                 case .adopt: #expect(facts.coversDamage && history == .same, "\(facts)")
-                case .askForProof: #expect(facts.coversDamage && history == .provable, "\(facts)")
+                case .requestProof: #expect(facts.coversDamage && history == .provable, "\(facts)")
                 case .awaitNext: #expect(!facts.coversDamage && facts.isAllDeleted && !facts.hasWaited, "\(facts)")
-                case .beginAnew:
+                case .resetLog:
                     #expect(!facts.coversDamage && facts.isFromLeader, "\(facts)")
                     #expect(!facts.isAllDeleted || facts.hasWaited, "the leader's next snapshot will do: \(facts)")
                 case .ignore: #expect(facts.coversDamage || !facts.isFromLeader, "\(facts)")
                 }
             }
         }
-        #expect(counts == [.adopt: 8, .askForProof: 8, .ignore: 32, .awaitNext: 4, .beginAnew: 12])
+        #expect(counts == [.adopt: 8, .requestProof: 8, .ignore: 32, .awaitNext: 4, .resetLog: 12])
     }
 
     /// Entries 5 to 8 are damaged here. All answers of the others are tried, in clusters of one to five.
     @Test func entriesAreLostOnlyIfAMajorityHasLostThem() {
         let answers: [Repair.Answer?] = [
-            nil, .unfit, .absent(base: .zero), .damaged(first: 7, last: 9), .damaged(first: 1, last: 5),
+            nil, .mismatch, .absent(base: .zero), .damaged(first: 7, last: 9), .damaged(first: 1, last: 5),
         ]
         for voters in 0...5 {
             let others = max(voters - 1, 0)
@@ -87,7 +89,7 @@ import Testing
                     defer { rest /= answers.count }
                     return answers[rest % answers.count]
                 }
-                let disposition = RepairTable.judge(5...8, given, voters: voters)
+                let disposition = RepairTable.evaluate(5...8, given, voters: voters)
                 #expect((disposition == .open) == (voters == 0 || given.contains(nil)))
                 guard case .lost(let first, let last) = disposition else { continue }
                 let damaged = given.count {
@@ -96,12 +98,14 @@ import Testing
                 #expect(2 * (damaged + 1) > voters && 5 <= first && first <= last && last <= 8, "\(given)")
             }
         }
-        #expect(RepairTable.judge(5...8, [.damaged(first: 7, last: 9), .unfit], voters: 3) == .lost(first: 7, last: 8))
+        #expect(
+            RepairTable.evaluate(5...8, [.damaged(first: 7, last: 9), .mismatch], voters: 3) == .lost(first: 7, last: 8)
+        )
     }
 
     /// Raft may replace damaged entries only after its leader has said that it has others there.
     @Test func onlyOtherEntriesReplaceDamagedOnes() {
-        #expect(Repair.Answer.absent(base: .zero).isOtherHistory && Repair.Answer.unfit.isOtherHistory)
-        #expect(!Repair.Answer.damaged(first: 1, last: 2).isOtherHistory)
+        #expect(Repair.Answer.absent(base: .zero).lacksEntries && Repair.Answer.mismatch.lacksEntries)
+        #expect(!Repair.Answer.damaged(first: 1, last: 2).lacksEntries)
     }
 }

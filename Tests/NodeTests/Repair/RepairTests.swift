@@ -131,7 +131,7 @@ import Testing
         follower.disk.flip(path, byte: Int(location.headerOffset) + location.byteCount - 3, mask: 4)
         try cluster.start(follower)
         #expect(follower.node?.replica.membership.configurations != known)
-        #expect(cluster.run(until: { if case .repairedAnew = follower.fault { true } else { false } }))
+        #expect(cluster.run(until: { if case .restartAfterRepair = follower.fault { true } else { false } }))
         try cluster.restart(follower, losesPower: false)
         #expect(follower.node?.replica.membership.configurations == known)
         try converge(cluster, writer, "configuration")

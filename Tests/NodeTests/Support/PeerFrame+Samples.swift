@@ -44,7 +44,7 @@ extension PeerFrame {
                 ]), levels: .first ... .quotas)),
             .starts(StartReport(
                 directory: 7, starts: starts, term: 3, isOldCopy: false, last: position, membership: members)),
-            .notMember(configuration: 8), .otherData(configuration: 9),
+            .notMember(configuration: 8), .incarnationMismatch(configuration: 9),
             .forward(.admin, id: 2, request: ByteSlice([4])),
             .forward(.kafka, id: 1, request: ByteSlice([1, 2])), .forwardReply(id: 1, reply: ByteSlice([3])),
             .relay(.open(stream: 1, term: 2, RelayedIdentity(

@@ -10,18 +10,18 @@ struct ClockCheck {
 
     /// Largest timestamp of an applied entry when this check last verified the leader's clock; nil if it never did. If
     /// the clock falls behind, all later timestamps are unconfirmed.
-    private var rightAt: Int64?
+    private var lastVerifiedTime: Int64?
     /// Whether the last proposed command has no outcome yet.
     var isProposing = false
 
     /// Command that tells the broker that the clock has become right or wrong; nil if the broker knows it already.
     mutating func command(_ replica: Replica) -> Command? {
         guard let latest = replica.clusterClock.latestMilliseconds else { return nil }
-        let isDoubted = replica.broker.doubtedSince != nil
+        let isUnconfirmed = replica.broker.doubtedSince != nil
         if replica.context.clock.wallMilliseconds >= latest - Self.tolerance {
-            rightAt = replica.broker.clock
-            return isDoubted && !isProposing ? .clock(.confirm(latest)) : nil
+            lastVerifiedTime = replica.broker.clock
+            return isUnconfirmed && !isProposing ? .clock(.confirm(latest)) : nil
         }
-        return isDoubted || isProposing ? nil : .clock(.doubt(since: rightAt ?? 0))
+        return isUnconfirmed || isProposing ? nil : .clock(.reportSkew(since: lastVerifiedTime ?? 0))
     }
 }

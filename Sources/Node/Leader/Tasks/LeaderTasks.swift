@@ -41,7 +41,7 @@ final class LeaderTasks: CommitWaiter {
     private let schedule: TaskSchedule
     private let rewriter: Rewriter
     private var clockCheck = ClockCheck()
-    private var retention = RetentionRounds()
+    private var retention = RetentionScanner()
     private var timeouts = TransactionTimeouts()
 
     /// Tickets that tell `onCommitOutcome` what was proposed. The outcome of `other` is ignored.

@@ -7,8 +7,8 @@ struct TransactionTimeouts {
     /// Time after which the abort is proposed again, if the transaction is still open.
     private static let retryDelay = Duration.seconds(10)
     /// Maximum numbers of transactions that one call of `due` checks and aborts.
-    private static let looksAtOnce = 1_000
-    private static let abortsAtOnce = 100
+    private static let maximumChecksPerCall = 1_000
+    private static let maximumAbortsPerCall = 100
 
     private struct Watch {
         /// Log index of the entry that began the transaction.
@@ -30,7 +30,7 @@ struct TransactionTimeouts {
         let next: TransactionEnd.Next = broker.level >= .fourth ? .bump : .fence
         var due: [TransactionEnd] = []
         for (number, name) in names[start...].enumerated() {
-            guard number < Self.looksAtOnce, due.count < Self.abortsAtOnce else { return due }
+            guard number < Self.maximumChecksPerCall, due.count < Self.maximumAbortsPerCall else { return due }
             cursor = name
             guard let open = broker.transaction(named: name) else { continue }
             let timeout = Duration.milliseconds(max(open.timeoutMilliseconds, 0))

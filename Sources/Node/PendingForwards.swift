@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastPorts
 
 /// Requests that this node has forwarded to the leader and that are not answered yet, oldest first.
-struct Forwards {
+struct PendingForwards {
     private struct Pending {
         let id: UInt64
         let peer: NodeID

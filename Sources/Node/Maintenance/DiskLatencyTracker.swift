@@ -1,6 +1,6 @@
 /// Compares a leader's disk with its followers' disks, one entry at a time. Only the difference counts: if all disks
 /// are slow or busy, another leader would do no better.
-struct DiskPace {
+struct DiskLatencyTracker {
     /// An entry is late if the leader's flush takes this many times as long as the majority's. An equal disk may take
     /// twice as long, if it has just begun a sync when the entry arrives.
     private static let lateFactor = 4

@@ -3,7 +3,7 @@ import HoldfastBytes
 /// Finds records that the leader should copy to the end of the log, so that old log segments can be deleted.
 extension Broker {
     /// Records of a partition that can be copied to the end of the log.
-    package struct Movable: Equatable, Sendable {
+    package struct RelocationRange: Equatable, Sendable {
         package let key: PartitionKey
         /// Offset of the first record to copy. It may lie inside a batch.
         package let from: Int64
@@ -17,16 +17,16 @@ extension Broker {
         ofTopic number: UInt32, _ partitions: Range<Int>, by lastIndexes: [UInt64], to bytes: inout [Int64]
     ) -> Int {
         guard let slot = directory.slot(number) else { return 0 }
-        var pieces = 0
+        var groupCount = 0
         let settled = directory.topics[slot].queue?.settled
         for position in directory.topics[slot].partitions.indices.clamped(to: partitions) {
-            directory.topics[slot].partitions[position].forEachPiece { piece in
-                pieces += 1
-                piece.spread(piece.bytes(but: settled), by: lastIndexes, over: &bytes)
+            directory.topics[slot].partitions[position].forEachBatchGroup { group in
+                groupCount += 1
+                group.spread(group.bytes(but: settled), by: lastIndexes, over: &bytes)
                 return true
             }
         }
-        return pieces
+        return groupCount
     }
 
     /// Partitions of the topic that still need batches from log entries up to `index`.
@@ -39,21 +39,21 @@ extension Broker {
     }
 
     /// Finds records of the partition that are in log entries up to `index`, and can be copied; nil if there are none.
-    package func movable(_ key: PartitionKey, within index: UInt64) -> Movable? {
+    package func movable(_ key: PartitionKey, within index: UInt64) -> RelocationRange? {
         guard let state = partition(key) else { return nil }
         let numbers = (0..<state.runCount).reversed()
         for number in numbers {
             let start = number == 0 ? state.logStartOffset : state.moved[number - 1].endOffset
             let end = min(state.run(number).end(within: index, end: state.runEnd(number)), state.lastStableOffset)
-            if end > start, number > 0 || state.canBegin {
-                return Movable(key: key, from: start, end: end, generation: state.generation)
+            if end > start, number > 0 || state.canAddMovedRun {
+                return RelocationRange(key: key, from: start, end: end, generation: state.generation)
             }
         }
         return nil
     }
 
     /// Returns those of the topic's `partitions` that are fragmented into too many runs (`MovedRun`).
-    package func scattered(ofTopic number: UInt32, _ partitions: Range<Int>) -> [PartitionKey] {
+    package func fragmented(ofTopic number: UInt32, _ partitions: Range<Int>) -> [PartitionKey] {
         guard let slot = directory.slot(number) else { return [] }
         return directory.topics[slot].partitions.indices.clamped(to: partitions).compactMap { position in
             let key = PartitionKey(topic: number, partition: UInt32(position))
@@ -62,14 +62,14 @@ extension Broker {
     }
 
     /// Finds records to copy in order to merge two runs of the partition (`MovedRun`); nil if it has only a few runs.
-    package func mergeable(_ key: PartitionKey) -> Movable? {
+    package func mergeable(_ key: PartitionKey) -> RelocationRange? {
         guard let state = partition(key), state.moved.count > MovedRun.maximum / 2 else { return nil }
-        return Movable(
+        return RelocationRange(
             key: key, from: state.moved[0].endOffset, end: state.moved[1].endOffset, generation: state.generation)
     }
 }
 
-extension PartitionState.Piece {
+extension PartitionState.BatchGroup {
     /// Adds `count` bytes to the segments of this piece, in proportion to its log entries in each. Rounds up.
     fileprivate func spread(_ count: Int64, by lastIndexes: [UInt64], over bytes: inout [Int64]) {
         let entries = Int128(lastIndex - firstIndex + 1)
@@ -93,7 +93,7 @@ extension PartitionState.Piece {
 extension PartitionState {
     /// Whether the partition's oldest batches may be stored again at the end of the log, by a move or a compaction.
     /// This can add a `MovedRun`, and a partition has at most `MovedRun.maximum` of them.
-    var canBegin: Bool { moved.count < MovedRun.maximum }
+    var canAddMovedRun: Bool { moved.count < MovedRun.maximum }
 }
 
 extension PartitionIndex {

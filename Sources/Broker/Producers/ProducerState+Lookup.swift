@@ -1,6 +1,6 @@
 extension ProducerState {
     /// Result of a search for a record by its sequence. It is valid for the producer's current epoch.
-    enum Place: Hashable {
+    enum SequenceLookup: Hashable {
         case at(Int64)
         /// The record is stored at some offset below this one.
         case before(Int64)
@@ -12,7 +12,7 @@ extension ProducerState {
 
     /// Finds the record with this sequence. Sequences wrap around to 0 after 2^31 records. So a sequence counts as
     /// later only if it is at most 2^30 steps ahead.
-    func place(of sequence: Int32) -> Place {
+    func lookUp(sequence: Int32) -> SequenceLookup {
         for position in 0..<count {
             let known = batch(position)
             let distance = Sequence.distance(from: known.firstSequence, to: sequence)

@@ -3,7 +3,7 @@ import HoldfastBytes
 
 /// Finds records that their topics no longer keep (`retention.ms`, `retention.bytes`), and returns commands that delete
 /// them. One search covers all topics, in several ticks with a limited number of partitions each.
-struct RetentionRounds {
+struct RetentionScanner {
     private static let partitionsPerTick = 2_000
 
     /// Topics that the current scan has not reached yet.

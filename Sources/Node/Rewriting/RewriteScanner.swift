@@ -2,11 +2,11 @@ import HoldfastBroker
 import HoldfastLogStore
 
 /// Scans a few partitions in each tick. Counts their live bytes in old segments, and finds partitions to compact.
-struct RewriteSurvey {
+struct RewriteScanner {
     /// Maximum number of batch groups that one tick scans.
-    private static let piecesPerTick = 10_000
+    private static let batchGroupsPerTick = 10_000
     /// Fixed cost of scanning a partition, even an empty one, in batch groups.
-    private static let piecesPerPartition = 8
+    private static let batchGroupsPerPartition = 8
 
     /// Last entry and size of each sealed segment, oldest first.
     private let segments: [(last: UInt64, bytes: UInt64)]
@@ -19,7 +19,7 @@ struct RewriteSurvey {
     private let time: Int64?
     private(set) var cleanings: [Broker.CleaningPlan] = []
     /// Partitions that are fragmented into too many runs.
-    private(set) var scattered: [PartitionKey] = []
+    private(set) var fragmented: [PartitionKey] = []
 
     init(_ replica: Replica) {
         segments = replica.log.sealedSegments(through: replica.appliedIndex)
@@ -31,11 +31,11 @@ struct RewriteSurvey {
 
     /// Does the work of one tick. True when all partitions are done.
     mutating func step(_ replica: Replica) -> Bool {
-        var left = Self.piecesPerTick
+        var left = Self.batchGroupsPerTick
         while topic < topics.count, left > 0 {
-            left -= Self.piecesPerPartition
+            left -= Self.batchGroupsPerPartition
             if partition < replica.broker.partitionCount(ofTopic: topics[topic]) ?? 0 {
-                left -= look(replica.broker, partition..<partition + 1)
+                left -= scan(replica.broker, partition..<partition + 1)
                 partition += 1
             } else {
                 (topic, partition) = (topic + 1, 0)
@@ -44,11 +44,11 @@ struct RewriteSurvey {
         return topic == topics.count
     }
 
-    private mutating func look(_ broker: Broker, _ partitions: Range<Int>) -> Int {
+    private mutating func scan(_ broker: Broker, _ partitions: Range<Int>) -> Int {
         let number = topics[topic]
         let pieces = broker.addLiveBytes(ofTopic: number, partitions, by: lastIndexes, to: &liveBytes)
         if let time { cleanings += broker.cleanings(ofTopic: number, partitions, at: time) }
-        scattered += broker.scattered(ofTopic: number, partitions)
+        fragmented += broker.fragmented(ofTopic: number, partitions)
         return pieces
     }
 

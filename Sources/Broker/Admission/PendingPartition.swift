@@ -1,7 +1,7 @@
 import HoldfastBytes
 
 /// Changes of one partition that the leader has accepted (`Admission`), but not applied yet.
-struct TailPartition: Sendable {
+struct PendingPartition: Sendable {
     /// An idempotent producer with batches in entries that are not applied yet.
     struct Producer: Sendable {
         var state: ProducerState
@@ -21,7 +21,7 @@ struct TailPartition: Sendable {
     var endOffset: Int64 = 0
     /// False if all accepted batches are applied. The valid end offset is then in `PartitionState`, not in `endOffset`.
     var isCurrent = false
-    var open = OpenRun()
+    var open = BatchAccumulator()
     /// Log entries with batches of this partition that are not applied yet, in order.
     private(set) var inflight: [Inflight] = []
     private var producers: [Producer] = []

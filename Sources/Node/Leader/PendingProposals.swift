@@ -1,7 +1,7 @@
 import HoldfastBytes
 
 /// Entries that this leader has proposed and not applied yet.
-struct OwnProposals {
+struct PendingProposals {
     /// Time when each entry was proposed, to measure how long a commit takes.
     private var times = Deque<(index: UInt64, time: Instant)>()
     private(set) var bytes = 0

@@ -10,7 +10,7 @@ struct EntryRequest {
 }
 
 /// Provides the entries that Raft sends to followers: from memory, or from the disk if memory no longer holds them.
-final class FollowerFeed {
+final class FollowerEntryLoader {
     private var loaded: [MemberID: [LogEntry]] = [:]
     /// Requests that wait because their first entry is damaged. They continue after its repair.
     private var postponed: [MemberID: EntryRequest] = [:]

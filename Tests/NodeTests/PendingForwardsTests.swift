@@ -11,7 +11,7 @@ struct ForwardsTests {
     private let leader = NodeID(1)
 
     @Test func anAnswerGoesToTheRequestItBelongsTo() {
-        var forwards = Forwards(first: .max)
+        var forwards = PendingForwards(first: .max)
         var answers: [Int] = []
         let first = forwards.add(peer: leader, deadline: .zero + .nanoseconds(5)) { _ in answers.append(1) }
         let second = forwards.add(peer: leader, deadline: .zero + .nanoseconds(9)) { _ in answers.append(2) }

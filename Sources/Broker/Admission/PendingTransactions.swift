@@ -1,13 +1,13 @@
 import HoldfastBytes
 
 /// Changes of transactions that the leader has accepted (`Admission`), but not applied yet.
-struct TailTransactions: Sendable {
+struct PendingTransactions: Sendable {
     /// A partition that a batch adds to the transaction of its producer.
     private struct Join {
         let producer: Int64
         let key: PartitionKey
-        /// Log index of the entry with the batch; `TailPartition.openEntry` while that entry is being filled.
-        var index = TailPartition.openEntry
+        /// Log index of the entry with the batch; `PendingPartition.openEntry` while that entry is being filled.
+        var index = PendingPartition.openEntry
     }
 
     /// Entries that end the transaction of a producer.

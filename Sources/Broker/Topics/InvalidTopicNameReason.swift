@@ -1,11 +1,11 @@
-package enum TopicNameFault: Hashable, Sendable {
+package enum InvalidTopicNameReason: Hashable, Sendable {
     case empty
     case tooLong
     case dots
     case character
 }
 
-extension TopicNameFault: CustomStringConvertible {
+extension InvalidTopicNameReason: CustomStringConvertible {
     package var description: String {
         switch self {
         case .empty: "it is empty"

@@ -3,17 +3,17 @@ import HoldfastRecords
 
 /// Batches of one partition in the log entry that `Admission` is filling, with the rows for them in the `ProduceTable`
 /// of this entry. Positions in these rows are in bytes from the partition's first batch.
-struct OpenRun: Sendable {
+struct BatchAccumulator: Sendable {
     /// Batches with fewer bytes are copied into a shared buffer: one large write is cheaper than many small ones.
-    static let copiedBelow = 16 << 10
+    static let copyThresholdBytes = 16 << 10
 
     /// Size in bytes of the buffers for copied batches. A single growing buffer would be copied repeatedly.
-    static let pieceBytes = 64 << 10
+    static let chunkBytes = 64 << 10
 
     private(set) var items: [ProduceItem] = []
     private(set) var byteCount = 0
     private var pieces: [ByteSlice] = []
-    private var small: ByteWriter?
+    private var copyBuffer: ByteWriter?
 
     var isEmpty: Bool { items.isEmpty }
 
@@ -22,8 +22,8 @@ struct OpenRun: Sendable {
         var item = item
         item.position = UInt32(byteCount)
         byteCount += batch.count
-        if batch.count >= Self.copiedBelow {
-            finishSmall()
+        if batch.count >= Self.copyThresholdBytes {
+            flushCopyBuffer()
             pieces.append(batch)
         } else {
             copy(batch)
@@ -32,13 +32,13 @@ struct OpenRun: Sendable {
     }
 
     private mutating func copy(_ batch: ByteSlice) {
-        if let filled = small?.count, filled > Self.pieceBytes - batch.count {
-            finishSmall()
-            small = ByteWriter(capacity: Self.pieceBytes)
-        } else if small == nil {
-            small = ByteWriter(capacity: max(batch.count, 512))
+        if let filled = copyBuffer?.count, filled > Self.chunkBytes - batch.count {
+            flushCopyBuffer()
+            copyBuffer = ByteWriter(capacity: Self.chunkBytes)
+        } else if copyBuffer == nil {
+            copyBuffer = ByteWriter(capacity: max(batch.count, 512))
         }
-        small?.bytes(batch)
+        copyBuffer?.bytes(batch)
     }
 
     private mutating func add(_ item: ProduceItem) -> Bool {
@@ -58,10 +58,10 @@ struct OpenRun: Sendable {
         return true
     }
 
-    private mutating func finishSmall() {
-        guard var writer = small else { return }
+    private mutating func flushCopyBuffer() {
+        guard var writer = copyBuffer else { return }
         pieces.append(writer.finish())
-        small = nil
+        copyBuffer = nil
     }
 
     /// Moves all rows to `rows`, and all batches to the end of `payload`, which has `position` bytes so far.
@@ -70,7 +70,7 @@ struct OpenRun: Sendable {
             rows.append(item)
             rows[rows.count - 1].position = UInt32(position) + item.position
         }
-        finishSmall()
+        flushCopyBuffer()
         payload.append(contentsOf: pieces)
         position += byteCount
         items.removeAll(keepingCapacity: true)

@@ -6,13 +6,13 @@ import HoldfastLogStore
 /// block.
 ///
 /// If only batches of an entry are damaged, the rest of it stays (`DamagedCommand`). Otherwise the entry is *lost*, and
-/// its substitute only fills the gaps that it leaves in the offsets (`GapSearch`).
-struct MendedLog {
+/// its substitute only fills the gaps that it leaves in the offsets (`OffsetGapFinder`).
+struct RepairedLog {
     /// Function that iterates over the entries from the given index to the end.
     typealias Source = (UInt64, (FoundEntry) throws -> Void) throws -> Void
 
     /// Thrown when records turn out to belong to a topic that the lost entry `entry` must have created.
-    private struct MissingTopic: Error {
+    private struct MissingTopicError: Error {
         let entry: UInt64
     }
 
@@ -24,7 +24,7 @@ struct MendedLog {
     private var substitutes: [UInt64: ByteSlice] = [:]
     private var lostRecords: [UInt64: [PartitionOffsets]] = [:]
     /// For each topic that has lost its name, the lost entry at which it is created.
-    private var namelessTopics: [UInt64] = []
+    private var unnamedTopics: [UInt64] = []
 
     /// Reads all entries from `first` on, and applies those after `index` to `snapshot`. Throws a `BackupError` if
     /// later entries depend on a lost one.
@@ -36,12 +36,12 @@ struct MendedLog {
             do {
                 state = try applying(to: snapshot)
                 break
-            } catch let missing as MissingTopic {
-                namelessTopics.append(missing.entry)
+            } catch let missing as MissingTopicError {
+                unnamedTopics.append(missing.entry)
             }
         }
         if damage.isEmpty { return }
-        nameLosses()
+        describeLosses()
         // Batches have other positions in the substitutes. Index files are made from the entries, and so are right.
         state.seal(through: .max)
     }
@@ -68,26 +68,26 @@ struct MendedLog {
         try source(first) { found in
             if found.isIntact { return }
             let (entry, payload) = (found.entry, found.entry.payload.first ?? .empty)
-            let place = Int64(entry.index)..<Int64(entry.index) + 1
-            damage.entries.insert(place)
+            let location = Int64(entry.index)..<Int64(entry.index) + 1
+            damage.entries.insert(location)
             guard entry.kind.isCommand else { return }
             if CRC32C.checksum(payload) == entry.payloadChecksum {
                 // Only the header is damaged. A payload that is not a command belongs to a no-op or a configuration.
                 if case .success = Result(catching: { try Command.decode(payload) }) {
                     substitutes[entry.index] = payload
                 }
-            } else if let mended = DamagedCommand.mend(payload, checksum: entry.payloadChecksum) {
-                (substitutes[entry.index], lostRecords[entry.index]) = (mended.payload, mended.lost)
+            } else if let repaired = DamagedCommand.repair(payload, checksum: entry.payloadChecksum) {
+                (substitutes[entry.index], lostRecords[entry.index]) = (repaired.payload, repaired.lost)
             } else {
                 lost.append(entry.index)
-                if entry.index > snapshotIndex { damage.unknown.insert(place) }
+                if entry.index > snapshotIndex { damage.unknown.insert(location) }
             }
         }
         return lost
     }
 
     private mutating func fillGaps(of lost: [UInt64], from first: UInt64) throws {
-        var search = GapSearch(lost: lost, snapshot: state, at: snapshotIndex)
+        var search = OffsetGapFinder(lost: lost, snapshot: state, at: snapshotIndex)
         try forEachEntry(from: first) { entry in
             if entry.kind.isCommand { search.add(try Command.decode(entry.payload[0]), at: entry.index) }
         }
@@ -117,7 +117,7 @@ struct MendedLog {
                 state.level = try GroupConfiguration(decoding: entry.payload).level ?? state.level
             }
             guard entry.kind.isCommand else { return }
-            let rows = damage.isEmpty ? [] : try makeWay(in: &state, for: entry, isAfterLoss: loss != nil)
+            let rows = damage.isEmpty ? [] : try inferLostChanges(in: &state, for: entry, isAfterLoss: loss != nil)
             var changes = BrokerChanges()
             let result = try state.apply(
                 index: entry.index, term: entry.term, timestamp: entry.timestamp, payload: entry.payload[0],
@@ -127,7 +127,9 @@ struct MendedLog {
             for row in rows where state.partition(row.key)?.endOffset ?? 0 < row.offsets.upperBound {
                 let isNew = row.key.topic >= state.nextTopicNumber
                 if !isNew, state.partitionCount(ofTopic: row.key.topic) == nil { continue }
-                if isNew, isOrderKnown, namelessTopics.count < damage.unknown.count { throw MissingTopic(entry: lost) }
+                if isNew, isOrderKnown, unnamedTopics.count < damage.unknown.count {
+                    throw MissingTopicError(entry: lost)
+                }
                 throw BackupError(
                     "entry \(lost) is too damaged to be left out: the records of entry \(entry.index) depend on it")
             }
@@ -136,28 +138,31 @@ struct MendedLog {
     }
 
     private func prepare(_ state: inout Broker, forLost index: UInt64) {
-        for (number, entry) in namelessTopics.enumerated() where entry == index {
+        for (number, entry) in unnamedTopics.enumerated() where entry == index {
             let id = TopicID(high: index, low: UInt64(number) + 2)
-            _ = state.amend(.topics(.create(name: name(ofNameless: number), id: id, partitionCount: 1, configs: [])))
+            _ = state.applyUnlogged(
+                .topics(.create(name: name(ofUnnamed: number), id: id, partitionCount: 1, configs: [])))
         }
         for gap in lostRecords[index] ?? [] { state.forgetProducers(of: gap.key) }
     }
 
-    private func name(ofNameless number: Int) -> String { "recovered-\(namelessTopics[number])-\(number + 1)" }
+    private func name(ofUnnamed number: Int) -> String { "recovered-\(unnamedTopics[number])-\(number + 1)" }
 
     /// Raises the level and adds partitions if the entry shows that a damaged one has done so. Returns its rows.
-    private func makeWay(in state: inout Broker, for entry: LogEntry, isAfterLoss: Bool) throws -> [ProduceItem] {
+    private func inferLostChanges(in state: inout Broker, for entry: LogEntry, isAfterLoss: Bool) throws
+        -> [ProduceItem]
+    {
         let command = try Command.decode(entry.payload[0])
         if case .levelTooLow(let needed, _) = command.refusal(at: state.level) { state.level = needed }
         for row in command.rows where isAfterLoss && state.partition(row.key) == nil {
-            _ = state.amend(.topics(.addPartitions(topic: row.key.topic, total: row.key.partition + 1)))
+            _ = state.applyUnlogged(.topics(.addPartitions(topic: row.key.topic, total: row.key.partition + 1)))
         }
         return command.rows
     }
 
     /// Describes the lost records that were still needed: not deleted, not acknowledged, and not stored in another
     /// entry.
-    private mutating func nameLosses() {
+    private mutating func describeLosses() {
         var needed: [PartitionKey: OffsetRanges] = [:]
         let indexes = lostRecords.keys.sorted()
         for (stored, entries) in state.records(near: indexes) {
@@ -171,11 +176,12 @@ struct MendedLog {
         for (key, var offsets) in needed.sorted(by: { $0.key < $1.key }) {
             for settled in (state.queue(ofTopic: key.topic)?.settled ?? .init()).ranges { offsets.remove(settled) }
             guard !offsets.isEmpty, let topic = state.topic(number: key.topic) else { continue }
-            let place = topic.queue == nil ? "topic \(topic.name), partition \(key.partition)" : "queue \(topic.name)"
-            damage.losses.append("lost: \(LogDamage.words(Array(offsets.ranges), "offset", "offsets")) of \(place)")
+            let location =
+                topic.queue == nil ? "topic \(topic.name), partition \(key.partition)" : "queue \(topic.name)"
+            damage.losses.append("lost: \(LogDamage.words(Array(offsets.ranges), "offset", "offsets")) of \(location)")
         }
-        for number in namelessTopics.indices {
-            damage.losses.append("lost: name and settings of a topic or queue; it is now \(name(ofNameless: number))")
+        for number in unnamedTopics.indices {
+            damage.losses.append("lost: name and settings of a topic or queue; it is now \(name(ofUnnamed: number))")
         }
     }
 }

@@ -2,7 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 
 /// Finds the offsets of the records in lost entries, from the gaps between the offsets in the other entries.
-struct GapSearch {
+struct OffsetGapFinder {
     private struct Gap {
         let key: PartitionKey
         /// First missing offset; nil if no earlier batch of the partition is left.
@@ -13,7 +13,7 @@ struct GapSearch {
     }
 
     /// Offsets that the snapshot locates in `entries`, but that were not found in an intact entry yet.
-    private struct Unseen {
+    private struct MissingOffsets {
         let entries: ClosedRange<UInt64>
         var offsets = OffsetRanges()
     }
@@ -24,46 +24,46 @@ struct GapSearch {
     private var isPastSnapshot = false
     /// End of each partition's last row so far, and the entry with that row.
     private var ends: [PartitionKey: (offset: Int64, index: UInt64)] = [:]
-    private var unseen: [PartitionKey: [Unseen]] = [:]
+    private var missing: [PartitionKey: [MissingOffsets]] = [:]
     private var gaps: [Gap] = []
 
     /// `lost` are log indexes, ascending. `snapshot` is the state after entry `index`.
     init(lost: [UInt64], snapshot: Broker, at index: UInt64) {
         (self.lost, self.snapshot, snapshotIndex) = (lost, snapshot, index)
         for (records, entries) in snapshot.records(near: lost) {
-            var span = Unseen(entries: entries)
+            var span = MissingOffsets(entries: entries)
             span.offsets.insert(records.offsets)
-            unseen[records.key, default: []].append(span)
+            missing[records.key, default: []].append(span)
         }
     }
 
     /// Adds the next intact command.
     mutating func add(_ command: Command, at index: UInt64) {
-        if index > snapshotIndex { passSnapshot() }
-        for row in command.rows { note(row.key, row.offsets, at: index) }
+        if index > snapshotIndex { addSnapshotOffsets() }
+        for row in command.rows { record(row.key, row.offsets, at: index) }
         var rows = command.rows
         if case .records(.replace(let replacement)) = command { rows = replacement.table.items }
         for row in rows {
-            let places = unseen[row.key]?.enumerated().filter { $0.element.entries.contains(index) }.map(\.offset)
-            for place in places ?? [] {
-                unseen[row.key]?[place].offsets.remove(row.offsets)
+            let positions = missing[row.key]?.enumerated().filter { $0.element.entries.contains(index) }.map(\.offset)
+            for position in positions ?? [] {
+                missing[row.key]?[position].offsets.remove(row.offsets)
             }
         }
     }
 
     /// Records the snapshot's end offsets, as if they came from batches.
-    private mutating func passSnapshot() {
+    private mutating func addSnapshotOffsets() {
         if isPastSnapshot { return }
         for topic in snapshot.topics {
             for (number, partition) in topic.partitions.enumerated() {
                 let key = PartitionKey(topic: topic.number, partition: UInt32(number))
-                note(key, partition.endOffset..<partition.endOffset, at: snapshotIndex)
+                record(key, partition.endOffset..<partition.endOffset, at: snapshotIndex)
             }
         }
         isPastSnapshot = true
     }
 
-    private mutating func note(_ key: PartitionKey, _ offsets: Range<Int64>, at index: UInt64) {
+    private mutating func record(_ key: PartitionKey, _ offsets: Range<Int64>, at index: UInt64) {
         let before = ends[key] ?? (isPastSnapshot ? (0, snapshotIndex) : nil)
         ends[key] = (max(offsets.upperBound, before?.offset ?? 0), index)
         let entries = lost[lost.lowerBound { $0 <= before?.index ?? 0 }..<lost.lowerBound { $0 <= index }]
@@ -74,18 +74,18 @@ struct GapSearch {
     /// Returns the offsets of each lost entry. Throws if a lost entry had moved or compacted batches instead of
     /// appending them.
     mutating func finish() throws(BackupError) -> [UInt64: [PartitionOffsets]] {
-        passSnapshot()
+        addSnapshotOffsets()
         var found: [UInt64: [PartitionOffsets]] = [:]
         for gap in gaps {
             var (next, entry) = (gap.start, gap.entries[gap.entries.endIndex - 1])
             // Records that are still needed must be in the entry that the snapshot's index names for them.
-            for (place, span) in (unseen[gap.key] ?? []).enumerated() {
+            for (position, span) in (missing[gap.key] ?? []).enumerated() {
                 guard let holder = gap.entries.first(where: span.entries.contains) else { continue }
                 for range in span.offsets.ranges where range.lowerBound >= next ?? 0 && range.upperBound <= gap.end {
                     if gap.start == nil, range.lowerBound != next ?? range.lowerBound { throw Self.moved(holder) }
                     let offsets = (next ?? range.lowerBound)..<range.upperBound
                     found[holder, default: []].append(PartitionOffsets(gap.key, offsets))
-                    unseen[gap.key]?[place].offsets.remove(range)
+                    missing[gap.key]?[position].offsets.remove(range)
                     (next, entry) = (range.upperBound, holder)
                 }
             }
@@ -93,7 +93,7 @@ struct GapSearch {
             guard gap.start != nil else { throw Self.moved(entry) }
             found[entry, default: []].append(PartitionOffsets(gap.key, next..<gap.end))
         }
-        let left = unseen.values.joined().filter { !$0.offsets.isEmpty }
+        let left = missing.values.joined().filter { !$0.offsets.isEmpty }
         if let entry = lost.first(where: { index in left.contains { $0.entries.contains(index) } }) {
             throw Self.moved(entry)
         }

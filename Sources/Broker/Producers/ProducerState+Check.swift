@@ -2,7 +2,7 @@ extension ProducerState {
     /// Checks whether a batch continues this producer's records. The rules are Kafka's, with one exception. If an old
     /// batch is sent again, Kafka answers that it is out of order, and the client fails. This broker answers
     /// `duplicateSequence` if the batch is certainly stored, and the client continues.
-    func verdict(epoch batchEpoch: Int16, firstSequence: Int32, recordCount: Int32) -> SequenceVerdict {
+    func checkSequence(epoch batchEpoch: Int16, firstSequence: Int32, recordCount: Int32) -> SequenceCheckResult {
         if batchEpoch < epoch { return .refused(.invalidProducerEpoch(current: epoch)) }
         if batchEpoch > epoch {
             return firstSequence == 0 ? .next : .refused(.outOfOrderSequence(expected: 0))

@@ -1,5 +1,5 @@
 /// Commit status of a record, as far as the broker knows it without reading the log.
-package enum RecordTrace: Hashable, Sendable {
+package enum RecordStatus: Hashable, Sendable {
     /// Committed at this offset.
     case stored(at: Int64)
     /// Committed at an offset below this one.

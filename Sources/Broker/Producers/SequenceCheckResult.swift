@@ -1,5 +1,5 @@
 /// Result of comparing the epoch and sequence of a batch with the state of its producer.
-enum SequenceVerdict: Equatable, Sendable {
+enum SequenceCheckResult: Equatable, Sendable {
     /// The batch directly follows the producer's last batch.
     case next
     /// The batch repeats one of the producer's last five batches, and gets the same answer again.
