@@ -20,7 +20,7 @@ package struct AlterUserScramCredentialsRequest: KafkaRequestBody {
 
     package struct Deletion: KafkaStructure {
         package var name = ""
-        /// 1: SCRAM-SHA-256, 2: SCRAM-SHA-512.
+        /// SCRAM mechanism. 1: SCRAM-SHA-256, 2: SCRAM-SHA-512.
         package var mechanism: Int8 = 0
 
         package init() {}
@@ -37,7 +37,7 @@ package struct AlterUserScramCredentialsRequest: KafkaRequestBody {
 
     package struct Upsertion: KafkaStructure {
         package var name = ""
-        /// 1: SCRAM-SHA-256, 2: SCRAM-SHA-512.
+        /// SCRAM mechanism. 1: SCRAM-SHA-256, 2: SCRAM-SHA-512.
         package var mechanism: Int8 = 0
         package var iterations: Int32 = 0
         package var salt: ByteSlice = .empty

@@ -19,7 +19,7 @@ package struct DescribeClientQuotasRequest: KafkaRequestBody {
 
     package struct Component: KafkaStructure {
         package var entityType = ""
-        /// 0: the name in `match`, 1: the default entity, 2: any name.
+        /// Kind of match. 0: the name in `match`, 1: the default entity, 2: any name.
         package var matchType: Int8 = 0
         package var match: String?
 
@@ -44,7 +44,7 @@ package struct DescribeClientQuotasResponse: KafkaResponseBody {
     package var throttleTimeMs: Int32 = 0
     package var errorCode: KafkaErrorCode = .none
     package var errorMessage: String?
-    /// nil on error.
+    /// Quotas of the matching entities; nil on error.
     package var entries: [Entry]?
 
     package init() {}
@@ -100,9 +100,9 @@ package struct DescribeClientQuotasResponse: KafkaResponseBody {
 
 /// Part of the entity that a quota applies to: a user, a client id or an IP address (KIP-546).
 package struct KafkaQuotaEntity: KafkaStructure, Hashable {
-    /// "user", "client-id" or "ip".
+    /// Type of the entity: "user", "client-id" or "ip".
     package var entityType = ""
-    /// nil for the default: every entity of this type without a quota of its own.
+    /// Name of the entity; nil for the default: every entity of this type without a quota of its own.
     package var entityName: String?
 
     package init() {}

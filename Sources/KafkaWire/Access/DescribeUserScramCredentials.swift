@@ -2,7 +2,7 @@
 package struct DescribeUserScramCredentialsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.describeUserScramCredentials
 
-    /// nil for all users.
+    /// Users to describe; nil for all users.
     package var users: [User]?
 
     package init() {}
@@ -71,7 +71,7 @@ package struct DescribeUserScramCredentialsResponse: KafkaResponseBody {
     }
 
     package struct Credential: KafkaStructure {
-        /// 1: SCRAM-SHA-256, 2: SCRAM-SHA-512.
+        /// SCRAM mechanism. 1: SCRAM-SHA-256, 2: SCRAM-SHA-512.
         package var mechanism: Int8 = 0
         package var iterations: Int32 = 0
 

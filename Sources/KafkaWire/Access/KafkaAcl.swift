@@ -1,17 +1,18 @@
 /// An access rule (KIP-11, KIP-290).
 package struct KafkaAcl: KafkaStructure {
-    /// 2: topic, 3: group, 4: cluster, 5: transactional id.
+    /// Type of the resource. 2: topic, 3: group, 4: cluster, 5: transactional id.
     package var resourceType: Int8 = 0
     package var resourceName = ""
-    /// 3: exactly this name, or "*" for all names; 4: all names with this prefix.
+    /// Type of the name pattern. 3: exactly this name, or "*" for all names; 4: all names with this prefix.
     package var patternType: Int8 = 0
-    /// "User:NAME"
+    /// Principal: "User:NAME".
     package var principal = ""
     /// IP address, or "*" for all.
     package var host = ""
-    /// 2: all, 3: read, 4: write, 5: create, 6: delete, 7: alter, 8: describe, 10/11: describe/alter configs, …
+    /// Operation. 2: all, 3: read, 4: write, 5: create, 6: delete, 7: alter, 8: describe, 10/11: describe/alter
+    /// configs, …
     package var operation: Int8 = 0
-    /// 2: deny, 3: allow.
+    /// Permission. 2: deny, 3: allow.
     package var permissionType: Int8 = 0
 
     package init() {}
@@ -41,16 +42,16 @@ package struct KafkaAcl: KafkaStructure {
 
 /// Filter for ACLs (KIP-140, KIP-290). An ACL must match all fields. A field that is nil matches any value.
 package struct KafkaAclFilter: KafkaStructure {
-    /// 1: any, 2: topic, 3: group, 4: cluster, 5: transactional id, 6: delegation token, 7: user.
+    /// Type of the resource. 1: any, 2: topic, 3: group, 4: cluster, 5: transactional id, 6: delegation token, 7: user.
     package var resourceType: Int8 = 0
     package var resourceName: String?
-    /// 1: any, 2: every pattern that covers the name, 3: exact name, 4: prefix.
+    /// Type of the name pattern. 1: any, 2: every pattern that covers the name, 3: exact name, 4: prefix.
     package var patternType: Int8 = 0
     package var principal: String?
     package var host: String?
-    /// 1: any. `KafkaAcl.operation` has the other values.
+    /// Operation. 1: any. `KafkaAcl.operation` has the other values.
     package var operation: Int8 = 0
-    /// 1: any, 2: deny, 3: allow.
+    /// Permission. 1: any, 2: deny, 3: allow.
     package var permissionType: Int8 = 0
 
     package init() {}

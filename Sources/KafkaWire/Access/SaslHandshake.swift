@@ -2,7 +2,7 @@
 package struct SaslHandshakeRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.saslHandshake
 
-    /// "PLAIN", "SCRAM-SHA-256", …
+    /// SASL mechanism: "PLAIN", "SCRAM-SHA-256", …
     package var mechanism = ""
 
     package init() {}

@@ -22,7 +22,7 @@ package struct AlterPartitionReassignmentsRequest: KafkaRequestBody {
 
     package struct Partition: KafkaStructure {
         package var partitionIndex: Int32 = 0
-        /// nil cancels the running reassignment.
+        /// New replicas of the partition; nil cancels the running reassignment.
         package var replicas: [Int32]?
 
         package init() {}

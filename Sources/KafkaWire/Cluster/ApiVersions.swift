@@ -28,7 +28,7 @@ package struct ApiVersionsResponse: KafkaResponseBody {
     package var apiKeys: [Api] = []
     package var throttleTimeMs: Int32 = 0
     package var supportedFeatures: [SupportedFeature] = []
-    /// -1 if unknown.
+    /// Epoch of the finalized features; -1 if unknown.
     package var finalizedFeaturesEpoch: Int64 = -1
     package var finalizedFeatures: [FinalizedFeature] = []
     package var zkMigrationReady = false

@@ -3,7 +3,7 @@ package struct DescribeClusterRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.describeCluster
 
     package var includeClusterAuthorizedOperations = false
-    /// 1: brokers, 2: controllers (KIP-919).
+    /// Type of the endpoints. 1: brokers, 2: controllers (KIP-919).
     package var endpointType: Int8 = 1
     /// Whether to list brokers that are offline, too (KIP-1073).
     package var includeFencedBrokers = false
@@ -28,10 +28,10 @@ package struct DescribeClusterResponse: KafkaResponseBody {
     package var throttleTimeMs: Int32 = 0
     package var errorCode: KafkaErrorCode = .none
     package var errorMessage: String?
-    /// 1: brokers, 2: controllers (KIP-919).
+    /// Type of the endpoints. 1: brokers, 2: controllers (KIP-919).
     package var endpointType: Int8 = 1
     package var clusterId = ""
-    /// -1 if unknown.
+    /// Id of the controller; -1 if unknown.
     package var controllerId: Int32 = -1
     package var brokers: [Broker] = []
     /// Allowed operations as a bit field (KIP-430); `Int32.min` if not requested.

@@ -2,7 +2,7 @@
 package struct DescribeLogDirsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.describeLogDirs
 
-    /// nil for all topics.
+    /// Requested topics; nil for all topics.
     package var topics: [Topic]?
 
     package init() {}

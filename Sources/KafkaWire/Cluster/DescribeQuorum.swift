@@ -49,7 +49,7 @@ package struct DescribeQuorumResponse: KafkaResponseBody {
         package var partitionIndex: Int32 = 0
         package var errorCode: KafkaErrorCode = .none
         package var errorMessage: String?
-        /// -1 if there is no leader.
+        /// Id of the leader; -1 if there is no leader.
         package var leaderId: Int32 = 0
         package var leaderEpoch: Int32 = 0
         package var highWatermark: Int64 = 0
@@ -88,7 +88,7 @@ package struct DescribeQuorumResponse: KafkaResponseBody {
         package var replicaId: Int32 = 0
         /// Id of the replica's log directory (KIP-853); zero if it has none.
         package var directoryId: KafkaUUID = .zero
-        /// -1 if unknown.
+        /// End offset of the replica's log; -1 if unknown.
         package var logEndOffset: Int64 = 0
         /// Time of the replica's last message, by the leader's clock; -1 for the leader itself and if unknown.
         package var lastFetchTimestamp: Int64 = -1

@@ -2,9 +2,9 @@
 package struct ElectLeadersRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.electLeaders
 
-    /// 0: elect the preferred replica; 1: elect any live replica if none is in sync.
+    /// Type of the election. 0: elect the preferred replica; 1: elect any live replica if none is in sync.
     package var electionType: Int8 = 0
-    /// nil for all partitions.
+    /// Partitions that need a leader; nil for all partitions.
     package var topicPartitions: [Topic]?
     package var timeoutMs: Int32 = 60000
 

@@ -3,7 +3,7 @@ package struct ListPartitionReassignmentsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.listPartitionReassignments
 
     package var timeoutMs: Int32 = 60000
-    /// nil for all topics.
+    /// Requested topics; nil for all topics.
     package var topics: [Topic]?
 
     package init() {}

@@ -38,7 +38,7 @@ package struct ConsumerGroupDescribeResponse: KafkaResponseBody {
         package var errorCode: KafkaErrorCode = .none
         package var errorMessage: String?
         package var groupId = ""
-        /// "Stable", "Empty" and so on; empty on error.
+        /// State of the group: "Stable", "Empty" and so on; empty on error.
         package var groupState = ""
         package var groupEpoch: Int32 = 0
         package var assignmentEpoch: Int32 = 0

@@ -12,7 +12,7 @@ extension ConsumerGroupDescribeResponse {
         package var assignment: [TopicPartitions] = []
         /// Partitions that the member will have after the rebalance.
         package var targetAssignment: [TopicPartitions] = []
-        /// 0: classic protocol, 1: consumer protocol, -1: unknown.
+        /// Protocol of the member. 0: classic protocol, 1: consumer protocol, -1: unknown.
         package var memberType: Int8 = -1
 
         package init() {}

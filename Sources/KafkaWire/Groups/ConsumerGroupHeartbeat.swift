@@ -6,7 +6,7 @@ package struct ConsumerGroupHeartbeatRequest: KafkaRequestBody {
     package var groupId = ""
     /// Id that the client has chosen. In version 0 the broker chooses it, so the first heartbeat has an empty id.
     package var memberId = ""
-    /// 0 to join, -1 to leave, -2 to leave for a while as a static member.
+    /// Current epoch of the member; 0 to join, -1 to leave, -2 to leave for a while as a static member.
     package var memberEpoch: Int32 = 0
     /// Name of a static member, which stays the same when the client restarts.
     package var instanceId: String?
@@ -59,7 +59,7 @@ package struct ConsumerGroupHeartbeatResponse: KafkaResponseBody {
     package var throttleTimeMs: Int32 = 0
     package var errorCode: KafkaErrorCode = .none
     package var errorMessage: String?
-    /// nil on error.
+    /// Id of the member; nil on error.
     package var memberId: String?
     package var memberEpoch: Int32 = 0
     package var heartbeatIntervalMs: Int32 = 0

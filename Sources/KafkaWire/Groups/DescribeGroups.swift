@@ -39,7 +39,7 @@ package struct DescribeGroupsResponse: KafkaResponseBody {
         package var errorCode: KafkaErrorCode = .none
         package var errorMessage: String?
         package var groupId = ""
-        /// "Stable", "Empty" and so on; empty on error.
+        /// State of the group: "Stable", "Empty" and so on; empty on error.
         package var groupState = ""
         package var protocolType = ""
         /// Name of the chosen protocol; empty if none is chosen.
@@ -83,7 +83,7 @@ package struct DescribeGroupsResponse: KafkaResponseBody {
         package var clientHost = ""
         /// Metadata that the member sent for the chosen protocol; empty unless the group is stable.
         package var memberMetadata: ByteSlice = .empty
-        /// Empty unless the group is stable.
+        /// Assignment of the member; empty unless the group is stable.
         package var memberAssignment: ByteSlice = .empty
 
         package init() {}

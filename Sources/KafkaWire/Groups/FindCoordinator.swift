@@ -4,7 +4,7 @@ import HoldfastBytes
 package struct FindCoordinatorRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.findCoordinator
 
-    /// 0: group, 1: transactional id, 2: share partition.
+    /// Type of the key. 0: group, 1: transactional id, 2: share partition.
     package var keyType: Int8 = 0
     /// Group ids, transactional ids, or "group:topic id:partition". Versions below 4 have exactly one key.
     package var coordinatorKeys: [String] = [""]
@@ -45,9 +45,9 @@ package struct FindCoordinatorResponse: KafkaResponseBody {
     }
 
     package struct Coordinator: KafkaStructure {
-        /// Empty below version 4.
+        /// Key that was asked for; empty below version 4.
         package var key = ""
-        /// -1 on error.
+        /// Id of the coordinator; -1 on error.
         package var nodeId: Int32 = 0
         package var host = ""
         package var port: Int32 = 0

@@ -9,11 +9,11 @@ package struct JoinGroupRequest: KafkaRequestBody {
     package var sessionTimeoutMs: Int32 = 0
     /// Time that a rebalance waits for the member to join again; -1 to use `sessionTimeoutMs` for this, too.
     package var rebalanceTimeoutMs: Int32 = -1
-    /// Empty if the member has no id yet.
+    /// Id of the member; empty if the member has no id yet.
     package var memberId = ""
     /// Name of a static member, which stays the same when the client restarts; nil for a dynamic member (KIP-345).
     package var groupInstanceId: String?
-    /// "consumer" for consumers, "connect" for Kafka Connect.
+    /// Protocol type of the group: "consumer" for consumers, "connect" for Kafka Connect.
     package var protocolType = ""
     /// Protocols that the member supports, the preferred one first.
     package var protocols: [GroupProtocol] = []
@@ -71,7 +71,7 @@ package struct JoinGroupResponse: KafkaResponseBody {
 
     package var throttleTimeMs: Int32 = 0
     package var errorCode: KafkaErrorCode = .none
-    /// -1 on error.
+    /// Generation of the group; -1 on error.
     package var generationId: Int32 = -1
     package var protocolType: String?
     /// Chosen protocol; nil if none is chosen, which versions below 7 write as the empty string.
@@ -82,7 +82,7 @@ package struct JoinGroupResponse: KafkaResponseBody {
     package var skipAssignment = false
     /// Id of the member that sent the request. A new member gets it even with the error MEMBER_ID_REQUIRED (KIP-394).
     package var memberId = ""
-    /// Empty unless the response goes to the group's leader.
+    /// Members of the group; empty unless the response goes to the group's leader.
     package var members: [Member] = []
 
     package init() {}

@@ -17,7 +17,7 @@ package struct LeaveGroupRequest: KafkaRequestBody {
     }
 
     package struct Member: KafkaStructure {
-        /// Empty if the member is given by its instance id.
+        /// Id of the member; empty if the member is given by its instance id.
         package var memberId = ""
         package var groupInstanceId: String?
         /// Reason for leaving, for the broker's log (KIP-800).

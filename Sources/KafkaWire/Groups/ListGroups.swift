@@ -41,11 +41,11 @@ package struct ListGroupsResponse: KafkaResponseBody {
 
     package struct Group: KafkaStructure {
         package var groupId = ""
-        /// Empty for a group that only stores offsets.
+        /// Protocol type of the group; empty for a group that only stores offsets.
         package var protocolType = ""
-        /// "Stable", "Empty" and so on.
+        /// State of the group: "Stable", "Empty" and so on.
         package var groupState = ""
-        /// "classic" or "consumer".
+        /// Type of the group: "classic" or "consumer".
         package var groupType = ""
 
         package init() {}

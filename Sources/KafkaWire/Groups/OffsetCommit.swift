@@ -6,7 +6,7 @@ package struct OffsetCommitRequest: KafkaRequestBody, KafkaOffsetCommitKind {
     package var groupId = ""
     /// Generation, or epoch under the consumer protocol (KIP-848); -1 if the client assigns its partitions itself.
     package var generationIdOrMemberEpoch: Int32 = -1
-    /// Empty for a client that assigns its partitions itself.
+    /// Id of the member; empty for a client that assigns its partitions itself.
     package var memberId = ""
     /// Name of a static member, which stays the same when the client restarts; nil for a dynamic member (KIP-345).
     package var groupInstanceId: String?

@@ -34,7 +34,7 @@ package struct OffsetFetchRequest: KafkaRequestBody {
         /// Id and epoch of a consumer-protocol member (KIP-848); nil and -1 for other clients.
         package var memberId: String?
         package var memberEpoch: Int32 = -1
-        /// nil for all topics that have offsets.
+        /// Requested topics; nil for all topics that have offsets.
         package var topics: [Topic]?
 
         package init() {}
@@ -78,7 +78,7 @@ package struct OffsetFetchResponse: KafkaResponseBody {
     }
 
     package struct Group: KafkaStructure {
-        /// Empty below version 8.
+        /// Id of the group; empty below version 8.
         package var groupId = ""
         package var topics: [Topic] = []
         /// Error of the whole group. Version 1 lacks this field, so each partition must carry the error.

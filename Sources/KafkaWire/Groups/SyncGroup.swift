@@ -12,7 +12,7 @@ package struct SyncGroupRequest: KafkaRequestBody {
     /// Protocol that the member expects in the group; nil for any. With another one, the request fails (KIP-559).
     package var protocolType: String?
     package var protocolName: String?
-    /// Empty unless the member is the leader.
+    /// Assignments of all members; empty unless the member is the leader.
     package var assignments: [Assignment] = []
 
     package init() {}

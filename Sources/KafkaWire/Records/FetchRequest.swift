@@ -5,20 +5,21 @@ package struct FetchRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.fetch
     static let firstWithIDs: Int16 = 13
 
-    /// -1 for a consumer.
+    /// Id of the broker that sends the request; -1 for a consumer.
     package var replicaId: Int32 = -1
-    /// -1 for a consumer (KIP-903).
+    /// Epoch of the broker that sends the request; -1 for a consumer (KIP-903).
     package var replicaEpoch: Int64 = -1
     /// Time that the broker may wait for `minBytes`.
     package var maxWaitMs: Int32 = 0
     package var minBytes: Int32 = 0
     /// Largest size of the whole response. The first batch comes even if it is larger.
     package var maxBytes: Int32 = .max
-    /// 0: read all records, 1: only committed ones.
+    /// Isolation level. 0: read all records, 1: only committed ones.
     package var isolationLevel: Int8 = 0
-    /// 0 outside a fetch session (KIP-227).
+    /// Id of the fetch session; 0 outside a fetch session (KIP-227).
     package var sessionId: Int32 = 0
-    /// 0 opens a session. -1 closes the session `sessionId`; if that is 0, no session is used.
+    /// Epoch of the fetch session. 0 opens a session. -1 closes the session `sessionId`; if that is 0, no session is
+    /// used.
     package var sessionEpoch: Int32 = -1
     package private(set) var topics: [KafkaTopicRange] = []
     /// Partitions of all topics, in the order of the topics.
@@ -26,7 +27,7 @@ package struct FetchRequest: KafkaRequestBody {
     /// Partitions to remove from the session.
     package var forgottenTopics: [ForgottenTopic] = []
     package var rackId = ""
-    /// nil for a consumer.
+    /// Id of the cluster; nil for a consumer.
     package var clusterId: String?
 
     package init() {}

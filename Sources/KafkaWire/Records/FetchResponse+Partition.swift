@@ -8,7 +8,7 @@ extension FetchResponse {
         package var highWatermark: Int64 = 0
         /// Offset at which the oldest open transaction begins; `highWatermark` if there is none.
         package var lastStableOffset: Int64 = -1
-        /// -1 if unknown.
+        /// Log start offset of the partition; -1 if unknown.
         package var logStartOffset: Int64 = -1
         /// If the client's log differs from the broker's: end of the last leader epoch that both have (KIP-595).
         package var divergingEpoch: EpochOffset?
@@ -16,7 +16,7 @@ extension FetchResponse {
         package var currentLeader: KafkaLeader?
         /// Snapshot that a replica should fetch instead of records.
         package var snapshotId: EpochOffset?
-        /// nil for a client that reads uncommitted records.
+        /// Aborted transactions among the returned records; nil for a client that reads uncommitted records.
         package var abortedTransactions: [AbortedTransaction]?
         /// Broker from which the client should fetch (KIP-392); -1 for the one that answers.
         package var preferredReadReplica: Int32 = -1

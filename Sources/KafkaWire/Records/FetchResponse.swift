@@ -7,7 +7,7 @@ package struct FetchResponse: KafkaResponseBody {
     package var throttleTimeMs: Int32 = 0
     /// Error of the whole request.
     package var errorCode: KafkaErrorCode = .none
-    /// 0 tells the client not to use a fetch session (KIP-227).
+    /// Id of the fetch session; 0 tells the client not to use a fetch session (KIP-227).
     package var sessionId: Int32 = 0
     package private(set) var topics: [KafkaTopicRange] = []
     /// Partitions of all topics, in the order of the topics.

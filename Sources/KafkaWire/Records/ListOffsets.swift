@@ -2,9 +2,10 @@
 package struct ListOffsetsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.listOffsets
 
-    /// -1 for a consumer; -2 for a tool that asks about the copy of any broker.
+    /// Id of the broker that sends the request; -1 for a consumer; -2 for a tool that asks about the copy of any
+    /// broker.
     package var replicaId: Int32 = 0
-    /// 0: read all records, 1: only committed ones.
+    /// Isolation level. 0: read all records, 1: only committed ones.
     package var isolationLevel: Int8 = 0
     package var topics: [Topic] = []
     /// Time limit for lookups in remote storage (KIP-1075).

@@ -2,7 +2,7 @@
 package struct OffsetForLeaderEpochRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.offsetForLeaderEpoch
 
-    /// -1 for a consumer, -2 if unknown.
+    /// Id of the broker that sends the request; -1 for a consumer, -2 if unknown.
     package var replicaId: Int32 = -2
     package var topics: [Topic] = []
 

@@ -8,7 +8,7 @@ package struct ProduceRequest: KafkaRequestBody {
     /// First version that has topic ids instead of names (KIP-516).
     package static let firstWithIDs: Int16 = 13
 
-    /// nil unless the batches belong to a transaction.
+    /// Transactional id; nil unless the batches belong to a transaction.
     package var transactionalId: String?
     /// When to respond. 0: never, 1: after the leader's write, -1: after the write of all in-sync replicas.
     package var acks: Int16 = 0

@@ -73,7 +73,7 @@ package struct ProduceResponse: KafkaResponseBody {
         package var baseOffset: Int64 = 0
         /// Timestamp that the broker gave the records; -1 if they keep their own.
         package var logAppendTimeMs: Int64 = -1
-        /// -1 if unknown.
+        /// Log start offset of the partition; -1 if unknown.
         package var logStartOffset: Int64 = -1
         /// Records that were refused (KIP-467).
         package var recordErrors: [RecordError] = []

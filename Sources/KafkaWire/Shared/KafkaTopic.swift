@@ -22,7 +22,7 @@ package struct KafkaOffsetTopic<Partition: KafkaElement & Equatable & Sendable>:
     package static var firstWithID: Int16 { 10 }
 
     package var name = ""
-    /// Nil in the versions that have the name.
+    /// Id of the topic; nil in the versions that have the name.
     package var topicId: KafkaUUID?
     package var partitions: [Partition] = []
 
@@ -99,7 +99,7 @@ package struct KafkaPartitionCode: KafkaStructure {
 
 package struct KafkaConfigSetting: KafkaStructure {
     package var name = ""
-    /// nil for the default.
+    /// Value of the setting; nil for the default.
     package var value: String?
 
     package init() {}

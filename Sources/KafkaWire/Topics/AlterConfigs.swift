@@ -27,7 +27,7 @@ package struct ConfigAlterationRequest<Kind: ConfigAlterationKind>: KafkaRequest
     }
 
     package struct Resource: KafkaStructure {
-        /// 2: topic, 4: broker, 32: group (others: KIP-133).
+        /// Type of the resource. 2: topic, 4: broker, 32: group (others: KIP-133).
         package var resourceType: Int8 = 0
         package var resourceName = ""
         package var configs: [Kind.Setting] = []
@@ -67,7 +67,7 @@ package struct ConfigAlterationResponse<Kind: ConfigAlterationKind>: KafkaRespon
     package struct Resource: KafkaStructure {
         package var errorCode: KafkaErrorCode = .none
         package var errorMessage: String?
-        /// 2: topic, 4: broker, 32: group (others: KIP-133).
+        /// Type of the resource. 2: topic, 4: broker, 32: group (others: KIP-133).
         package var resourceType: Int8 = 0
         package var resourceName = ""
 
@@ -107,9 +107,9 @@ package enum IncrementalAlteration: ConfigAlterationKind {
 
     package struct Setting: KafkaStructure {
         package var name = ""
-        /// 0: set, 1: return to the default, 2: append to a list, 3: remove from a list.
+        /// Operation. 0: set, 1: return to the default, 2: append to a list, 3: remove from a list.
         package var operation: Int8 = 0
-        /// nil if the operation needs no value.
+        /// Value of the setting; nil if the operation needs no value.
         package var value: String?
 
         package init() {}

@@ -21,9 +21,9 @@ package struct CreateTopicsRequest: KafkaRequestBody {
 
     package struct Topic: KafkaStructure {
         package var name = ""
-        /// -1 for the broker's default (KIP-464), or if `assignments` decides.
+        /// Number of partitions; -1 for the broker's default (KIP-464), or if `assignments` decides.
         package var numPartitions: Int32 = 0
-        /// -1 for the broker's default, or if `assignments` decides.
+        /// Replication factor; -1 for the broker's default, or if `assignments` decides.
         package var replicationFactor: Int16 = 0
         /// Replicas of each partition; empty if the broker should choose them.
         package var assignments: [Assignment] = []
@@ -88,15 +88,15 @@ package struct CreateTopicsResponse: KafkaResponseBody {
 
     package struct Topic: KafkaStructure {
         package var name = ""
-        /// Zero if unknown.
+        /// Id of the topic; zero if unknown.
         package var topicId: KafkaUUID = .zero
         package var errorCode: KafkaErrorCode = .none
         package var errorMessage: String?
         /// Reason why `configs` is nil.
         package var topicConfigErrorCode: KafkaErrorCode = .none
-        /// -1 if unknown.
+        /// Number of partitions; -1 if unknown.
         package var numPartitions: Int32 = -1
-        /// -1 if unknown.
+        /// Replication factor; -1 if unknown.
         package var replicationFactor: Int16 = -1
         /// Settings in force; nil if the client may not see them.
         package var configs: [Config]? = []

@@ -23,9 +23,9 @@ package struct DeleteTopicsRequest: KafkaRequestBody {
     }
 
     package struct Topic: KafkaStructure {
-        /// nil if the topic is given by its id.
+        /// Name of the topic; nil if the topic is given by its id.
         package var name: String?
-        /// Zero if the topic is given by its name.
+        /// Id of the topic; zero if the topic is given by its name.
         package var topicId: KafkaUUID = .zero
 
         package init() {}
@@ -59,9 +59,9 @@ package struct DeleteTopicsResponse: KafkaResponseBody {
     }
 
     package struct Topic: KafkaStructure {
-        /// nil if the request had an id that is unknown.
+        /// Name of the topic; nil if the request had an id that is unknown.
         package var name: String?
-        /// Zero if unknown.
+        /// Id of the topic; zero if unknown.
         package var topicId: KafkaUUID = .zero
         package var errorCode: KafkaErrorCode = .none
         package var errorMessage: String?

@@ -19,10 +19,10 @@ package struct DescribeConfigsRequest: KafkaRequestBody {
     }
 
     package struct Resource: KafkaStructure {
-        /// 2: topic, 4: broker, 32: group (others: KIP-133).
+        /// Type of the resource. 2: topic, 4: broker, 32: group (others: KIP-133).
         package var resourceType: Int8 = 0
         package var resourceName = ""
-        /// nil for all settings.
+        /// Names of the settings to describe; nil for all settings.
         package var configurationKeys: [String]?
 
         package init() {}
@@ -60,7 +60,7 @@ package struct DescribeConfigsResponse: KafkaResponseBody {
     package struct Resource: KafkaStructure {
         package var errorCode: KafkaErrorCode = .none
         package var errorMessage: String?
-        /// 2: topic, 4: broker, 32: group (others: KIP-133).
+        /// Type of the resource. 2: topic, 4: broker, 32: group (others: KIP-133).
         package var resourceType: Int8 = 0
         package var resourceName = ""
         package var configs: [Config] = []
@@ -88,14 +88,15 @@ package struct DescribeConfigsResponse: KafkaResponseBody {
 
     package struct Config: KafkaStructure {
         package var name = ""
-        /// nil if the value is secret or not set.
+        /// Value of the setting; nil if the value is secret or not set.
         package var value: String?
         package var readOnly = false
         /// Origin of the value. 1: topic, 2: broker, 4: static broker file, 5: default (others: KIP-226), -1: unknown.
         package var configSource: Int8 = -1
         package var isSensitive = false
         package var synonyms: [Synonym] = []
-        /// 0: unknown, 1: boolean, 2: string, 3: int, 4: short, 5: long, 6: double, 7: list, 8: class, 9: password.
+        /// Type of the value. 0: unknown, 1: boolean, 2: string, 3: int, 4: short, 5: long, 6: double, 7: list, 8:
+        /// class, 9: password.
         package var configType: Int8 = 0
         package var documentation: String?
 
@@ -129,7 +130,7 @@ package struct DescribeConfigsResponse: KafkaResponseBody {
     /// Value of a setting from one source, such as the topic or the broker. The first one in `synonyms` is in force.
     package struct Synonym: KafkaStructure {
         package var name = ""
-        /// nil if the value is secret or not set.
+        /// Value of the setting; nil if the value is secret or not set.
         package var value: String?
         /// See `Config.configSource`.
         package var source: Int8 = 0

@@ -4,7 +4,7 @@ import HoldfastBytes
 package struct DescribeTopicPartitionsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.describeTopicPartitions
 
-    /// Empty for all topics.
+    /// Requested topics; empty for all topics.
     package var topics: [Topic] = []
     package var responsePartitionLimit: Int32 = 2000
     /// First partition of the page; nil for the first page.
@@ -89,9 +89,9 @@ package struct DescribeTopicPartitionsResponse: KafkaResponseBody {
     package struct Partition: KafkaStructure {
         package var errorCode: KafkaErrorCode = .none
         package var partitionIndex: Int32 = 0
-        /// -1 if there is no leader.
+        /// Id of the leader; -1 if there is no leader.
         package var leaderId: Int32 = 0
-        /// -1 if unknown.
+        /// Leader epoch of the partition; -1 if unknown.
         package var leaderEpoch: Int32 = -1
         package var replicaNodes: [Int32] = []
         package var isrNodes: [Int32] = []

@@ -2,7 +2,7 @@
 package struct ListConfigResourcesRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.listConfigResources
 
-    /// Empty for all types.
+    /// Types of the resources to list; empty for all types.
     package var resourceTypes: [Int8] = []
 
     package init() {}

@@ -2,7 +2,7 @@
 package struct MetadataRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.metadata
 
-    /// nil for all topics, empty for none.
+    /// Requested topics; nil for all topics, empty for none.
     package var topics: [Topic]?
     package var allowAutoTopicCreation = true
     package var includeClusterAuthorizedOperations = false
@@ -33,7 +33,7 @@ package struct MetadataRequest: KafkaRequestBody {
     }
 
     package struct Topic: KafkaStructure {
-        /// Zero if the topic is given by its name.
+        /// Id of the topic; zero if the topic is given by its name.
         package var topicId: KafkaUUID = .zero
         /// If the topic is given by its id, some clients send null here, and others the empty string.
         package var name: String?

@@ -4,7 +4,7 @@ package struct MetadataResponse: KafkaResponseBody {
     package var throttleTimeMs: Int32 = 0
     package var brokers: [Broker] = []
     package var clusterId: String?
-    /// -1 if unknown.
+    /// Id of the controller; -1 if unknown.
     package var controllerId: Int32 = -1
     package var topics: [Topic] = []
     /// Allowed operations as a bit field (KIP-430); `Int32.min` if not requested.
@@ -60,9 +60,9 @@ package struct MetadataResponse: KafkaResponseBody {
 
     package struct Topic: KafkaStructure {
         package var errorCode: KafkaErrorCode = .none
-        /// nil if the request had an id that is unknown.
+        /// Name of the topic; nil if the request had an id that is unknown.
         package var name: String?
-        /// Zero if unknown.
+        /// Id of the topic; zero if unknown.
         package var topicId: KafkaUUID = .zero
         package var isInternal = false
         package var partitions: [Partition] = []
@@ -95,9 +95,10 @@ package struct MetadataResponse: KafkaResponseBody {
     package struct Partition: KafkaStructure {
         package var errorCode: KafkaErrorCode = .none
         package var partitionIndex: Int32 = 0
-        /// -1 if there is no leader.
+        /// Id of the leader; -1 if there is no leader.
         package var leaderId: Int32 = 0
-        /// -1 if unknown. Clients ignore a leader whose epoch is older than the newest one that they know.
+        /// Leader epoch of the partition; -1 if unknown. Clients ignore a leader whose epoch is older than the newest
+        /// one that they know.
         package var leaderEpoch: Int32 = -1
         package var replicaNodes: [Int32] = []
         package var isrNodes: [Int32] = []

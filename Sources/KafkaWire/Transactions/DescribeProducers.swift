@@ -60,11 +60,11 @@ package struct DescribeProducersResponse: KafkaResponseBody {
     package struct Producer: KafkaStructure {
         package var producerId: Int64 = 0
         package var producerEpoch: Int32 = 0
-        /// -1 if the producer has written no records to the partition.
+        /// Sequence of the producer's last record; -1 if the producer has written no records to the partition.
         package var lastSequence: Int32 = 0
         package var lastTimestamp: Int64 = 0
         package var coordinatorEpoch: Int32 = 0
-        /// -1 if the producer has no open transaction in the partition.
+        /// First offset of the open transaction; -1 if the producer has no open transaction in the partition.
         package var currentTxnStartOffset: Int64 = -1
 
         package init() {}

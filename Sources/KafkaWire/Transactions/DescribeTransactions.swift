@@ -30,10 +30,10 @@ package struct DescribeTransactionsResponse: KafkaResponseBody {
     package struct State: KafkaStructure {
         package var errorCode: KafkaErrorCode = .none
         package var transactionalId = ""
-        /// "Ongoing", "CompleteCommit" and so on.
+        /// State of the transaction: "Ongoing", "CompleteCommit" and so on.
         package var transactionState = ""
         package var transactionTimeoutMs: Int32 = 0
-        /// -1 if no transaction is open.
+        /// Start time of the open transaction; -1 if no transaction is open.
         package var transactionStartTimeMs: Int64 = 0
         package var producerId: Int64 = 0
         package var producerEpoch: Int16 = 0

@@ -2,7 +2,7 @@
 package struct InitProducerIdRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.initProducerId
 
-    /// nil for a producer that is only idempotent.
+    /// Transactional id; nil for a producer that is only idempotent.
     package var transactionalId: String?
     /// Ignored without a transactional id.
     package var transactionTimeoutMs: Int32 = 0
@@ -33,7 +33,7 @@ package struct InitProducerIdResponse: KafkaResponseBody {
 
     package var throttleTimeMs: Int32 = 0
     package var errorCode: KafkaErrorCode = .none
-    /// -1 on error.
+    /// Id of the producer; -1 on error.
     package var producerId: Int64 = -1
     package var producerEpoch: Int16 = 0
 

@@ -60,7 +60,7 @@ package struct ListTransactionsResponse: KafkaResponseBody {
     package struct State: KafkaStructure {
         package var transactionalId = ""
         package var producerId: Int64 = 0
-        /// "Ongoing", "CompleteCommit" and so on.
+        /// State of the transaction: "Ongoing", "CompleteCommit" and so on.
         package var transactionState = ""
 
         package init() {}

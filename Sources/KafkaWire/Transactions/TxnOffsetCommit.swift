@@ -9,7 +9,7 @@ package struct TxnOffsetCommitRequest: KafkaRequestBody, KafkaOffsetCommitKind {
     package var groupId = ""
     package var producerId: Int64 = 0
     package var producerEpoch: Int16 = 0
-    /// -1 for a client that assigns its partitions itself.
+    /// Generation of the group; -1 for a client that assigns its partitions itself.
     package var generationId: Int32 = -1
     package var memberId = ""
     package var groupInstanceId: String?
