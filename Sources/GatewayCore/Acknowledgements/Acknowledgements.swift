@@ -48,8 +48,8 @@ package final class Acknowledgements {
     }
 
     func add(_ tracker: WriteTracker, awaitsFlush: Bool) {
-        if !tracker.isInUnsealedList { trackers.append(tracker) }
-        tracker.isInUnsealedList = true
+        if !tracker.isListed { trackers.append(tracker) }
+        tracker.isListed = true
         guard awaitsFlush, !tracker.isListedForFlush else { return }
         awaitingFlush.append(tracker)
         tracker.isListedForFlush = true
@@ -58,7 +58,7 @@ package final class Acknowledgements {
     func remove(_ tracker: WriteTracker) {
         trackers.removeAll { $0 === tracker }
         awaitingFlush.removeAll { $0 === tracker }
-        (tracker.isInUnsealedList, tracker.isListedForFlush) = (false, false)
+        (tracker.isListed, tracker.isListedForFlush) = (false, false)
     }
 
     // MARK: Events
@@ -81,8 +81,8 @@ package final class Acknowledgements {
             let reachable = hub.replica.membership.votersInTouch
             tracker.failCommitted(needingMoreThan: reachable, with: .notEnoughReplicasAfterAppend)
         }
-        for tracker in trackers { tracker.isInUnsealedList = tracker.delegate?.hasWaitingWrites ?? false }
-        trackers.removeAll { !$0.isInUnsealedList }
+        for tracker in trackers { tracker.isListed = tracker.delegate?.hasWaitingWrites ?? false }
+        trackers.removeAll { !$0.isListed }
     }
 
     func endTurn() {

@@ -29,7 +29,7 @@ package final class WriteTracker: CommitWaiter {
 
     private(set) var delegate: (any WriteTrackerDelegate)?
     /// Whether the tracker is in the lists of `Acknowledgements`.
-    var isInUnsealedList = false
+    var isListed = false
     var isListedForFlush = false
 
     private unowned let hub: GatewayHub
@@ -50,12 +50,12 @@ package final class WriteTracker: CommitWaiter {
 
     package func close() {
         delegate = nil
-        if isInUnsealedList || isListedForFlush { hub.acknowledgements.remove(self) }
+        if isListed || isListedForFlush { hub.acknowledgements.remove(self) }
     }
 
     /// Begins the wait for a write that the delegate has stored.
     package func wait(for condition: AcknowledgementCondition) {
-        if !isInUnsealedList || condition.awaitsFlush && !isListedForFlush {
+        if !isListed || condition.awaitsFlush && !isListedForFlush {
             hub.acknowledgements.add(self, awaitsFlush: condition.awaitsFlush)
         }
         let entries = condition.entries
