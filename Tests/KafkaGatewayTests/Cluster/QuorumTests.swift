@@ -58,7 +58,10 @@ struct QuorumTests {
         let lostID = Int32(lost) + 1
         #expect(response.topics[0].partitions[0].replicaNodes == [1, 2, 3])
         #expect(response.topics[0].partitions[0].isrNodes == [1, 2, 3].filter { $0 != lostID })
-        #expect(response.topics[0].partitions[0].offlineReplicas == [lostID])
+        #expect(response.topics[0].partitions[0].offlineReplicas.isEmpty)
+        cluster.run(milliseconds: 9_200)
+        let later: MetadataResponse = try client.call(MetadataRequest(topics: [.init(name: "t")]))
+        #expect(later.topics[0].partitions[0].offlineReplicas == [lostID])
     }
 
     /// Sends `request`, which names the topics "new" and "none", to a follower:

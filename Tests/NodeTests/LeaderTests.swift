@@ -1,0 +1,58 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+import HoldfastSimulator
+import HoldfastTestSupport
+import Testing
+
+/// A `Leader` lives for one term.
+@Suite struct LeaderTests {
+    private let cluster: SimulatedCluster
+    private let writer: Writer
+    private let replica: Replica
+    private let leader: Leader
+
+    init() throws {
+        cluster = try SimulatedCluster(count: 3, seed: 1, settings: NodeSettings())
+        writer = try Writer(cluster)
+        replica = try #require(cluster.leader?.node?.replica)
+        leader = try #require(replica.leader)
+    }
+
+    private func setLinks(up: Bool) {
+        for member in cluster.members where member.id != replica.node {
+            cluster.network.setLink(replica.node, member.id, up: up)
+        }
+    }
+
+    @Test func aLeaderThatEndsAnswersAllWhoWait() throws {
+        setLinks(up: false)
+        try writer.produce("never committed")
+        var barriers: [Bool] = []
+        leader.readBarrier { barriers.append($0) }
+        #expect(writer.unknown == 0 && barriers.isEmpty)
+        try #require(cluster.run(until: { !leader.isActive }))
+        #expect(replica.leader == nil && writer.acknowledged == 0 && writer.unknown == 1 && barriers == [false])
+    }
+
+    @Test func aLeaderOfAnEarlierTermStaysEndedWhenItsNodeLeadsAgain() throws {
+        let other = try #require(cluster.members.first { $0.id != replica.node }?.node?.replica)
+        replica.transferLeadership(to: other.node)
+        try #require(cluster.run(until: { other.leader != nil }))
+        other.transferLeadership(to: replica.node)
+        try #require(cluster.run(until: { replica.leader != nil }))
+        #expect(replica.leader !== leader && replica.term == leader.term + 2)
+
+        let last = replica.view.lastIndex
+        let key = PartitionKey(topic: try #require(replica.broker.topicNumber(named: "t")), partition: 0)
+        #expect(leader.admit(.batch(["late"], timestamp: 1), to: key) == nil)
+        if case .appended = leader.propose(.topics(.delete(key.topic)), waiter: writer, ticket: 0) {
+            Issue.record("an ended leader has appended an entry")
+        }
+        leader.wait(for: last, waiter: writer, ticket: 0)
+        var barriers: [Bool] = []
+        leader.readBarrier { barriers.append($0) }
+        #expect(writer.unknown == 1 && barriers == [false] && replica.view.lastIndex == last)
+    }
+}
