@@ -33,6 +33,11 @@ package protocol Gateway: AnyObject {
 }
 
 extension Gateway {
+    package func onApplied(_ changes: BrokerChanges) {}
+    package func onRoleChange() {}
+    package func tick() {}
+    package func endTurn() {}
+    package func abandon() {}
     package func reservationReason(ofTopic name: String) -> String? { nil }
     package func hasMembers(inGroup name: String) -> Bool { false }
     package func onGroupDeleted(_ name: String) {}

@@ -17,14 +17,7 @@ package final class GatewayHub {
     private var limits = ClientLimits()
     /// Size of the answers that clients have not read yet, in bytes. Requests that wait for an answer count, too.
     package internal(set) var unreadBytes = 0
-    /// Links with responses to send at the end of this turn of the event loop.
-    private var dirty: [ClientLink] = []
-    /// Links that have stopped reading because too many bytes of this leader's log are not committed yet.
-    private var congested: [ClientLink] = []
-    /// Links with frames that wait for the end of an election or of a transfer of leadership.
-    private var held: [ClientLink] = []
-    /// Links that do not read for now, because of a quota.
-    private var muted: [ClientLink] = []
+    let waiting = LinkQueues()
     /// Links whose clients have not logged in yet, also those that other nodes relay.
     var awaitingLogin = HostShares<ClientLink>(limit: .max)
     /// Changes by applied entries that `endTurn` has not passed to the gateways yet.
@@ -44,6 +37,7 @@ package final class GatewayHub {
     /// Set only by a spool that acknowledges records when the cluster has them.
     package var hold: AcknowledgementHold?
     package private(set) lazy var acknowledgements = Acknowledgements(self)
+    package private(set) lazy var longPolls = LongPolls(self)
     private(set) lazy var relay = Relay(self)
     private(set) lazy var quotas = ClientQuotas(self)
     /// Queue of password comparisons. Each takes milliseconds on purpose, so that guessing is slow.
@@ -126,9 +120,7 @@ package final class GatewayHub {
         links.removeValue(forKey: ObjectIdentifier(link))
         parked.removeAll { $0.link === link }
         confirming.removeAll { $0.link === link }
-        congested.removeAll { $0 === link }
-        held.removeAll { $0 === link }
-        muted.removeAll { $0 === link }
+        waiting.remove(link)
         awaitingLogin.remove(link.number)
     }
 
@@ -136,10 +128,8 @@ package final class GatewayHub {
     package func abandon() {
         for link in links.values { link.end() }
         links = [:]
-        dirty = []
-        congested = []
-        held = []
-        muted = []
+        waiting.removeAll()
+        longPolls.abandon()
         awaitingLogin = HostShares(limit: maximumWaitingLogins)
         acknowledgements.abandon()
         parked = []
@@ -158,6 +148,7 @@ package final class GatewayHub {
     package func onRoleChange() {
         noteLeader()
         relay.onRoleChange()
+        longPolls.onRoleChange()
         for gateway in gateways { gateway.onRoleChange() }
         acknowledgements.onRoleChange()
     }
@@ -167,10 +158,11 @@ package final class GatewayHub {
         let now = now
         acknowledgements.expireCommands(now: now)
         refuseUnconfirmed(now: now)
+        longPolls.tick()
         for gateway in gateways { gateway.tick() }
         acknowledgements.expireWrites(now: now)
         relay.tick(now: now)
-        unmute(now: now)
+        waiting.unmute(now: now)
         quotas.forgetIdle(now: now)
         dismissStrangers(now: now)
         limits.tick(self, now: now)
@@ -182,24 +174,24 @@ package final class GatewayHub {
             let changes = changes
             self.changes = BrokerChanges()
             if changes.parts.contains(.access) { dismissOutdatedLogins() }
+            longPolls.onApplied(changes)
             for gateway in gateways { gateway.onApplied(changes) }
         }
-        for gateway in gateways { gateway.endTurn() }
+        longPolls.endTurn()
         acknowledgements.endTurn()
+        for gateway in gateways { gateway.endTurn() }
         relay.endTurn()
-        releaseHeld()
+        if waiting.hasHeld, !replica.isHandingOver, !isElecting { waiting.releaseHeld() }
         retryParked()
-        resumeCongested()
+        if waiting.hasCongested, !replica.isCongested { waiting.resumeCongested() }
         repeat {
-            while !dirty.isEmpty || relay.isDue {
+            while waiting.hasDirty || relay.isDue {
                 relay.serve()
-                let links = dirty
-                dirty = []
-                for link in links { link.flush() }
+                waiting.flushDirty()
             }
             // Links that read again may have more records, and queues may have more for them. Both go in this turn.
             node.endTurn()
-        } while !dirty.isEmpty
+        } while waiting.hasDirty
     }
 
     private func noteLeader() {
@@ -221,36 +213,6 @@ package final class GatewayHub {
         for link in awaitingLogin.items(where: { $0.isOpen && $0.login?.deadline ?? .distantFuture <= now }) {
             if let login = link.login { link.close(reason: login.reason) }
         }
-    }
-
-    private func unmute(now: Instant) {
-        let due = muted.filter { $0.mutedUntil <= now }
-        muted.removeAll { $0.mutedUntil <= now }
-        // A link that reads again may exceed its quota and join `muted` at once. So all due links leave `muted` first.
-        for link in due { link.unmute() }
-    }
-
-    private func releaseHeld() {
-        guard !held.isEmpty, !replica.isHandingOver, !isElecting else { return }
-        let links = held
-        held = []
-        for link in links { link.release() }
-    }
-
-    /// Lets the `congested` links read again when few enough bytes are uncommitted, or this node no longer leads.
-    private func resumeCongested() {
-        guard !congested.isEmpty, !replica.isCongested else { return }
-        let links = congested
-        congested = []
-        for link in links { link.resume() }
-    }
-
-    func markDirty(_ link: ClientLink) { dirty.append(link) }
-    func markHeld(_ link: ClientLink) { held.append(link) }
-    func markMuted(_ link: ClientLink) { muted.append(link) }
-
-    func markCongested(_ link: ClientLink) {
-        if !congested.contains(where: { $0 === link }) { congested.append(link) }
     }
 
     // MARK: Commands

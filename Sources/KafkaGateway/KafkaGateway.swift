@@ -11,7 +11,6 @@ package final class KafkaGateway: Gateway {
     package let settings: KafkaSettings
     let replica: Replica
 
-    let fetches: WaitingFetches
     private var transfers: [LeaderTransferWait] = []
     private(set) lazy var coordinator = GroupCoordinator(gateway: self)
     private(set) lazy var transactions = TransactionCoordinator(gateway: self)
@@ -32,7 +31,6 @@ package final class KafkaGateway: Gateway {
         self.hub = hub
         self.settings = settings
         replica = hub.replica
-        fetches = WaitingFetches(hub)
         hub.add(self)
     }
 
@@ -46,36 +44,21 @@ package final class KafkaGateway: Gateway {
 
     package func makeSession(_ link: ClientLink) -> any ClientSession { KafkaSession(self, link) }
 
-    func forget(_ session: KafkaSession) {
-        fetches.forget(session)
-        transfers.removeAll { $0.call.session === session }
-    }
+    func forget(_ session: KafkaSession) { transfers.removeAll { $0.call.session === session } }
 
-    package func abandon() {
-        fetches.abandon()
-        transfers = []
-    }
+    package func abandon() { transfers = [] }
 
-    package func onApplied(_ changes: BrokerChanges) { fetches.onApplied(changes) }
-
-    /// Answers all waiting fetches, so that consumers look for the new leader.
     package func onRoleChange() {
-        fetches.answerAll()
         settleTransfers()
         coordinator.followLeadership()
     }
 
     package func tick() {
         let now = hub.now
-        fetches.tick()
         traffic.forgetDeleted(in: broker)
         settleTransfers()
         coordinator.tick()
         offsetsPublisher.tick(now: now)
-    }
-
-    package func endTurn() {
-        fetches.endTurn()
     }
 
     package func reservationReason(ofTopic name: String) -> String? {

@@ -16,10 +16,7 @@ package final class KafkaSession: ClientSession {
     var gaps = ProduceGaps()
     /// Checked records of the next produce request; nil if it needs no check, or if the check has not ended.
     var recordCheck: RecordCheck?
-    /// Entries of this session in `WaitingFetches`: one for each waiting fetch, and `spareWatch`.
-    var watches: Set<FetchWatch> = []
-    /// Watch of the last fetch that has waited, until another fetch takes it.
-    var spareWatch: FetchWatch?
+    let watches = WatchSet()
     /// Whether a Metadata response on this connection has reported that there is no leader.
     var hasReportedNoLeader = false
     /// State that a held request reads, and that unanswered requests may still change. Empty if no request is held.
@@ -39,6 +36,7 @@ package final class KafkaSession: ClientSession {
 
     package func onEnd() {
         writes.close()
+        link.hub.longPolls.cancel(watches)
         gateway.forget(self)
     }
 

@@ -2,17 +2,17 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastPorts
+import HoldfastRecords
 
-/// Gateway for a small test protocol with two requests: "create NAME" creates a topic, and "list" returns the names of
-/// all topics. A response is sent as soon as it is ready, even if an earlier request still waits.
+/// Gateway for a small text protocol, and an example of how little a new protocol needs. Topics have one partition.
+/// A response is sent as soon as it is ready, even if an earlier request still waits.
+///
+///     list | create TOPIC | produce TOPIC TEXT | poll TOPIC OFFSET MS | commit TOPIC GROUP OFFSET | fetch GROUP
 final class NoteGateway: Gateway {
-    unowned let hub: GatewayHub
     private(set) var events: [String] = []
 
-    init(_ hub: GatewayHub) {
-        self.hub = hub
-        hub.add(self)
-    }
+    init(_ hub: GatewayHub) { hub.add(self) }
 
     var channel: ForwardChannel { ForwardChannel(rawValue: 200) }
     var listeners: [ClientListener] { [ClientListener(name: "notes")] }
@@ -20,24 +20,61 @@ final class NoteGateway: Gateway {
     func makeSession(_ link: ClientLink) -> any ClientSession { NoteSession(link) }
     func onApplied(_ changes: BrokerChanges) { events.append("applied") }
     func onRoleChange() { events.append("role") }
-    func tick() {}
-    func endTurn() {}
-    func abandon() {}
+}
+
+func noteBatch(_ text: String, _ hub: GatewayHub) -> ByteSlice {
+    var batch = RecordBatchBuilder()
+    batch.append(key: nil, value: ByteSlice(utf8: text), timestamp: hub.node.clock.wallMilliseconds)
+    return batch.finish()
 }
 
 private final class NoteSession: ClientSession {
-    private let link: ClientLink
+    let link: ClientLink
+    private let watches = WatchSet()
     private var ready: [StoredBytes] = []
 
     init(_ link: ClientLink) { self.link = link }
 
+    private var hub: GatewayHub { link.hub }
+
     func receive(_ frame: ByteSlice) {
         let words = frame.text.split(separator: " ").map(String.init)
-        switch words.first {
-        case "create" where words.count == 2: link.hub.dispatch(NoteCreation(link, frame, topic: words[1], self))
-        case "list": answer(link.hub.broker.topics.map(\.name).sorted().joined(separator: " "))
+        switch (words.first, words.count) {
+        case ("list", 1): answer(hub.broker.topics.map(\.name).sorted().joined(separator: " "))
+        case ("poll", 4): poll(words[1], from: Int64(words[2]) ?? 0, wait: .milliseconds(Int(words[3]) ?? 0))
+        case ("create", 2), ("produce", 3), ("commit", 4), ("fetch", 2):
+            hub.dispatch(NoteRequest(session: self, frame: frame) { [self] in runOnLeader(words) })
         default: link.close(reason: "unknown request '\(frame.text)'")
         }
+    }
+
+    private func runOnLeader(_ words: [String]) {
+        switch words[0] {
+        case "create": hub.topics.create(words[1], partitions: 1) { self.answer($0.map { "\($0)" } ?? "created") }
+        case "produce":
+            hub.partitions.append(noteBatch(words[2], hub), to: partition(of: words[1]), level: .quorum) {
+                self.answer($0.map { "stored at \($0.baseOffset)" })
+            }
+        case "commit":
+            let offset = CommittedOffset(key: partition(of: words[1]), offset: Int64(words[3]) ?? 0)
+            hub.offsets.reset([offset], group: words[2]) { self.answer($0.map { "\($0)" } ?? "committed") }
+        default: hub.offsets.fetch(groups: [words[1]]) { self.answer($0.map { "\($0[0].map(\.offset))" }) }
+        }
+    }
+
+    private func poll(_ topic: String, from offset: Int64, wait: Duration) {
+        let (key, deadline) = (partition(of: topic), hub.now + wait)
+        hub.partitions.read(key, from: offset, maximumBytes: 1 << 20, waitingUntil: deadline, in: watches) {
+            self.answer($0.map { "\($0.batches.count) batches, next \($0.nextOffset)" })
+        }
+    }
+
+    private func partition(of topic: String) -> PartitionKey {
+        PartitionKey(topic: hub.broker.topicNumber(named: topic) ?? .max, partition: 0)
+    }
+
+    private func answer(_ result: Result<String, OperationError>) {
+        do { answer(try result.get()) } catch { answer("\(error)") }
     }
 
     func answer(_ text: String) {
@@ -52,35 +89,23 @@ private final class NoteSession: ClientSession {
 
     func onSent() {}
     var backlog: SessionBacklog { SessionBacklog() }
-    func onEnd() {}
+    func onEnd() { hub.longPolls.cancel(watches) }
 }
 
-private final class NoteCreation: LeaderRequest {
-    let link: ClientLink
+private final class NoteRequest: LeaderRequest {
+    private let session: NoteSession
+    private let body: () -> Void
     let frame: ByteSlice
     let deadline: Instant
     let leaderDeadline: Instant
-    private let topic: String
-    private let session: NoteSession
 
-    init(_ link: ClientLink, _ frame: ByteSlice, topic: String, _ session: NoteSession) {
-        self.link = link
-        self.frame = frame
-        self.topic = topic
-        self.session = session
-        deadline = link.hub.now + .seconds(5)
-        leaderDeadline = link.hub.now + .seconds(1)
+    init(session: NoteSession, frame: ByteSlice, _ body: @escaping () -> Void) {
+        (self.session, self.frame, self.body) = (session, frame, body)
+        (deadline, leaderDeadline) = (session.link.hub.now + .seconds(5), session.link.hub.now + .seconds(1))
     }
 
-    func run() {
-        let command = Command.topics(.create(
-            name: topic, id: TopicID(high: 1, low: UInt64(topic.utf8.count)), partitionCount: 1, configs: []))
-        link.hub.propose([command]) { [session] outcomes in
-            guard case .applied(.topicCreated) = outcomes[0] else { return session.answer("topic not created") }
-            session.answer("created")
-        }
-    }
-
+    var link: ClientLink { session.link }
+    func run() { body() }
     func refuse(_ reason: LeaderRefusal) { session.answer("\(reason)") }
     func answer(relayed reply: ByteSlice) { session.answer("relayed " + reply.text.filter { $0 != "\n" }) }
 }

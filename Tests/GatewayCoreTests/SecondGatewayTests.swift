@@ -3,55 +3,14 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
-import HoldfastLogStore
 import HoldfastNode
 import HoldfastSimulator
 import Testing
 
-/// Client connection that keeps the text that the node sends.
-private final class NoteConnection: ClientConnection {
-    private(set) var received = ""
-    private(set) var closeReason: String?
-
-    func send(_ pieces: [StoredBytes]) {
-        for case .memory(let slice) in pieces { received += slice.text }
-    }
-
-    func setReading(_ enabled: Bool) {}
-    func close(reason: String) { closeReason = reason }
-    var queuedBytes: Int { 0 }
-    var clientHost: String { "10.0.0.1" }
-}
-
 /// Tests that a node can serve a second protocol beside Kafka's. Neither gateway refers to the other.
 struct SecondGatewayTests {
-    private final class Nodes {
-        let cluster: SimulatedCluster
-        var hubs: [GatewayHub] = []
-        var notes: [NoteGateway] = []
-        var kafka: [KafkaGateway] = []
-
-        init() throws {
-            var settings = NodeSettings()
-            settings.log.segmentBytes = 16 << 10
-            cluster = try SimulatedCluster(count: 3, seed: 5, settings: settings)
-            for member in cluster.members {
-                let served = member.serve()
-                hubs.append(served.gateways)
-                kafka.append(served.kafka)
-                notes.append(NoteGateway(served.gateways))
-            }
-        }
-
-        func open(_ position: Int) -> (connection: NoteConnection, link: ClientLink) {
-            let connection = NoteConnection()
-            let listener = notes[position].listeners[0]
-            return (connection, hubs[position].open(connection, by: listener, of: notes[position]))
-        }
-    }
-
     @Test func followerForwardsARequestAndTheLeaderServesBothProtocols() throws {
-        let nodes = try Nodes()
+        let nodes = try NoteCluster()
         #expect(nodes.cluster.run(until: { nodes.cluster.leader != nil }))
         let leader = try #require(nodes.hubs.firstIndex { $0.replica.isLeader })
         let follower = (leader + 1) % 3
@@ -78,7 +37,7 @@ struct SecondGatewayTests {
     }
 
     @Test func anUnknownRequestClosesOnlyItsOwnConnection() throws {
-        let nodes = try Nodes()
+        let nodes = try NoteCluster()
         let (bad, good) = (nodes.open(0), nodes.open(0))
         bad.link.receive(ByteSlice(utf8: "sing"))
         good.link.receive(ByteSlice(utf8: "list"))

@@ -67,7 +67,7 @@ extension ClientLink {
         guard milliseconds > 0 else { return 0 }
         hub.metrics.throttledRequests += 1
         let end = hub.now + .milliseconds(milliseconds)
-        if mutedUntil == .zero { hub.markMuted(self) }
+        if mutedUntil == .zero { hub.waiting.addMuted(self) }
         if end > mutedUntil {
             hub.metrics.throttleMilliseconds += UInt64((end - max(mutedUntil, hub.now)).wholeMilliseconds)
             mutedUntil = end

@@ -1,41 +1,54 @@
-import HoldfastBytes
+import HoldfastBroker
+import HoldfastGatewayCore
 import HoldfastKafkaWire
 
 /// Fetch request that waits until there are `minBytes` of records, or until its deadline.
-final class FetchWait {
-    let session: KafkaSession
-    let ticket: ResponseQueue.Ticket
-    let header: KafkaRequestHeader
-    let request: FetchRequest
-    /// End of the wait.
-    let deadline: Instant
-    /// Order of arrival among the node's waiting fetches.
-    var number: UInt64 = 0
-    /// Position in `FetchDeadlines`.
-    var place = 0
-    /// Whether the fetch still waits, and is queued for a search because one of its partitions has changed.
-    var isWoken = false
-    unowned let watch: FetchWatch
+final class FetchWait: LongPollRequest {
     /// Approximate memory that a waiting fetch needs for each partition of the request, in bytes.
     static let bytesPerPartition = 160
 
+    private let session: KafkaSession
+    let ticket: ResponseQueue.Ticket
+    let header: KafkaRequestHeader
+    let request: FetchRequest
+
     /// The request must not have an error: errors are reported without a wait.
-    init(
-        session: KafkaSession, ticket: ResponseQueue.Ticket, header: KafkaRequestHeader, request: FetchRequest,
-        deadline: Instant, watch: FetchWatch
-    ) {
+    init(session: KafkaSession, ticket: ResponseQueue.Ticket, header: KafkaRequestHeader, request: FetchRequest) {
         self.session = session
         self.ticket = ticket
         self.header = header
         self.request = request
-        self.deadline = deadline
-        self.watch = watch
     }
 
-    /// Records that a response would have now, even if there are fewer than `minBytes`.
+    /// Finds the records that a response would have now, even if there are fewer than `minBytes`.
     func searchAgain() -> FetchReader {
         var reader = FetchReader(for: session)
         reader.locate(request)
         return reader
+    }
+
+    func onChange(endWait: () -> Void) {
+        let found = searchAgain()
+        guard found.isSatisfied(by: request) else { return }
+        endWait()
+        session.complete(self, found)
+    }
+
+    func onExpired(_ watch: PartitionWatch) { session.completeAtDeadline(self, watch) }
+}
+
+extension PollQuery {
+    init(_ header: KafkaRequestHeader, _ request: FetchRequest, _ broker: Broker) {
+        var positions: [Position] = []
+        positions.reserveCapacity(request.partitions.count)
+        for topic in request.topics {
+            let number = broker.topicNumber(of: topic) ?? .max
+            for partition in request.partitions[topic.partitions] {
+                let key = PartitionKey(topic: number, partition: UInt32(bitPattern: partition.index))
+                positions.append(
+                    Position(key, offset: partition.fetchOffset, leaderEpoch: partition.currentLeaderEpoch))
+            }
+        }
+        self.init(consume positions, isReadCommitted: request.isReadCommitted, version: header.apiVersion)
     }
 }

@@ -12,8 +12,8 @@ extension KafkaSession {
             return respond(header, FetchResponse(errorCode: .fetchSessionIdNotFound))
         }
         let mayWait = request.maxWaitMs > 0 && request.minBytes > 0 && !request.partitions.isEmpty
-        if mayWait, let watch = spareWatch, watch.isQuiet, replica.leader != nil,
-            watch.question == FetchQuestion(header, request, gateway.broker)
+        if mayWait, let watch = watches.spare, watch.isQuiet, replica.leader != nil,
+            watch.query == PollQuery(header, request, gateway.broker)
         {
             return wait(on: watch, header, request, frame: frame)
         }
@@ -24,25 +24,26 @@ extension KafkaSession {
         if !mayWait || reader.isSatisfied(by: request) {
             return send(reader, reserve(holding: 0), header, request)
         }
-        let watch = gateway.fetches.watch(FetchQuestion(header, request, gateway.broker), for: self)
+        let watch = link.hub.longPolls.watch(PollQuery(header, request, gateway.broker), for: watches)
         watch.isQuiet = reader.ranges.isEmpty
         wait(on: watch, header, request, frame: frame)
     }
 
-    private func wait(on watch: FetchWatch, _ header: KafkaRequestHeader, _ request: FetchRequest, frame: ByteSlice) {
+    private func wait(
+        on watch: PartitionWatch, _ header: KafkaRequestHeader, _ request: FetchRequest, frame: ByteSlice
+    ) {
         let deadline = gateway.hub.now + .milliseconds(request.maxWaitMs)
         let held = frame.count + request.partitions.count * FetchWait.bytesPerPartition
-        gateway.fetches.add(FetchWait(
-            session: self, ticket: reserve(holding: held), header: header, request: request, deadline: deadline,
-            watch: watch))
+        let fetch = FetchWait(session: self, ticket: reserve(holding: held), header: header, request: request)
+        link.hub.longPolls.add(fetch, to: watch, deadline: deadline)
     }
 
     /// Answers a fetch that may wait no longer. An idle consumer gets its last answer again, with a new correlation id.
-    func completeAtDeadline(_ fetch: FetchWait, _ watch: FetchWatch) {
+    func completeAtDeadline(_ fetch: FetchWait, _ watch: PartitionWatch) {
         guard watch.isQuiet, replica.leader != nil, !link.hasFetchQuota else {
             return complete(fetch, fetch.searchAgain())
         }
-        if let answer = watch.emptyAnswer {
+        if let answer = watch.emptyResponse {
             var writer = ByteWriter(capacity: answer.count)
             writer.bytes(answer)
             writer.patch(fetch.header.correlationId, at: 4)
@@ -53,8 +54,8 @@ extension KafkaSession {
         if reader.bytes > 0 || reader.isSatisfied(by: fetch.request) { return complete(fetch, reader) }
         replica.reader.open([]) { [self] read in
             let pieces = reader.response(to: fetch.header, fetch.request, read, throttleTimeMs: 0)
-            if case .memory(let answer)? = pieces.first, answer.count <= FetchWatch.maximumAnswerBytes {
-                watch.emptyAnswer = answer.detached()
+            if case .memory(let answer)? = pieces.first, answer.count <= PartitionWatch.maximumResponseBytes {
+                watch.emptyResponse = answer.detached()
             }
             fill(fetch.ticket, pieces)
         }
@@ -79,7 +80,7 @@ extension KafkaSession {
         _ reader: FetchReader, _ ticket: ResponseQueue.Ticket, _ header: KafkaRequestHeader, _ request: FetchRequest
     ) {
         guard reader.cuts.isEmpty else {
-            return RangeCuts(reader, replica) { [self] reader in send(reader, ticket, header, request) }.run()
+            return applyCuts(of: reader) { [self] reader in send(reader, ticket, header, request) }
         }
         guard !isClosed else { return }
         responses.hold(ticket, bytes: reader.bytes)
@@ -87,6 +88,19 @@ extension KafkaSession {
             guard !isClosed else { return }
             let throttle = link.chargeFetch(reader.bytes)
             fill(ticket, reader.response(to: header, request, read, throttleTimeMs: throttle))
+        }
+    }
+
+    /// Reads each range from which only some batches are sent, and shortens it to these batches.
+    private func applyCuts(of reader: FetchReader, _ completion: @escaping (FetchReader) -> Void) {
+        var reader = reader
+        StepLoop.run { [replica] loop in
+            guard let cut = reader.cuts.last else { return completion(reader) }
+            let range = reader.ranges[cut.range]
+            replica.reader.read(range) { bytes in
+                reader.cut(bytes)
+                loop.next()
+            }
         }
     }
 

@@ -16,8 +16,6 @@ final class OffsetLookup {
     private var topic = 0
     /// Partitions that the request has named so far.
     private var seen: Set<PartitionKey> = []
-    private var isRunning = false
-    private var isReading = false
 
     private enum Step {
         case answer(ListOffsetsResponse.Partition)
@@ -45,28 +43,22 @@ final class OffsetLookup {
         })
     }
 
-    /// A read from memory completes at once and calls this method again. The loop and `isRunning` avoid deep recursion.
-    func run() {
-        guard !isRunning else { return }
-        isRunning = true
-        defer { isRunning = false }
-        while !isReading, topic < request.topics.count {
-            let current = request.topics[topic]
-            if partitions.count < current.partitions.count {
-                answer(current.partitions[partitions.count], of: current.name)
-            } else {
-                answered.append(.init(name: current.name, partitions: partitions))
-                partitions = []
-                topic += 1
-            }
-        }
-        if !isReading { completion(ListOffsetsResponse(topics: answered)) }
-    }
+    func run() { StepLoop.run(answerNextPartition) }
 
-    private func answer(_ asked: ListOffsetsRequest.Partition, of topic: String) {
-        switch step(asked, of: topic) {
-        case .answer(let answer): partitions.append(answer)
-        case .search(let key, let timestamp): search(key, reaching: timestamp)
+    private func answerNextPartition(_ loop: StepLoop) {
+        guard topic < request.topics.count else { return completion(ListOffsetsResponse(topics: answered)) }
+        let current = request.topics[topic]
+        guard partitions.count < current.partitions.count else {
+            answered.append(.init(name: current.name, partitions: partitions))
+            partitions = []
+            topic += 1
+            return loop.next()
+        }
+        switch step(current.partitions[partitions.count], of: current.name) {
+        case .answer(let answer):
+            partitions.append(answer)
+            loop.next()
+        case .search(let key, let timestamp): search(key, reaching: timestamp, loop)
         }
     }
 
@@ -104,13 +96,11 @@ final class OffsetLookup {
         }
     }
 
-    private func search(_ key: PartitionKey, reaching timestamp: Int64?) {
-        isReading = true
+    private func search(_ key: PartitionKey, reaching timestamp: Int64?, _ loop: StepLoop) {
         let schedule: TimestampLookup.Scheduler = { [session] in session.gateway.lookups.add(session.link, $0) }
         TimestampLookup(session.replica, key, reaching: timestamp, schedule: schedule) { [self] outcome in
-            isReading = false
             partitions.append(answer(outcome, of: key))
-            run()
+            loop.next()
         }.run()
     }
 

@@ -21,7 +21,7 @@ final class OutcomeSearch {
         case goOn
     }
 
-    /// Largest number of reads in one search. Each one is a job for the reader thread, however few bytes it reads.
+    /// Maximum number of reads in one search. Each one is a job for the reader thread, however few bytes it reads.
     private static let maximumReads = 4096
 
     private let reader: PartitionReader
@@ -32,10 +32,9 @@ final class OutcomeSearch {
     /// Batches from this offset on have been searched.
     private var offset: Int64
     private var bytesLeft: Int
-    private var readsLeft = maximumReads
-    private var rows: PartitionRows?
-    private var isRunning = false
-    private var isReading = false
+    /// Number of ranges that have been read.
+    private var reads = 0
+    private let cursor: PartitionCursor
 
     init(
         _ reader: PartitionReader, _ name: RecordName, below offset: Int64, bytes: Int, known: Int64? = nil,
@@ -44,23 +43,15 @@ final class OutcomeSearch {
         self.reader = reader
         self.name = name
         self.offset = offset
+        cursor = PartitionCursor(reader, name.key, at: offset)
         bytesLeft = bytes
         self.known = known
         self.answer = answer
     }
 
-    /// Searches in a loop. Recursion could get too deep, because reads from memory answer at once.
-    func run() {
-        guard !isRunning else { return }
-        isRunning = true
-        defer { isRunning = false }
-        while !isReading {
-            isReading = true
-            step()
-        }
-    }
+    func run() { StepLoop.run(step) }
 
-    private func step() {
+    private func step(_ loop: StepLoop) {
         guard let partition = reader.machine.broker.partition(name.key) else {
             return answer(.open(.deleted(logStart: offset)))
         }
@@ -70,48 +61,39 @@ final class OutcomeSearch {
         if offset <= partition.logStartOffset {
             return answer(offset == 0 ? .absent(offset: 0) : .open(.deleted(logStart: partition.logStartOffset)))
         }
-        if known == nil, bytesLeft <= 0 || readsLeft == 0 { return answer(.open(.bound(offset: offset))) }
-        var ranges: [StoredRange] = []
-        switch reader.locate(name.key, from: offset - 1, maximumBytes: 0, held: rows, into: &ranges) {
-        case .found:
-            if let known { return conclude(known, ranges[0].index) }
-            read(ranges[0])
-        case .missing(let place): load(place)
-        // The batches were deleted during the search. The next `step` finds that out.
-        case .atEnd, .outOfRange, .unknownPartition: goOn()
+        if known == nil, bytesLeft <= 0 || reads + cursor.indexLoads >= Self.maximumReads {
+            return answer(.open(.bound(offset: offset)))
         }
-    }
-
-    private func goOn() {
-        isReading = false
-        run()
-    }
-
-    private func load(_ place: SealedPlace) {
-        readsLeft -= 1
-        reader.loadRows(name.key, at: place) { [self] loaded in
-            guard let loaded, loaded.holds(offset - 1) else {
-                return isDeleted ? goOn() : answer(.open(.unreadable(offset: offset)))
+        cursor.offset = offset - 1
+        cursor.locate { [self] location in
+            switch location {
+            case .found(let ranges):
+                if let known { return conclude(known, ranges[0].index) }
+                read(ranges[0], loop)
+            case .unreadable: onUnreadable(loop)
+            // The batches were deleted during the search. The next `step` finds that out.
+            case .absent: loop.next()
             }
-            rows = loaded
-            goOn()
         }
     }
 
-    private func read(_ range: StoredRange) {
-        readsLeft -= 1
+    private func read(_ range: StoredRange, _ loop: StepLoop) {
+        reads += 1
         bytesLeft -= range.length
-        reader.read(range) { [self] bytes in
-            guard let bytes else { return isDeleted ? goOn() : answer(.open(.unreadable(offset: offset))) }
-            examine(bytes, range)
+        cursor.read([range]) { [self] pieces in
+            if let pieces { examine(pieces[0], range, loop) } else { onUnreadable(loop) }
         }
+    }
+
+    private func onUnreadable(_ loop: StepLoop) {
+        if isDeleted { loop.next() } else { answer(.open(.unreadable(offset: offset))) }
     }
 
     private var isDeleted: Bool {
         reader.machine.broker.partition(name.key).map { $0.logStartOffset >= offset } ?? true
     }
 
-    private func examine(_ bytes: ByteSlice, _ range: StoredRange) {
+    private func examine(_ bytes: ByteSlice, _ range: StoredRange, _ loop: StepLoop) {
         let headers: [RecordBatchHeader]
         do {
             headers = try Self.headers(bytes)
@@ -126,12 +108,12 @@ final class OutcomeSearch {
                 if isWhole(from: header.lastOffset + 1) { return answer(.absent(offset: header.baseOffset)) }
                 // Compaction may have removed the record, which came after this batch. `step` answers `.deleted`.
                 offset = header.baseOffset
-                return goOn()
+                return loop.next()
             case .goOn: break
             }
         }
         offset = range.baseOffset
-        goOn()
+        loop.next()
     }
 
     /// Whether no compaction has removed records from `offset` on.

@@ -19,42 +19,46 @@ package struct BrowsedBatches: Sendable {
 }
 
 extension PartitionReader {
-    /// Size of one read, in bytes, and the largest number of places in the log that it may need.
+    /// Maximum size of one read, in bytes, and its maximum number of ranges.
     private static let browsedBytes = 256 << 10
     private static let browsedRanges = 128
 
     /// Reads the first or the last batches of `offsets`, which must not be empty: enough for `count` offsets, unless
     /// that is too much for one read. Answers nil if they are deleted or cannot be read now.
     package func browse(
-        _ key: PartitionKey, _ offsets: Range<Int64>, fromEnd: Bool, count: Int, held: PartitionRows? = nil,
+        _ key: PartitionKey, _ offsets: Range<Int64>, fromEnd: Bool, count: Int,
         _ answer: @escaping (BrowsedBatches?) -> Void
     ) {
+        let cursor = PartitionCursor(self, key, at: fromEnd ? offsets.upperBound - 1 : offsets.lowerBound)
+        cursor.locate { location in
+            guard case .found = location else { return answer(nil) }
+            let (ranges, covered) = Self.collect(offsets, fromEnd: fromEnd, count: count, cursor)
+            guard !ranges.isEmpty else { return answer(nil) }
+            cursor.read(ranges, needsOnlyRecords: true) { pieces in
+                answer(pieces.map {
+                    let stretch = RangeReader.Stretch(ranges: ranges, bytes: $0, nextOffset: covered.upperBound)
+                    return BrowsedBatches(offsets: covered, stretch: stretch)
+                })
+            }
+        }
+    }
+
+    /// Collects the ranges for one read. Stops where the index in memory ends, so that a read loads it at most once.
+    private static func collect(
+        _ offsets: Range<Int64>, fromEnd: Bool, count: Int, _ cursor: PartitionCursor
+    ) -> (ranges: [StoredRange], covered: Range<Int64>) {
         var ranges: [StoredRange] = []
         var lower = fromEnd ? offsets.upperBound : offsets.lowerBound
         var upper = lower
         var bytes = 0
-        while upper - lower < min(count, offsets.count), bytes < Self.browsedBytes, ranges.count < Self.browsedRanges {
+        while upper - lower < min(count, offsets.count), bytes < browsedBytes, ranges.count < browsedRanges {
             let offset = fromEnd ? lower - 1 : upper
-            var found: [StoredRange] = []
-            let outcome = locate(key, from: offset, maximumBytes: 0, held: held, into: &found)
-            if case .missing(let place) = outcome, ranges.isEmpty {
-                return loadRows(key, at: place) { [unowned self] rows in
-                    guard let rows, rows.holds(offset) else { return answer(nil) }
-                    browse(key, offsets, fromEnd: fromEnd, count: count, held: rows, answer)
-                }
-            }
-            guard let range = found.first else { break }
+            cursor.offset = offset
+            guard let range = cursor.locateInMemory() else { break }
             ranges.insert(range, at: fromEnd ? 0 : ranges.count)
             bytes += range.length
             if fromEnd { lower = min(range.baseOffset, offset) } else { upper = max(range.nextOffset, offset + 1) }
         }
-        guard !ranges.isEmpty else { return answer(nil) }
-        let covered = (lower..<upper).clamped(to: offsets)
-        RangeReader.Reading(ranges, entries.readRecords) { pieces in
-            answer(pieces.map {
-                let stretch = RangeReader.Stretch(ranges: ranges, bytes: $0, nextOffset: covered.upperBound)
-                return BrowsedBatches(offsets: covered, stretch: stretch)
-            })
-        }.run()
+        return (ranges, (lower..<upper).clamped(to: offsets))
     }
 }

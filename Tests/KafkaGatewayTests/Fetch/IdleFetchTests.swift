@@ -44,9 +44,9 @@ struct IdleFetchTests {
         #expect(try poll { try producer.create("other") }.map(\.errorCode) == [.none, .none])
         #expect(gateway.metrics.fetchSearches == before)
         try consumer.send(.one("other", from: 0, maxWaitMs: 1000))
-        #expect(gateway.fetches.byPartition.count == 3)
+        #expect(gateway.hub.longPolls.byPartition.count == 3)
         consumer.disconnect()
-        #expect(gateway.fetches.byPartition.isEmpty)
+        #expect(gateway.hub.longPolls.byPartition.isEmpty)
     }
 
     @Test(arguments: [false, true]) func newRecordsAreFound(duringTheWait: Bool) throws {

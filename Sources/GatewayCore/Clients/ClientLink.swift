@@ -139,7 +139,7 @@ package final class ClientLink {
     }
 
     package func holdForLeader(_ frame: ByteSlice) {
-        hub.markHeld(self)
+        hub.waiting.addHeld(self)
         hold(frame)
     }
 
@@ -177,7 +177,7 @@ package final class ClientLink {
     package func markDirty() {
         guard !isDirty, isOpen else { return }
         isDirty = true
-        hub.markDirty(self)
+        hub.waiting.addDirty(self)
     }
 
     func flush() {
@@ -231,7 +231,7 @@ package final class ClientLink {
     func pauseIfFull() {
         guard !isPaused, !isClosed else { return }
         if waitsForLog {
-            hub.markCongested(self)
+            hub.waiting.addCongested(self)
         } else if !isFull {
             return
         }
@@ -242,7 +242,7 @@ package final class ClientLink {
     private func resumeIfDrained() {
         if isFull || !held.isEmpty { return }
         // The hub lets this link read again when the congestion ends, because the link itself does not notice that.
-        if waitsForLog { return hub.markCongested(self) }
+        if waitsForLog { return hub.waiting.addCongested(self) }
         resume()
     }
 

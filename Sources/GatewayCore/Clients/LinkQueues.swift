@@ -1,0 +1,51 @@
+import HoldfastBytes
+
+/// Links that wait for something, by the reason. Each list keeps the order in which the links were added.
+final class LinkQueues {
+    /// Links with responses to send at the end of this turn of the event loop.
+    private var dirty: [ClientLink] = []
+    /// Links that have stopped reading because too many bytes of this leader's log are not committed yet.
+    private var congested: [ClientLink] = []
+    /// Links with frames that wait for the end of an election or of a transfer of leadership.
+    private var held: [ClientLink] = []
+    /// Links that do not read for now, because of a quota.
+    private var muted: [ClientLink] = []
+
+    var hasDirty: Bool { !dirty.isEmpty }
+    var hasCongested: Bool { !congested.isEmpty }
+    var hasHeld: Bool { !held.isEmpty }
+
+    func addDirty(_ link: ClientLink) { dirty.append(link) }
+    func addHeld(_ link: ClientLink) { held.append(link) }
+    func addMuted(_ link: ClientLink) { muted.append(link) }
+
+    func addCongested(_ link: ClientLink) {
+        if !congested.contains(where: { $0 === link }) { congested.append(link) }
+    }
+
+    /// A closed link may stay in `dirty`, because flushing it has no effect.
+    func remove(_ link: ClientLink) {
+        congested.removeAll { $0 === link }
+        held.removeAll { $0 === link }
+        muted.removeAll { $0 === link }
+    }
+
+    func removeAll() { (dirty, congested, held, muted) = ([], [], [], []) }
+
+    // Each function below takes its links out of the list first, because a link may add itself again.
+
+    func flushDirty() { for link in Self.take(&dirty) { link.flush() } }
+    func releaseHeld() { for link in Self.take(&held) { link.release() } }
+    func resumeCongested() { for link in Self.take(&congested) { link.resume() } }
+
+    func unmute(now: Instant) {
+        let due = muted.filter { $0.mutedUntil <= now }
+        muted.removeAll { $0.mutedUntil <= now }
+        for link in due { link.unmute() }
+    }
+
+    private static func take(_ links: inout [ClientLink]) -> [ClientLink] {
+        defer { links = [] }
+        return links
+    }
+}

@@ -1,0 +1,154 @@
+import HoldfastBroker
+import HoldfastBytes
+
+/// Read request that waits for records.
+package protocol LongPollRequest: AnyObject {
+    /// Called after a watched partition has changed. To answer, the request calls `endWait` first.
+    func onChange(endWait: () -> Void)
+    /// Called when the wait has ended, by its deadline or by a change of leader. The request must answer now.
+    func onExpired(_ watch: PartitionWatch)
+}
+
+/// The node's waiting read requests, by partition and by deadline. A request costs nothing until one of its partitions
+/// changes or its deadline comes. The order of the sets never decides the order of responses, so simulations repeat.
+package final class LongPolls {
+    /// Time without a request after which a change of its partitions removes a watch.
+    private static let unusedLifetime = Duration.seconds(1)
+    /// Maximum number of partitions of a watch that is kept between two requests. No other limit counts that memory.
+    private static let maximumKeptPartitions = 2048
+    /// Maximum time that one turn of the event loop spends on waiting requests. One record can wake thousands of them.
+    private static let turnLimit = Duration.milliseconds(10)
+
+    private unowned let hub: GatewayHub
+    private var watches: Set<PartitionWatch> = []
+    package private(set) var byPartition: [PartitionKey: Set<PartitionWatch>] = [:]
+    private var deadlines = PollDeadlines()
+    private var arrivals: UInt64 = 0
+    /// Requests that need a new search, in order. An element is stale if its watch has another `arrival` by now.
+    private var woken = Deque<(watch: PartitionWatch, arrival: UInt64)>()
+    private var lastTick = Instant.zero
+
+    init(_ hub: GatewayHub) { self.hub = hub }
+
+    /// Returns a watch for `query` on which no request waits. The caller must `add` a request to it.
+    package func watch(_ query: PollQuery, for owner: WatchSet) -> PartitionWatch {
+        if let spare = owner.spare, spare.query.hasPartitions(of: query) {
+            spare.query = query
+            return spare
+        }
+        let watch = PartitionWatch(owner, query)
+        watches.insert(watch)
+        owner.watches.insert(watch)
+        for position in query.positions { byPartition[position.key, default: []].insert(watch) }
+        return watch
+    }
+
+    package func add(_ request: any LongPollRequest, to watch: PartitionWatch, deadline: Instant) {
+        arrivals += 1
+        watch.request = request
+        watch.deadline = deadline
+        watch.arrival = arrivals
+        if watch.owner.spare === watch { watch.owner.spare = nil }
+        deadlines.insert(watch)
+    }
+
+    /// Drops the waiting requests of a connection without an answer.
+    package func cancel(_ owner: WatchSet) {
+        for watch in Self.inOrder(owner.watches.filter { $0.request != nil }) { endWait(on: watch) }
+        if let spare = owner.spare { remove(spare) }
+    }
+
+    // MARK: Events
+
+    /// Wakes the requests whose partitions have changed, and those whose topic is deleted.
+    func onApplied(_ changes: BrokerChanges) {
+        guard !watches.isEmpty else { return }
+        if changes.parts.contains(.access) { for watch in watches { watch.isQuiet = false } }
+        var waiting: [PartitionWatch] = []
+        for watch in affected(by: changes) {
+            watch.isQuiet = false
+            if watch.request != nil {
+                if !watch.isWoken { waiting.append(watch) }
+                watch.isWoken = true
+            } else if watch.endedAt + Self.unusedLifetime < hub.now {
+                remove(watch)
+            }
+        }
+        for watch in Self.inOrder(waiting) { woken.append((watch, watch.arrival)) }
+    }
+
+    /// Ends all waits, so that consumers look for the new leader.
+    func onRoleChange() {
+        for watch in watches { watch.isQuiet = false }
+        while let watch = deadlines.heap.first { expire(watch) }
+    }
+
+    func tick() { lastTick = hub.now }
+
+    /// Searches again for the woken requests, and ends the waits that were due at the last tick. Of those due since, it
+    /// ends only one. A busy node thus spreads idle consumers over its turns, and no producer waits for many of them.
+    func endTurn() {
+        if let watch = due(at: hub.now) { expire(watch) }
+        guard !woken.isEmpty || due(at: lastTick) != nil else { return }
+        let limit = (hub.stopwatch?() ?? .zero) + Self.turnLimit
+        repeat {
+            if let (watch, arrival) = woken.popFirst(), watch.isWoken, watch.arrival == arrival { wake(watch) }
+            if let watch = due(at: lastTick) { expire(watch) }
+        } while (!woken.isEmpty || due(at: lastTick) != nil) && (hub.stopwatch?() ?? .zero) < limit
+    }
+
+    func abandon() { woken = [] }
+
+    private func due(at time: @autoclosure () -> Instant) -> PartitionWatch? {
+        guard let watch = deadlines.heap.first, watch.deadline <= time() else { return nil }
+        return watch
+    }
+
+    private static func inOrder(_ watches: some Collection<PartitionWatch>) -> [PartitionWatch] {
+        watches.sorted { $0.arrival < $1.arrival }
+    }
+
+    private func affected(by changes: BrokerChanges) -> Set<PartitionWatch> {
+        guard let keys = changes.changedPartitions else { return watches }
+        var found: Set<PartitionWatch> = []
+        if changes.parts.contains(.topics) { found = watches.filter { !$0.topics.allSatisfy(hub.broker.hasTopic) } }
+        for key in keys {
+            guard let watching = byPartition[key] else { continue }
+            if found.isEmpty { found = watching } else { found.formUnion(watching) }
+        }
+        return found
+    }
+
+    private func wake(_ watch: PartitionWatch) {
+        watch.isWoken = false
+        guard let request = watch.request else { return }
+        request.onChange { endWait(on: watch) }
+    }
+
+    private func expire(_ watch: PartitionWatch) {
+        let request = watch.request
+        endWait(on: watch)
+        request?.onExpired(watch)
+    }
+
+    /// The watch becomes its owner's spare one, or is removed.
+    private func endWait(on watch: PartitionWatch) {
+        deadlines.remove(watch)
+        watch.isWoken = false
+        watch.request = nil
+        watch.endedAt = hub.now
+        guard watch.query.positions.count <= Self.maximumKeptPartitions else { return remove(watch) }
+        if let spare = watch.owner.spare { remove(spare) }
+        watch.owner.spare = watch
+    }
+
+    private func remove(_ watch: PartitionWatch) {
+        watches.remove(watch)
+        watch.owner.watches.remove(watch)
+        if watch.owner.spare === watch { watch.owner.spare = nil }
+        for key in watch.query.positions.lazy.map(\.key) {
+            byPartition[key]?.remove(watch)
+            if byPartition[key]?.isEmpty == true { byPartition[key] = nil }
+        }
+    }
+}

@@ -1,0 +1,69 @@
+import HoldfastBroker
+import HoldfastBytes
+
+/// Position in a partition. It locates the stored batches there, loads their part of the index if that is only on
+/// disk, and reads them. Each function answers at once if memory has what it needs.
+final class PartitionCursor {
+    enum Location {
+        /// Ranges of the log with the batches from the offset on; never empty.
+        case found([StoredRange])
+        /// The partition has no batch at the offset, or does not exist.
+        case absent
+        /// The index cannot be read now, or its records were deleted during the read.
+        case unreadable
+    }
+
+    private unowned let reader: PartitionReader
+    let key: PartitionKey
+    var offset: Int64
+    /// Number of times that a part of the index had to be loaded.
+    private(set) var indexLoads = 0
+    /// Part of the index that was loaded last. The cursor keeps it, because the cache may drop it.
+    private var rows: PartitionRows?
+
+    init(_ reader: PartitionReader, _ key: PartitionKey, at offset: Int64) {
+        self.reader = reader
+        self.key = key
+        self.offset = offset
+    }
+
+    /// Locates about `maximumBytes` of batches from `offset` on, but at least one range.
+    func locate(before end: Int64 = .max, maximumBytes: Int = 0, _ answer: @escaping (Location) -> Void) {
+        var ranges: [StoredRange] = []
+        switch reader.locate(key, from: offset, before: end, maximumBytes: maximumBytes, held: rows, into: &ranges) {
+        case .found: answer(.found(ranges))
+        case .atEnd, .outOfRange, .unknownPartition: answer(.absent)
+        case .missing(let place):
+            indexLoads += 1
+            reader.loadRows(key, at: place) { [self] loaded in
+                guard let loaded, loaded.holds(offset) else { return answer(.unreadable) }
+                rows = loaded
+                locate(before: end, maximumBytes: maximumBytes, answer)
+            }
+        }
+    }
+
+    /// Locates the range with the batch at `offset` without the disk; nil if the index in memory does not have it.
+    func locateInMemory() -> StoredRange? {
+        var ranges: [StoredRange] = []
+        _ = reader.locate(key, from: offset, maximumBytes: 0, held: rows, into: &ranges)
+        return ranges.first
+    }
+
+    /// Reads `ranges` one after the other. Answers nil if one is deleted or unreadable now. For `needsOnlyRecords`, see
+    /// `LogReader.readRecords`.
+    func read(_ ranges: [StoredRange], needsOnlyRecords: Bool = false, _ answer: @escaping ([ByteSlice]?) -> Void) {
+        let entries = reader.entries
+        var pieces: [ByteSlice] = []
+        StepLoop.run { loop in
+            guard pieces.count < ranges.count else { return answer(pieces) }
+            let range = ranges[pieces.count]
+            let keep = { (bytes: ByteSlice?) in
+                guard let bytes else { return answer(nil) }
+                pieces.append(bytes)
+                loop.next()
+            }
+            if needsOnlyRecords { entries.readRecords(range, keep) } else { entries.read(range, keep) }
+        }
+    }
+}
