@@ -11,7 +11,7 @@ package final class AMQPGateway: Gateway {
     /// Interval at which sessions check their heartbeats and deadlines.
     private static let sweepInterval = Duration.milliseconds(200)
     /// Time for which all clients together may hold more than `AMQPSettings.maximumHeldBytes`.
-    private static let excessMilliseconds = 5000
+    private static let overLimitTimeout = 5000
     /// Number of sessions, channels and consumers after which a turn of the event loop checks no more rights.
     private static let checksPerTurn = 200
     /// Time that all sessions together get in a turn of the event loop. It bounds work that the queue manager does not
@@ -27,7 +27,7 @@ package final class AMQPGateway: Gateway {
 
     /// All sessions, oldest first. Those that have ended stay until the next sweep.
     private var sessions: [AMQPSession] = []
-    /// Sessions whose next frame must wait, for example until the log has room.
+    /// Sessions whose next frame must wait, for example until the log has capacity.
     private var stalled: [AMQPSession] = []
     /// Sessions whose next frame waits for the budget of a later turn, in the order in which they go on.
     private var awaitingBudget = Deque<AMQPSession>()
@@ -44,7 +44,7 @@ package final class AMQPGateway: Gateway {
     var replyConsumers: [ByteString: Consumer] = [:]
     private var lastSweep: Instant
     /// Time for which clients have held too much memory, in milliseconds.
-    private var excessAge = 0
+    private var overLimitMilliseconds = 0
 
     package init(_ hub: GatewayHub, settings: AMQPSettings) {
         self.hub = hub
@@ -73,7 +73,7 @@ package final class AMQPGateway: Gateway {
     package func onRoleChange() {}
 
     package func endTurn() {
-        dismissIfDeposed()
+        closeSessionsIfDeposed()
         checkConsumers()
         (isResuming, spentTime) = (true, .zero)
         while hasBudget, let session = awaitingBudget.popFirst() { session.retry() }
@@ -92,9 +92,9 @@ package final class AMQPGateway: Gateway {
         // Time in which this process stood still does not count against clients: their bytes may wait in the socket.
         let milliseconds = Int(min(elapsed, Self.sweepInterval * 2).wholeMilliseconds)
         sessions.removeAll { $0.link.isClosed }
-        for session in sessions { session.pass(milliseconds: milliseconds) }
-        excessAge = holdsTooMuch ? excessAge + milliseconds : 0
-        if excessAge >= Self.excessMilliseconds { makeRoom() }
+        for session in sessions { session.tick(milliseconds: milliseconds) }
+        overLimitMilliseconds = isOverMemoryLimit ? overLimitMilliseconds + milliseconds : 0
+        if overLimitMilliseconds >= Self.overLimitTimeout { closeLargestConnections() }
     }
 
     package func abandon() {
@@ -114,7 +114,7 @@ package final class AMQPGateway: Gateway {
         }
     }
 
-    var holdsTooMuch: Bool { metrics.heldBytes > settings.maximumHeldBytes }
+    var isOverMemoryLimit: Bool { metrics.heldBytes > settings.maximumHeldBytes }
 
     func markStalled(_ session: AMQPSession) { stalled.append(session) }
 
@@ -123,7 +123,7 @@ package final class AMQPGateway: Gateway {
         manager?.isBusy != true && spentTime < Self.timeSlice && (isResuming || awaitingBudget.isEmpty)
     }
 
-    /// Charges the time since `reading` of the stopwatch, and renews that reading.
+    /// Charges the time since an earlier `reading` of the stopwatch, and sets `reading` to now.
     func chargeTime(since reading: inout Instant?) {
         guard let start = reading, let now = hub.stopwatch?() else { return }
         (spentTime, reading) = (spentTime + (now - start), now)
@@ -136,12 +136,12 @@ package final class AMQPGateway: Gateway {
 
     /// Queue manager for a session that opens now; nil if this node has none.
     func currentManager() -> QueueManager? {
-        dismissIfDeposed()
+        closeSessionsIfDeposed()
         manager = replica.leader?.queues
         return manager
     }
 
-    /// `prefix` and 128 random bits, so that no other client can guess the name.
+    /// Makes a name of `prefix` and 128 random bits, so that no other client can guess it.
     func newName(_ prefix: String) -> ByteString {
         let entropy = hub.node.entropy
         return ByteString(prefix + String(entropy.next(), radix: 36) + "-" + String(entropy.next(), radix: 36))
@@ -164,31 +164,18 @@ package final class AMQPGateway: Gateway {
         hub.requestTurn?()
     }
 
-    private func dismissIfDeposed() {
+    private func closeSessionsIfDeposed() {
         guard manager?.isOpen == false else { return }
         manager = nil
         for session in sessions where session.phase == .open { session.fail(.notLeading) }
     }
 
-    /// Closes the connections that hold most. Large messages of other clients have waited for them long enough.
-    private func makeRoom() {
-        for session in sessions.sorted(by: { $0.heldBytes > $1.heldBytes }) where holdsTooMuch {
+    /// Closes the connections that hold the most memory. Large messages of other clients have waited for them long
+    /// enough.
+    private func closeLargestConnections() {
+        for session in sessions.sorted(by: { $0.heldBytes > $1.heldBytes }) where isOverMemoryLimit {
             let total = settings.maximumHeldBytes
             session.fail(AMQPError(.resourceError, "clients hold more than \(total) bytes, this one the most"))
-        }
-    }
-}
-
-extension AMQPError {
-    static let notLeading = AMQPError(.connectionForced, "this node no longer leads the cluster; connect again")
-
-    init(_ refusal: QueueError) {
-        switch refusal.kind {
-        case .notFound: self.init(.notFound, refusal.text)
-        case .locked: self.init(.resourceLocked, refusal.text)
-        case .conflict: self.init(.preconditionFailed, refusal.text)
-        case .forbidden: self.init(.accessRefused, refusal.text)
-        case .notLeading: self = .notLeading
         }
     }
 }

@@ -6,7 +6,7 @@ package struct AMQPSettings: Sendable {
     package var productVersion = "4.3.0"
     /// Heartbeat interval that the server suggests. The client's answer counts; 0 switches heartbeats off.
     package var heartbeatSeconds: UInt16 = 60
-    /// Largest frame that a client may ask for, in bytes.
+    /// Maximum size of a frame that a client may ask for, in bytes.
     package var maximumFrame = 128 << 10
     package var maximumChannels: UInt16 = 2047
     /// Whether clients of other hosts may use a listener without login.

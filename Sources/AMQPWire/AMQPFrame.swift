@@ -11,7 +11,7 @@ package struct AMQPFrame: Equatable, Sendable {
 
     /// The eight bytes with which a client begins.
     package static let protocolHeader = ByteSlice(Array("AMQP".utf8) + [0, 0, 9, 1])
-    /// Smallest limit for the size of frames on which client and server may agree, in bytes.
+    /// Minimum limit for the size of frames on which client and server may agree, in bytes.
     package static let minimumLimit = 4096
     /// Bytes of a frame that are not payload.
     package static var overhead: Int { 8 }

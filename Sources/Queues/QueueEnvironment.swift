@@ -6,13 +6,17 @@ import HoldfastPorts
 package final class QueueEnvironment: QueueServiceFactory {
     let clock: any Clock
     let entropy: any Entropy
+    /// Format of the stored messages' properties. Dead letters need it, also if no client can connect.
+    let format: any ProtocolProperties.Type
     /// Rights and quotas for the queues' own work; nil if there are no clients.
     /// Its owner resets it. A weak reference would slow down the owner's reference counting.
     package unowned var policy: (any QueuePolicy)?
     /// Called when messages were dropped or have gone to `dlq.<queue>`, or when a queue has an alarm.
     package var onNotice: ((QueueNotice) -> Void)?
 
-    package init(clock: any Clock, entropy: any Entropy) { (self.clock, self.entropy) = (clock, entropy) }
+    package init(clock: any Clock, entropy: any Entropy, format: any ProtocolProperties.Type) {
+        (self.clock, self.entropy, self.format) = (clock, entropy, format)
+    }
 
     package func makeService(_ replica: Replica, _ leader: Leader, time: Int64) -> any QueueService {
         QueueManager(replica, leader, self, time: time)

@@ -1,10 +1,23 @@
 import HoldfastBroker
 import HoldfastBytes
-import HoldfastNode
 import HoldfastRecords
 
-/// Reason why the desk refuses a request. The texts follow RabbitMQ's, because some clients compare them.
-package struct QueueError: Error, Equatable, Sendable {
+/// A queue or an exchange.
+package enum QueueResource: Equatable, Sendable, CustomStringConvertible {
+    case queue(QueueName)
+    case exchange(QueueName)
+
+    package var description: String {
+        switch self {
+        case .queue(let queue): "queue '\(queue.name)' in vhost '\(queue.host)'"
+        case .exchange(let exchange): "exchange '\(exchange.name)' in vhost '\(exchange.host)'"
+        }
+    }
+}
+
+/// Reason why the `QueueManager` refuses a request. Each protocol turns it into its own code and words.
+package enum QueueError: Error, Equatable, Sendable {
+    /// Class of an error, for the choice of a status code.
     package enum Kind: Sendable {
         case notFound
         /// The queue is exclusive to another connection.
@@ -12,67 +25,129 @@ package struct QueueError: Error, Equatable, Sendable {
         /// The request contradicts the state or a limit, or has invalid arguments.
         case conflict
         case forbidden
-        /// Leadership has ended. The next leader may still carry the request out.
         case notLeading
     }
 
-    package let kind: Kind
-    package let text: String
-
-    init(_ kind: Kind, _ text: String) {
-        self.kind = kind
-        self.text = text
+    /// Memory of which each user has a share.
+    package enum MemoryPool: String, Sendable {
+        case queues
+        case exclusiveQueues = "exclusive queues"
+        case routing = "exchanges and bindings"
     }
 
-    package static let notLeading = QueueError(.notLeading, "the leader has changed; connect again")
-    static let defaultExchange = QueueError(.forbidden, "operation not permitted on the default exchange")
+    /// Leadership has ended. The next leader may still carry the request out.
+    case notLeading
+    case notFound(QueueResource)
+    /// The queue is exclusive to another connection, or was declared with another exclusivity.
+    case locked(QueueName)
+    /// The connection has ended before its exclusive queue was created.
+    case disconnected
+    /// The queue has an exclusive consumer, or an exclusive consumer would not be alone.
+    case exclusiveConsumer(QueueName)
+    /// The default exchange cannot be declared, deleted or bound.
+    case defaultExchange
+    /// A new exchange has a name that is reserved for the standard exchanges.
+    case reservedName(QueueName)
+    /// A standard exchange cannot be deleted.
+    case standardExchange(QueueName)
+    /// An internal exchange takes no messages from clients.
+    case internalExchange(QueueName)
+    case inUse(QueueResource)
+    case notEmpty(QueueName)
+    case invalidArgument(QueueResource, InvalidArgumentError)
+    case argumentsTooLarge(bytes: Int, limit: Int)
+    /// A declaration differs from the existing one. A value is nil if it is missing or has no text form.
+    case inequivalent(QueueResource, field: String, received: String?, current: String?)
+    case nameTakenByTopic(QueueName)
+    /// The user's share of a pool is used up. The operator's name is empty.
+    case outOfMemory(MemoryPool, user: ByteString)
+    case tooManyConsumers(QueueName, limit: Int)
+    case tooManyExclusiveQueues(limit: Int)
+    case tooCostlyToRoute(maximumQueues: Int)
+    case copiesTooLarge(bytes: Int, limit: Int)
+    case transactionTooLarge(bytes: Int, limit: Int)
+    case tooManyMessagesInTransaction(limit: Int)
+    case tooManyQueuesInTransaction(limit: Int)
+    /// A transaction is refused because this queue is full.
+    case full(QueueName)
+    /// The target of a move into a partition is the topic of a queue.
+    case targetIsQueue
+    /// The target of a move is a compacted topic, and the record has no key.
+    case missingRecordKey
+    case lowDisk
+    /// The state machine has refused the command, or would refuse it.
+    case broker(BrokerError)
 
-    init(missing kind: String, _ name: QueueName) { self.init(.notFound, "no \(name.words(kind))") }
-
-    init(_ fault: InvalidArgumentError, of kind: String, _ name: QueueName) {
-        self.init(.conflict, "invalid arg '\(fault.argument)' for \(name.words(kind)): expected \(fault.expected)")
+    package var kind: Kind {
+        switch self {
+        case .notLeading: .notLeading
+        case .notFound, .broker(.unknownTopic), .broker(.unknownExchange): .notFound
+        case .locked, .disconnected: .locked
+        case .exclusiveConsumer, .defaultExchange, .reservedName, .standardExchange, .internalExchange: .forbidden
+        default: .conflict
+        }
     }
 
-    /// The user's share of the memory for `things` is used up.
-    init(usedUp things: String, by user: ByteString) {
-        let who = user.isEmpty ? "the operator" : "user '\(user)'"
-        self.init(.conflict, "\(who) has no memory left for \(things); delete some first")
+    /// Description for people. A protocol uses it unless its clients expect other words.
+    package var text: String {
+        switch self {
+        case .notLeading: "the leader has changed; connect again"
+        case .notFound(let resource): "no \(resource)"
+        case .locked(let name): "\(QueueResource.queue(name)) is locked: it is exclusive, or declared as not exclusive"
+        case .disconnected: "the connection has ended"
+        case .exclusiveConsumer(let name): "\(QueueResource.queue(name)) cannot have an exclusive consumer and others"
+        case .defaultExchange: "the default exchange cannot be declared, deleted or bound"
+        case .reservedName(let name): "the name of \(QueueResource.exchange(name)) has a reserved prefix"
+        case .standardExchange(let name): "\(QueueResource.exchange(name)) is a standard one, and cannot be deleted"
+        case .internalExchange(let name): "\(QueueResource.exchange(name)) takes messages only from other exchanges"
+        case .inUse(let resource): "\(resource) is in use"
+        case .notEmpty(let name): "\(QueueResource.queue(name)) is not empty"
+        case .invalidArgument(let resource, let error):
+            "invalid argument '\(error.argument)' for \(resource): expected \(error.expected)"
+        case .argumentsTooLarge(let bytes, let limit): "the arguments take \(bytes) bytes, more than \(limit)"
+        case .inequivalent(let resource, let field, let received, let current):
+            "\(resource) exists with an inequivalent '\(field)': it has \(current ?? "none"), not \(received ?? "none")"
+        case .nameTakenByTopic(let name): "a Kafka topic has the name of \(QueueResource.queue(name)); delete it first"
+        case .outOfMemory(let pool, let user):
+            (user.isEmpty ? "the operator" : "user '\(user)'")
+                + " has no memory left for \(pool.rawValue); delete some first"
+        case .tooManyConsumers(let name, let limit): "\(QueueResource.queue(name)) has \(limit) consumers already"
+        case .tooManyExclusiveQueues(let limit): "a connection may have \(limit) exclusive queues"
+        case .tooCostlyToRoute(let limit):
+            "the message is too costly to route: it meets too many bindings, or over \(limit) queues"
+        case .copiesTooLarge(let bytes, let limit): "the copies of this message take \(bytes) bytes, more than \(limit)"
+        case .transactionTooLarge(let bytes, let limit):
+            "the messages of this transaction take \(bytes) bytes, more than \(limit)"
+        case .tooManyMessagesInTransaction(let limit): "a transaction may add at most \(limit) messages to queues"
+        case .tooManyQueuesInTransaction(let limit): "a transaction may publish to at most \(limit) queues"
+        case .full(let name): "\(QueueResource.queue(name)) is full; nothing was committed"
+        case .targetIsQueue: "the partition belongs to a queue; publish the message to that queue instead"
+        case .missingRecordKey: "the topic is compacted, so the record needs a key"
+        case .lowDisk: UnroutedReason.lowDisk.rawValue
+        case .broker(let error): "\(error)"
+        }
     }
-
-    init(_ error: BrokerError) {
-        self.init(error == .unknownTopic || error == .unknownExchange ? .notFound : .conflict, "\(error)")
-    }
-}
-
-extension QueueName {
-    /// Description for messages. `kind` is "queue" or "exchange".
-    func words(_ kind: String) -> String { "\(kind) '\(name)' in vhost '\(host)'" }
 }
 
 /// Compares a declaration with the existing queue or exchange of the same name.
-struct Equivalence {
-    let kind: String
-    let name: QueueName
+struct EquivalenceCheck {
+    let resource: QueueResource
 
     func require<Value: Equatable>(_ field: String, _ received: Value, _ current: Value) throws(QueueError) {
-        if received != current { throw refusal(field, "'\(received)'", "'\(current)'") }
+        if received == current { return }
+        throw .inequivalent(resource, field: field, received: "\(received)", current: "\(current)")
     }
 
     func require(_ names: [ByteString], _ received: FieldTable, _ current: FieldTable) throws(QueueError) {
         for name in names {
             let (new, old) = (received[name], current[name])
             if (new ?? .void).isEquivalent(to: old ?? .void) { continue }
-            throw refusal(name.description, Self.words(new), Self.words(old))
+            throw .inequivalent(resource, field: name.description, received: Self.text(new), current: Self.text(old))
         }
     }
 
-    private func refusal(_ field: String, _ received: String, _ current: String) -> QueueError {
-        let values = "received \(received) but current is \(current)"
-        return QueueError(.conflict, "inequivalent arg '\(field)' for \(name.words(kind)): \(values)")
-    }
-
-    private static func words(_ value: FieldValue?) -> String {
-        if case .bool(let flag) = value { return "'\(flag)'" }
-        return (value?.text?.description ?? value?.integer?.description).map { "'\($0)'" } ?? "none"
+    private static func text(_ value: FieldValue?) -> String? {
+        if case .bool(let flag) = value { return "\(flag)" }
+        return value?.text?.description ?? value?.integer?.description
     }
 }

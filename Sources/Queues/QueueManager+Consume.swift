@@ -1,10 +1,10 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
-import HoldfastRecords
 
+/// Subscriptions, and the requests that take, settle and move messages.
 extension QueueManager {
-    /// Maximum number of consumers of one queue. Finding one with room may look at all of them.
+    /// Maximum number of consumers of one queue. Finding one with capacity may look at all of them.
     private static let maximumConsumers = 10_000
 
     /// Subscribes a consumer. `answer` is called before the consumer gets its first message.
@@ -12,10 +12,10 @@ extension QueueManager {
         _ name: QueueName, _ consumer: any QueueConsumer, _ options: ConsumerOptions, by client: QueueClient,
         _ answer: @escaping QueueAnswer<QueueID>
     ) {
-        perform(on: [name], answer) { desk throws(QueueError) in
-            let queue = try desk.existing(queue: name, for: client)
-            try desk.afterServing(queue, answer) { desk throws(QueueError) in
-                try desk.subscribe(consumer, options, to: queue)
+        log.perform(on: [name], answer) { [self] () throws(QueueError) in
+            let queue = try registry.existing(queue: name, for: client)
+            try dispatcher.afterServing(queue, answer) { [self] () throws(QueueError) in
+                try subscribe(consumer, options, to: queue)
                 answer(.success(queue.id))
             }
         }
@@ -25,24 +25,24 @@ extension QueueManager {
         _ consumer: any QueueConsumer, _ options: ConsumerOptions, to queue: LeaderQueue
     ) throws(QueueError) {
         if queue.consumers.hasExclusive || options.isExclusive && queue.consumers.count > 0 {
-            throw QueueError(.forbidden, "\(queue.name.words("queue")) in exclusive use")
+            throw .exclusiveConsumer(queue.name)
         }
         guard queue.consumers.count < Self.maximumConsumers else {
-            throw QueueError(.conflict, "\(queue.name.words("queue")) has \(Self.maximumConsumers) consumers already")
+            throw .tooManyConsumers(queue.name, limit: Self.maximumConsumers)
         }
-        queue.rankGoal = nil
+        queue.priorityScan.resetGoal()
         queue.consumers.add(consumer, options)
-        if queue.declaration.isAutoDelete { add(.wasConsumed, to: queue) }
+        if queue.declaration.isAutoDelete { log.add(.wasConsumed, to: queue) }
         // Otherwise the first message would wait for a second commit, and arrive after its confirm.
-        reserveDeliveries(of: queue)
-        markDue(queue)
+        log.raiseDeliveredLimit(of: queue)
+        scheduler.markDue(queue)
     }
 
-    /// Whether messages are on their way to a consumer: it has room, and its queue has some or is about to.
-    package func owesDeliveries(to consumer: any QueueConsumer, of id: QueueID) -> Bool {
-        guard let queue = queues[id] else { return false }
-        refresh(queue)
-        return consumer.credit > 0 && (queue.arriving.count > 0 || !queue.dispatch.ready.isEmpty)
+    /// Whether messages are on their way to a consumer: it has credit, and its queue has some or is about to.
+    package func hasPendingDeliveries(to consumer: any QueueConsumer, of id: QueueID) -> Bool {
+        guard let queue = registry.loaded[id] else { return false }
+        registry.refresh(queue)
+        return consumer.credit > 0 && (queue.uncommitted.count > 0 || !queue.messages.ready.isEmpty)
     }
 
     /// Answers when the consumers of a queue have got what was published so far, or when the queue is deleted.
@@ -50,34 +50,34 @@ extension QueueManager {
         let served: QueueAnswer<Void> = { result in
             answer(result.flatMapError { $0.kind == .notFound ? .success(()) : .failure($0) })
         }
-        perform(on: [], served) { desk throws(QueueError) in
-            guard let queue = desk.queues[id] else { return answer(.success(())) }
-            desk.refresh(queue)
-            try desk.afterServing(queue, served) { _ in answer(.success(())) }
+        log.perform(on: [], served) { [self] () throws(QueueError) in
+            guard let queue = registry.loaded[id] else { return answer(.success(())) }
+            registry.refresh(queue)
+            try dispatcher.afterServing(queue, served) { answer(.success(())) }
         }
     }
 
     /// Ends a subscription. The client keeps the messages that it holds.
     package func cancel(_ consumer: any QueueConsumer, of id: QueueID, _ cascade: Cascade = Cascade()) {
-        guard let queue = queues[id], queue.consumers.remove(consumer) else { return }
-        queue.usedAt = now
-        work.charge(Steps.message)
-        markDue(queue)
+        guard let queue = registry.loaded[id], queue.consumers.remove(consumer) else { return }
+        queue.usage.lastAt = context.now
+        context.charge(Steps.message)
+        scheduler.markDue(queue)
         [cascade].begin()
-        queue.cascades.append(cascade)
-        deleteIfUnused(queue)
+        queue.waiters.cascades.append(cascade)
+        lifecycle.deleteIfUnused(queue)
     }
 
-    /// Tells the desk that a consumer of the queue may have room again.
+    /// Tells the manager that a consumer of the queue may have capacity again.
     package func wake(_ id: QueueID) {
-        if let queue = queues[id] { markDue(queue) }
+        if let queue = registry.loaded[id] { scheduler.markDue(queue) }
     }
 
-    /// Like `wake`, for a consumer whose room is reserved. It must free that room if the queue does not use it.
+    /// Like `wake`, for a consumer with reserved credit. It must free that credit if the queue does not use it.
     package func wake(_ id: QueueID, for consumer: any QueueConsumer) {
-        guard let queue = queues[id] else { return }
+        guard let queue = registry.loaded[id] else { return }
         queue.consumers.woken.append(consumer)
-        markDue(queue)
+        scheduler.markDue(queue)
     }
 
     /// Takes one message. The answer is nil if none is ready; otherwise it also tells how many are left.
@@ -85,78 +85,37 @@ extension QueueManager {
         _ name: QueueName, _ options: ConsumerOptions, by client: QueueClient,
         _ answer: @escaping QueueAnswer<(delivery: Delivery, ready: Int)?>
     ) {
-        perform(on: [name], answer) { desk throws(QueueError) in
-            let queue = try desk.existing(queue: name, for: client)
-            desk.request(.get(options, desk.patience(for: queue), answer), of: queue)
+        log.perform(on: [name], answer) { [self] () throws(QueueError) in
+            let queue = try registry.existing(queue: name, for: client)
+            dispatcher.enqueue(.get(options, dispatcher.timeout(for: queue), answer), for: queue)
         }
     }
 
-    func request(_ request: LeaderQueue.Request, of queue: LeaderQueue) {
-        queue.usedAt = now
-        queue.rankGoal = nil
-        queue.requests.append(request)
-        markDue(queue)
-    }
+    package func settle(_ receipt: Receipt, _ disposition: Disposition) { dispatcher.settle(receipt, disposition) }
 
-    package func settle(_ receipt: Receipt, _ disposition: Disposition) {
-        if work.isSpent, disposition == .requeue || disposition == .fail, let queue = queues[receipt.queue] {
-            queue.returning.append((receipt, disposition))
-            return markDue(queue)
+    /// Acknowledges a message and appends `record` to a partition of an ordinary topic, in one log entry. If the topic
+    /// is deleted first, the message is ready again. `whenStored` tells when the entry is committed.
+    ///
+    /// The caller checks rights, quota and congestion, as for a publish. After an error, it still holds the message.
+    package func move(_ receipt: Receipt, to partition: PartitionKey, as record: TopicRecord) throws(QueueError) {
+        guard isOpen else { throw .notLeading }
+        guard let queue = registry.loaded[receipt.queue], !router.isBeingDeleted(queue.id) else {
+            throw .broker(.unknownTopic)
         }
-        makeRoom(for: PendingQueueUpdate.settleBytes)
-        carryOut(disposition, receipt)
+        try writer.move(receipt.message, of: queue, to: partition, as: record)
+        queue.alarm.onRemoved(receipt.offset..<receipt.offset + 1)
+        queue.traffic.counters.acked += 1
+        dispatcher.endDelivery(from: queue)
     }
 
-    /// Makes returned messages ready. Returns false if some are left for a later turn.
-    func takeBackReturned(to queue: LeaderQueue) -> Bool {
-        while let (receipt, disposition) = queue.returning.popFirst() {
-            carryOut(disposition, receipt)
-            if work.isSpent { break }
+    /// Moves at most `limit` ready dead letters back to the queues that they last came from. Messages stay where they
+    /// are if the broker has recorded no such queue, or if it is deleted or full. The answer comes when the moves are
+    /// committed.
+    package func redrive(_ name: QueueName, limit: Int, _ answer: @escaping QueueAnswer<(moved: Int, left: Int)>) {
+        log.perform(on: [name], answer) { [self] () throws(QueueError) in
+            let queue = try registry.existing(queue: name, for: 0)
+            if context.areWritesBlocked { throw .lowDisk }
+            dispatcher.enqueue(.redrive(Redrive(limit: limit, end: queue.messages.end, answer)), for: queue)
         }
-        return queue.returning.isEmpty
-    }
-
-    func carryOut(_ disposition: Disposition, _ receipt: Receipt) {
-        guard let queue = queues[receipt.queue] else { return }
-        queue.held -= 1
-        queue.rankGoal = nil
-        markDue(queue)
-        work.charge(Steps.message)
-        let offset = receipt.offset
-        var attempts = receipt.attempts
-        switch disposition {
-        case .ack:
-            queue.traffic.counters.acked += 1
-            return remove(offset..<offset + 1, from: queue)
-        case .reject: return kill(receipt.message, of: queue, .rejected)
-        case .requeue: break
-        case .fail:
-            if attempts.failures >= queue.settings.deliveryLimit ?? .max {
-                return kill(receipt.message, of: queue, .deliveryLimit)
-            }
-            if attempts.failures < .max { attempts.failures += 1 }
-        }
-        if attempts.returns < .max { attempts.returns += 1 }
-        if attempts.returns > QueueSettings.defaultDeliveryLimit { queue.failing = queue.failing ?? offset }
-        queue.dispatch.putBack(receipt.message, attempts)
-        // In RabbitMQ, only a quorum queue delivers a returned message before it applies its length limit.
-        if queue.settings.isQuorum, queue.consumers.count > 0 { queue.awaited += 1 }
-    }
-
-    /// Takes a ready message for a client.
-    func handOut(_ stored: StoredMessage, of queue: LeaderQueue, acknowledges: Bool) -> Delivery {
-        let summary = queue.summary(of: stored)
-        let (isRedelivered, attempts) = queue.dispatch.give(summary)
-        if !queue.promised.isEmpty { queue.promised.remove(stored.offset) }
-        queue.traffic.onDelivered(isRedelivered: isRedelivered, now: now)
-        queue.awaited = max(queue.awaited - 1, 0)
-        // The session adds a header to a message that has failed.
-        let size = stored.message.properties.count
-        work.charge(Steps.copying(size) + (attempts.failures > 0 ? Steps.decoding(bytes: size) : 0))
-        if acknowledges { queue.held += 1 } else { remove(stored.offset..<stored.offset + 1, from: queue) }
-        return Delivery(
-            message: stored.message,
-            receipt: acknowledges ? Receipt(queue: queue.id, message: summary, attempts: attempts) : nil,
-            isRedelivered: isRedelivered, failures: Int(attempts.failures))
     }
 }

@@ -21,9 +21,10 @@ package struct QueueReport: Sendable {
 }
 
 extension Replica {
-    /// State of a queue, on any node. Without a desk, all unsettled messages count as ready, and the rest is unknown.
+    /// State of a queue, on any node. Without a manager, all unsettled messages count as ready, and the rest is
+    /// unknown.
     package func report(ofQueue name: QueueName) -> QueueReport? {
-        if let desk = leader?.queues { return desk.report(of: name) }
+        if let manager = leader?.queues { return manager.report(of: name) }
         guard let number = broker.topicNumber(named: name.topicName), let queue = broker.queue(ofTopic: number) else {
             return nil
         }
@@ -47,10 +48,10 @@ package struct QueueTotals: Sendable {
     package internal(set) var oldestMilliseconds: Int64?
 }
 
-/// Some bindings of a queue or an exchange.
+/// One page of the bindings of a queue or an exchange.
 package struct BindingPage: Sendable {
     package fileprivate(set) var rows: [BindingRequest] = []
-    /// Number of all its bindings.
+    /// Number of bindings on all pages.
     package fileprivate(set) var total = 0
 
     package init() {}
@@ -61,8 +62,15 @@ package struct ExchangeReport: Sendable {
     package let bindings: BindingPage
 }
 
+/// Reports for operators.
 extension QueueManager {
-    package func report(of name: QueueName) -> QueueReport? { queue(named: name).map { report(of: $0, reads: true) } }
+    package var exclusiveCount: Int { registry.exclusive.byName.count }
+    /// Dropped messages of all queues and exchanges in this term.
+    package var drops: [DropReason: UInt64] { monitor.drops }
+
+    package func report(of name: QueueName) -> QueueReport? {
+        registry.queue(named: name).map { report(of: $0, reads: true) }
+    }
 
     /// At most `limit` queues, sorted by `QueueName.topicName`, from `first` on. If `host` is nil, all hosts count.
     package func reports(
@@ -72,16 +80,18 @@ extension QueueManager {
         // The topic names of a virtual host begin alike, unless it is the default one.
         let prefix = host.map { QueueName(host: $0, name: "").topicName } ?? ""
         var found: [(name: String, queue: LeaderQueue)] = []
-        for (name, queue) in exclusive.byName[exclusive.byName.lowerBound { $0.topic < max(first, prefix) }...] {
+        for (name, queue) in registry.exclusive.byName[
+            registry.exclusive.byName.lowerBound { $0.topic < max(first, prefix) }...]
+        {
             if !withExclusive || found.count == limit || !name.hasPrefix(prefix) { break }
             if queue.name.host == host ?? queue.name.host { found.append((name, queue)) }
         }
         var stored = 0
-        for number in replica.broker.topicNumbers(from: max(first, prefix)) {
+        for number in context.broker.topicNumbers(from: max(first, prefix)) {
             if stored == limit { break }
-            if !prefix.isEmpty, replica.broker.name(ofTopic: number)?.hasPrefix(prefix) != true { break }
-            guard let name = replica.broker.queue(ofTopic: number)?.declaration.name, name.host == host ?? name.host,
-                let queue = queue(QueueID(number))
+            if !prefix.isEmpty, context.broker.name(ofTopic: number)?.hasPrefix(prefix) != true { break }
+            guard let name = context.broker.queue(ofTopic: number)?.declaration.name, name.host == host ?? name.host,
+                let queue = registry.queue(QueueID(number))
             else { continue }
             found.append((name.topicName, queue))
             stored += 1
@@ -91,73 +101,67 @@ extension QueueManager {
 
     /// Names of the exclusive queues with the number of their messages. Older queues have lower ids.
     package var exclusiveDepths: [(id: QueueID, name: QueueName, messages: Int64)] {
-        exclusive.byName.map { ($1.id, $1.name, Int64($1.reader.own.count)) }
+        registry.exclusive.byName.map { ($1.id, $1.name, Int64($1.memory.count)) }
     }
 
     /// Whether the queue is an exclusive one of `client`.
-    package func belongs(_ name: QueueName, to client: QueueClient) -> Bool { queue(named: name)?.owner == client }
+    package func belongs(_ name: QueueName, to client: QueueClient) -> Bool {
+        registry.queue(named: name)?.owner == client
+    }
 
-    package func consumers(of name: QueueName) -> [any QueueConsumer] { queue(named: name)?.consumers.all ?? [] }
+    package func consumers(of name: QueueName) -> [any QueueConsumer] {
+        registry.queue(named: name)?.consumers.all ?? []
+    }
 
     /// Bindings that lead to a queue. `rows` are the positions of those that are wanted.
     package func bindings(to name: QueueName, rows: Range<Int>) -> BindingPage {
-        guard let queue = queue(named: name) else { return BindingPage() }
-        let index = queue.owner == nil ? replica.broker.routing.bindings : router.transient
+        guard let queue = registry.queue(named: name) else { return BindingPage() }
+        let index = queue.owner == nil ? context.broker.routing.bindings : registry.router.transient
         return page(of: [index.bindings(to: queue.id, rows: rows)])
     }
 
     /// Sums of all queues, in one step. That takes too long for an event loop if there are many: see `QueueTotalsScan`.
     package var totals: QueueTotals {
-        var census = QueueTotalsScan(self)
-        return census.proceed(limit: .max) ?? QueueTotals()
+        var scan = QueueTotalsScan(self)
+        return scan.proceed(limit: .max) ?? QueueTotals()
     }
 
     func report(of queue: LeaderQueue, reads: Bool) -> QueueReport {
-        refresh(queue)
-        let waiting = Int(queue.deadLetterCount)
-        let isEmpty = queue.dispatch.ready.isEmpty && queue.held + waiting == 0
+        registry.refresh(queue)
+        let waiting = Int(queue.pendingDeadLetters)
+        let isEmpty = queue.messages.ready.isEmpty && queue.unacked.count + waiting == 0
         return QueueReport(
             declaration: queue.declaration, isExclusive: queue.owner != nil, ready: queue.counts.ready,
-            unacked: queue.held + waiting, deadLettersWaiting: waiting, alarm: queue.alarm,
+            unacked: queue.unacked.count + waiting, deadLettersWaiting: waiting, alarm: queue.alarm.current,
             consumers: queue.consumers.count, counters: queue.traffic.counters,
-            publishedPerSecond: queue.traffic.publishRate.perSecond(now: now),
-            deliveredPerSecond: queue.traffic.deliveryRate.perSecond(now: now),
-            oldestMilliseconds: (isEmpty ? nil : oldestTimestamp(of: queue, reads: reads))
-                .map { max(environment.clock.wallMilliseconds - $0, 0) })
+            publishedPerSecond: queue.traffic.publishRate.perSecond(now: context.now),
+            deliveredPerSecond: queue.traffic.deliveryRate.perSecond(now: context.now),
+            oldestMilliseconds: (isEmpty ? nil : reader.oldestTimestamp(of: queue, reads: reads))
+                .map { max(context.clock.wallMilliseconds - $0, 0) })
     }
 
-    /// Timestamp of the oldest unsettled message. For old log segments the index has only a later one. With `reads`,
-    /// the message is then read, so that the next report is exact.
-    private func oldestTimestamp(of queue: LeaderQueue, reads: Bool) -> Int64? {
-        guard let key = queue.key else { return queue.reader.own[queue.reader.ownStart]?.timestamp }
-        guard let (estimate, isExact) = replica.broker.firstTimestamp(of: key),
-            let offset = replica.broker.partition(key)?.logStartOffset
-        else { return nil }
-        if isExact { return estimate }
-        if queue.oldest?.offset != offset, reads, !work.isSpent, offset < queue.dispatch.end,
-            case .message(let stored) = lookUp(offset, in: queue)
-        {
-            queue.oldest = (offset, stored.timestamp)
-        }
-        return queue.oldest.flatMap { $0.offset == offset ? $0.time : nil } ?? estimate
+    /// Number of queues with an alarm, and at most `limit` of them.
+    package func alarms(limit: Int) -> (count: Int, some: [(queue: QueueName, alarm: QueueAlarm)]) {
+        let some = monitor.alarmed.values.prefix(limit).sorted { $0.id < $1.id }
+        return (monitor.alarmed.count, some.compactMap { queue in queue.alarm.current.map { (queue.name, $0) } })
     }
 
     /// Names of the exchanges of a virtual host, sorted, without the default exchange.
     package func exchangeNames(host: ByteString) -> [QueueName] {
-        var names = replica.broker.routing.exchanges(in: host).map(\.name)
+        var names = context.broker.routing.exchanges(in: host).map(\.name)
         for name in ExchangeDeclaration.standard.map({ QueueName(host: host, name: $0.name) }) {
-            let place = names.lowerBound { $0 < name }
-            if place == names.count || names[place] != name { names.insert(name, at: place) }
+            let index = names.lowerBound { $0 < name }
+            if index == names.count || names[index] != name { names.insert(name, at: index) }
         }
         return names
     }
 
     /// An exchange with the bindings at the positions `rows`; nil if it does not exist.
     package func report(ofExchange name: QueueName, rows: Range<Int>) -> ExchangeReport? {
-        guard !name.name.isEmpty, let exchange = replica.broker.routing[name] else { return nil }
-        let stored = replica.broker.routing.bindings.bindings(from: name, rows: rows)
+        guard !name.name.isEmpty, let exchange = context.broker.routing[name] else { return nil }
+        let stored = context.broker.routing.bindings.bindings(from: name, rows: rows)
         let rest = rows.lowerBound - stored.total..<rows.upperBound - stored.total
-        let transient = router.transient.bindings(from: name, rows: rest)
+        let transient = registry.router.transient.bindings(from: name, rows: rest)
         return ExchangeReport(declaration: exchange, bindings: page(of: [stored, transient]))
     }
 
@@ -174,7 +178,7 @@ extension QueueManager {
         switch binding.destination {
         case .exchange(let name): request.destination = name
         case .queue(let id):
-            guard let queue = queue(id) else { return nil }
+            guard let queue = registry.queue(id) else { return nil }
             (request.target, request.destination) = (.queue, queue.name.name)
         }
         return request

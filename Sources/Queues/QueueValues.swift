@@ -46,7 +46,7 @@ package enum Disposition: Sendable {
 /// Subscription of a client to one queue.
 package protocol QueueConsumer: AnyObject {
     /// Whether the client can take another message now. Call `QueueManager.wake` when this becomes true.
-    var hasRoom: Bool { get }
+    var hasCapacity: Bool { get }
     /// Number of messages that the client waits for. They need not fit into its socket at once.
     var credit: Int { get }
     /// Number of this consumer's deliveries that the client has not settled.
@@ -63,7 +63,7 @@ package struct ConsumerOptions: Sendable {
     /// Whether the queue must have no other consumer.
     package var isExclusive = false
     package var acknowledges = true
-    /// Consumers get messages only while all with a higher priority have no room.
+    /// Consumers get messages only while all with a higher priority have no capacity.
     package var priority: Int64 = 0
     /// Maximum size of a message's properties that the client can receive, in bytes.
     package var maximumPropertyBytes = Int.max
@@ -117,19 +117,20 @@ package struct Publication: Sendable {
     /// Empty if the message is unroutable.
     package var queues: [QueueID]
     let message: QueueMessage
-    var key: ByteSlice?
+    /// Key of the message's record.
+    let key: ByteSlice?
     /// An encoded `MessageHistory`.
     var history: ByteSlice?
-    /// Value of the property `expiration`, in milliseconds.
+    /// The message's own time to live, in milliseconds.
     let lifetime: Int64?
     let priority: UInt8?
 
-    init(_ message: QueueMessage, _ properties: MessageProperties, to queues: [QueueID]) {
+    init(_ message: QueueMessage, _ attributes: MessageAttributes, key: ByteSlice?, to queues: [QueueID]) {
         self.queues = queues
         self.message = message
-        key = properties.recordKey
-        lifetime = properties.lifetime
-        priority = properties.priority
+        self.key = key
+        lifetime = attributes.lifetime
+        priority = attributes.priority
     }
 
     /// Approximate size of one copy, in bytes.

@@ -4,20 +4,20 @@ import HoldfastRecords
 
 /// Costs of the work on queues.
 extension Steps {
-    /// Looking at one queue, or adding it to a log entry.
+    /// Cost of serving one queue, or of adding it to a log entry.
     static let queue = 24
-    /// One request of a client, or one check of its rights.
+    /// Cost of one request of a client, or of one check of its rights.
     static let request = 32
 
-    /// Copying bytes, with their checksum.
+    /// Cost of copying bytes, with their checksum.
     static func copying(_ bytes: Int) -> Int { bytes >> 7 }
 
-    /// Decoding or encoding properties, which take `bytes`.
-    static func coding(_ properties: MessageProperties, bytes: Int) -> Int {
-        2 * (properties.headers?.valueCount ?? 0) + copying(bytes)
+    /// Cost of decoding or encoding properties that take `bytes`.
+    static func coding(_ attributes: MessageAttributes, bytes: Int) -> Int {
+        2 * attributes.headerValues + copying(bytes)
     }
 
-    /// Decoding a table of this size, at worst.
+    /// Maximum cost of decoding a table of this size.
     static func decoding(bytes: Int) -> Int { bytes / 2 }
 }
 
@@ -39,6 +39,8 @@ struct WorkBudget {
     private let limit: Int
     /// Account that `charge` and `isSpent` refer to.
     var account = Account.requests
+    /// Number of the present turn of the event loop, from 0 on.
+    private(set) var turn = 0
     private var spent = SIMD4<Int>.zero
 
     init(limit: Int) { self.limit = limit }
@@ -51,7 +53,7 @@ struct WorkBudget {
 
     /// Begins the next turn, and returns the work of the last one.
     mutating func renew() -> TurnWork {
-        defer { spent = .zero }
+        defer { (spent, turn) = (.zero, turn + 1) }
         return TurnWork(steps: spent.wrappedSum(), isCutShort: spent.max() >= limit)
     }
 }

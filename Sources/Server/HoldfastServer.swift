@@ -87,7 +87,7 @@ package final class HoldfastServer {
         let entropy = SystemEntropy()
         let environment = NodeEnvironment(
             settings: configuration.nodeSettings, disk: disk, queue: queue, transport: links, clock: loop,
-            entropy: entropy, queueFactory: QueueEnvironment(clock: loop, entropy: entropy))
+            entropy: entropy, queueFactory: QueueEnvironment(clock: loop, entropy: entropy, format: queueMessageFormat))
         node = try Self.openNode(environment, identity, configuration, logger)
         var clients = configuration.gatewaySettings
         if let key { clients.access.decoySecret = key.decoySecret }

@@ -16,7 +16,7 @@ extension Leader {
 
     /// Proposes a `QueueUpdate` with one batch for each pair of a queue and a number of messages.
     fileprivate mutating func update(_ messages: [(queue: UInt32, count: Int)] = [], _ steps: [QueueUpdate.Step] = []) {
-        let batches = messages.map { QueueBatch(queue: $0.queue, bytes: batch("m", count: $0.count)) }
+        let batches = messages.map { QueueBatch(PartitionKey(queue: $0.queue), bytes: batch("m", count: $0.count)) }
         let payload = ByteSlice.joined(admission.updateQueues(batches, steps, index: nextIndex, broker: broker))
         pending.append(LogEntry(index: nextIndex, term: term, timestamp: clock, payload: payload))
         nextIndex += 1
@@ -34,7 +34,7 @@ extension Leader {
         broker.partition(PartitionKey(queue: queue))?.logStartOffset
     }
 
-    fileprivate func dispatch(_ queue: UInt32) throws -> ReadyMessages {
+    fileprivate func view(_ queue: UInt32) throws -> ReadyMessages {
         let partition = try #require(broker.partition(PartitionKey(queue: queue)))
         return ReadyMessages(try #require(broker.queue(ofTopic: queue)), partition, term: term)
     }
@@ -177,27 +177,28 @@ struct QueueTests {
         leader.changeTerm()
         leader.update([(queue, 3)])
         try leader.apply()
-        var dispatch = try leader.dispatch(queue)
+        var view = try leader.view(queue)
         var flags: [Bool] = []
-        while let offset = dispatch.next, dispatch.mayGive(offset) {
-            flags.append(dispatch.give(.init(offset: offset, size: 0, priority: 0)).isRedelivered)
+        while let offset = view.next, view.mayDeliver(offset) {
+            flags.append(view.deliver(.init(offset: offset, size: 0, priority: 0)).isRedelivered)
         }
         #expect(flags == [true, true, true, false, false], "offsets 0, 2 and 3 are older than the term")
-        #expect(dispatch.next == 6 && dispatch.raise(now: .zero) == 22 && dispatch.raise(now: .zero) == nil)
+        #expect(
+            view.next == 6 && view.raiseDeliveredLimit(now: .zero) == 22 && view.raiseDeliveredLimit(now: .zero) == nil)
     }
 
     @Test func theOldestMessageGoesFirstWhileTheGapsTakeTooMuchMemory() {
-        var (dispatch, random) = (ReadyMessages(), SplitMix64(seed: 2))
+        var (view, random) = (ReadyMessages(), SplitMix64(seed: 2))
         let messages = (Int64(0)..<2_000).map {
             ReadyMessages.Summary(offset: $0, size: 0, priority: UInt8(random.below(2)))
         }
-        dispatch.usePriorities(saved: nil)
-        dispatch.maximumSpans = 8
-        dispatch.extend(to: 2_000)
-        while let offset = dispatch.nextToRank { dispatch.rank(messages[Int(offset)]) }
-        while let offset = dispatch.next {
-            if dispatch.confirmNext(messages[Int(offset)]) { dispatch.take(messages[Int(offset)]) }
-            #expect(dispatch.ready.spanCount <= 10)
+        view.usePriorities(saved: nil)
+        view.maximumSpans = 8
+        view.extend(to: 2_000)
+        while let offset = view.nextToRank { view.rank(messages[Int(offset)]) }
+        while let offset = view.next {
+            if view.confirmNext(messages[Int(offset)]) { view.take(messages[Int(offset)]) }
+            #expect(view.ready.spanCount <= 10)
         }
     }
 
@@ -215,18 +216,18 @@ struct QueueTests {
         let messages = [0, 2, 1, 2, 0].enumerated().map {
             ReadyMessages.Summary(offset: Int64($0.offset), size: 10, priority: UInt8($0.element))
         }
-        var dispatch = ReadyMessages()
-        dispatch.usePriorities(saved: nil)
-        dispatch.extend(to: 5)
-        while let offset = dispatch.nextToRank { dispatch.rank(messages[Int(offset)]) }
-        while let offset = dispatch.nextToNote { dispatch.note(messages[Int(offset)]) }
-        _ = dispatch.give(messages[1])
-        #expect(dispatch.noted == (4, 40))
-        dispatch.putBack(messages[1])
+        var view = ReadyMessages()
+        view.usePriorities(saved: nil)
+        view.extend(to: 5)
+        while let offset = view.nextToRank { view.rank(messages[Int(offset)]) }
+        while let offset = view.nextToMeasure { view.measure(messages[Int(offset)]) }
+        _ = view.deliver(messages[1])
+        #expect(view.measured == (4, 40))
+        view.requeue(messages[1])
         var order: [String] = []
-        while let offset = dispatch.next {
-            order.append("\(offset)" + (dispatch.give(messages[Int(offset)]).isRedelivered ? " again" : ""))
+        while let offset = view.next {
+            order.append("\(offset)" + (view.deliver(messages[Int(offset)]).isRedelivered ? " again" : ""))
         }
-        #expect(order == ["1 again", "3", "2", "0", "4"] && dispatch.noted == (0, 0))
+        #expect(order == ["1 again", "3", "2", "0", "4"] && view.measured == (0, 0))
     }
 }

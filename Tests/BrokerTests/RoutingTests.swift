@@ -139,7 +139,7 @@ struct RoutingTests {
         for count in [10, 1_000] {
             let keys = [ByteString](repeating: "k", count: count)
             let targets = router.route(from: topic, keys: keys, headers: nil, leader.broker.routing)
-            #expect(targets.isGivenUp == (count > 10))
+            #expect(targets.isOverBudget == (count > 10))
         }
     }
 

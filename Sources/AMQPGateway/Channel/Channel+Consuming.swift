@@ -24,10 +24,10 @@ extension Channel {
         }
         let queue = try queueToConsume(name)
         consumer.queueName = queue.name
-        var wishes = ConsumerOptions()
-        wishes.isExclusive = options.contains(.exclusive)
-        wishes.acknowledges = !options.contains(.noAck)
-        wishes.maximumPropertyBytes = session.maximumPropertyBytes
+        var consumerOptions = ConsumerOptions()
+        consumerOptions.isExclusive = options.contains(.exclusive)
+        consumerOptions.acknowledges = !options.contains(.noAck)
+        consumerOptions.maximumPropertyBytes = session.maximumPropertyBytes
         guard arguments["x-stream-offset"] == nil else {
             throw AMQPError(.preconditionFailed, "invalid arg 'x-stream-offset': queue '\(queue.name)' is not a stream")
         }
@@ -35,10 +35,10 @@ extension Channel {
             guard let priority = value.integer else {
                 throw AMQPError(.preconditionFailed, "invalid arg 'x-priority' for queue '\(queue.name)'")
             }
-            wishes.priority = priority
+            consumerOptions.priority = priority
         }
         ask(
-            { manager.consume(queue, consumer, wishes, by: client, $0) },
+            { manager.consume(queue, consumer, consumerOptions, by: client, $0) },
             undo: { [manager] in manager.cancel(consumer, of: $0) }
         ) { id in
             consumer.queue = id
@@ -53,7 +53,8 @@ extension Channel {
             consumers[tag]?.cancel()
             if session.cascade.isDone { confirm() } else { whenStored(confirm) }
         }
-        guard let consumer = consumers[tag], let queue = consumer.queue, manager.owesDeliveries(to: consumer, of: queue)
+        guard let consumer = consumers[tag], let queue = consumer.queue,
+            manager.hasPendingDeliveries(to: consumer, of: queue)
         else { return end() }
         ask({ manager.whenServed(queue, $0) }) { _ in end() }
     }
@@ -67,7 +68,8 @@ extension Channel {
         gateway.replyConsumers[key] = consumer
     }
 
-    /// A consumer keeps the limit with which it has started, unless `ConnectionTerms.changesRunningPrefetch` is set.
+    /// A consumer keeps the limit with which it has started, unless `ConnectionParameters.changesRunningPrefetch` is
+    /// set.
     func limitPrefetch(size: UInt32, count: UInt16, isGlobal: Bool) throws(AMQPError) {
         guard size == 0 else { throw AMQPError(.notImplemented, "prefetch_size!=0 (\(size))") }
         send(.qosOk)
@@ -75,7 +77,7 @@ extension Channel {
         // As in RabbitMQ, both limits hold together only if the channel's is set last.
         sharedPrefetch.change(to: 0)
         consumerPrefetch = Int(count)
-        guard session.terms.changesRunningPrefetch else { return }
+        guard session.parameters.changesRunningPrefetch else { return }
         for consumer in consumers.values { consumer.prefetch = consumerPrefetch }
         for queue in consumers.values.compactMap(\.queue).sorted() { manager.wake(queue) }
     }
@@ -83,10 +85,12 @@ extension Channel {
     func get(_ name: ByteString, acknowledges: Bool) throws(AMQPError) {
         let queue = try queueToConsume(name)
         try session.hold(0)
-        var wishes = ConsumerOptions()
-        (wishes.acknowledges, wishes.maximumPropertyBytes) = (acknowledges, session.maximumPropertyBytes)
+        var consumerOptions = ConsumerOptions()
+        (consumerOptions.acknowledges, consumerOptions.maximumPropertyBytes) = (
+            acknowledges, session.maximumPropertyBytes
+        )
         ask(
-            { manager.get(queue, wishes, by: client, $0) },
+            { manager.get(queue, consumerOptions, by: client, $0) },
             undo: { [manager] in if let receipt = $0?.delivery.receipt { manager.settle(receipt, .requeue) } }
         ) { [self] found in
             guard let (delivery, ready) = found else { return send(.getEmpty) }
@@ -100,8 +104,8 @@ extension Channel {
     }
 
     /// Tells the client that the queue of a consumer is deleted.
-    func announceCancel(_ tag: ByteString) {
-        if lateCancels == nil { send(.cancel(consumer: tag, noWait: true)) } else { lateCancels?.append(tag) }
+    func notifyCancel(_ tag: ByteString) {
+        if deferredCancels == nil { send(.cancel(consumer: tag, noWait: true)) } else { deferredCancels?.append(tag) }
     }
 
     // MARK: Deliveries
@@ -166,7 +170,7 @@ extension Channel {
         manager.settle(delivery.receipt, disposition)
     }
 
-    /// Frees the room that a delivery took.
+    /// Frees the memory and the credit that a delivery took.
     func release(_ delivery: UnackedDelivery) {
         session.heldBytes -= UnackedDelivery.cost
         guard let consumer = delivery.consumer else { return }

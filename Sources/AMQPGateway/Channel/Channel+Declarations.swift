@@ -37,11 +37,11 @@ extension Channel {
             }
         case .queueDelete(let name, let ifUnused, let ifEmpty, let noWait):
             let queue = try queueToEmpty(name)
-            lateCancels = []
+            deferredCancels = []
             ask({ manager.delete(queue: queue, ifUnused: ifUnused, ifEmpty: ifEmpty, by: client, $0) }) {
                 [self] count in
                 if !noWait { send(.queueDeleteOk(messages: UInt32(clamping: count))) }
-                for tag in lateCancels.take() ?? [] { announceCancel(tag) }
+                for tag in deferredCancels.take() ?? [] { notifyCancel(tag) }
             }
         default: throw AMQPError(.commandInvalid, "unimplemented method")
         }
@@ -100,10 +100,10 @@ extension Channel {
         let declaration = QueueDeclaration(
             name: named(name), isDurable: options.contains(.durable), isAutoDelete: options.contains(.autoDelete),
             arguments: arguments, owner: owner)
-        // An exclusive queue may be made after its connection has left the queue manager. Leaving again deletes it.
+        // An exclusive queue may be made after its connection has ended. A second `disconnect` deletes it.
         ask(
             { manager.declare(declaration, isExclusive: options.contains(.exclusive), by: client, $0) },
-            undo: { [self] _ in manager.leave(client) }, { done($0.ready, $0.consumers) })
+            undo: { [self] _ in manager.disconnect(client) }, { done($0.ready, $0.consumers) })
     }
 
     private func binding(

@@ -74,7 +74,9 @@ extension Channel {
                 name: name, type: type, options: options.subtracting(.noWait), arguments: arguments)
             try keep(options.contains(.passive) ? nil : kept, frame, options.contains(.noWait), .exchangeDeclareOk)
         case .queueDeclare(let name, let options, let arguments):
-            if name.isEmpty || options.contains(.exclusive) { throw Self.spoolRefusal("exclusive or unnamed queues") }
+            if name.isEmpty || options.contains(.exclusive) {
+                throw Self.unsupportedInSpool("exclusive or unnamed queues")
+            }
             lastQueue = name
             let kept = AMQPMethod.queueDeclare(name: name, options: options.subtracting(.noWait), arguments: arguments)
             let answer = AMQPMethod.queueDeclareOk(name: name, messages: 0, consumers: 0)
@@ -87,9 +89,9 @@ extension Channel {
         case .exchangeBind(let destination, let source, let key, let noWait, let arguments):
             let kept = AMQPMethod.exchangeBind(destination: destination, source: source, key: key, arguments: arguments)
             try keep(kept, frame, noWait, .exchangeBindOk)
-        case .consume, .get: throw Self.spoolRefusal("consumers")
+        case .consume, .get: throw Self.unsupportedInSpool("consumers")
         case .exchangeDelete, .exchangeUnbind, .queueDelete, .queueUnbind, .queuePurge:
-            throw Self.spoolRefusal("deleting, purging or unbinding")
+            throw Self.unsupportedInSpool("deleting, purging or unbinding")
         default: return false
         }
         return true
@@ -110,7 +112,7 @@ extension Channel {
         whenStored { [self] in if !noWait { send(answer) } }
     }
 
-    private static func spoolRefusal(_ subject: String) -> AMQPError {
+    private static func unsupportedInSpool(_ subject: String) -> AMQPError {
         AMQPError(.accessRefused, "this is a spool, which only takes messages; connect to the cluster for \(subject)")
     }
 }

@@ -120,10 +120,10 @@ extension Channel {
 
     /// The default exchange reaches every queue. So the rights on the queues count for it.
     private func checkPublisher(_ message: QueueMessage, _ properties: MessageProperties) throws(AMQPError) {
-        if let claimed = properties.userID, claimed != session.terms.user {
+        if let claimed = properties.userID, claimed != session.parameters.user {
             throw AMQPError(
                 .preconditionFailed,
-                "user_id property set to '\(claimed)' but authenticated user was '\(session.terms.user)'")
+                "user_id property set to '\(claimed)' but authenticated user was '\(session.parameters.user)'")
         }
         if session.link.rights.areUnlimited || Self.isReply(message) { return }
         guard message.exchange.isEmpty else { return try require(.write, .exchange, message.exchange) }
@@ -136,19 +136,20 @@ extension Channel {
         }
     }
 
-    /// Nil if no queue gets the message.
+    /// Finds the queues for a message. Returns nil if no queue gets it.
     func route(
         _ message: QueueMessage, _ properties: MessageProperties, isMandatory: Bool
     ) throws(AMQPError) -> Publication? {
         if gateway.settings.isSpool { return try publication(of: message, isMandatory ? .mandatory : .publish) }
         if Self.isReply(message) { return nil }
+        let routable = try AMQPProperties.prepare(message, properties, for: manager)
         do {
             let isLimited = !session.link.rights.areUnlimited || session.link.hasProduceQuota
-            let publication = try manager.route(message, properties, host: host, by: isLimited ? self : nil)
+            let publication = try manager.route(routable, host: host, by: isLimited ? self : nil)
             if publication.queues.count > 1, session.link.hasProduceQuota {
                 // The quota is for the bytes that are stored. The first copy is charged already.
                 _ = session.link.chargeProduce(publication.byteCount - publication.size, isAnswered: false)
-                session.intake.framesUntilCheck = 0
+                session.inputState.framesUntilCheck = 0
             }
             return publication.queues.isEmpty ? nil : publication
         } catch {

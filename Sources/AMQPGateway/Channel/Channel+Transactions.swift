@@ -7,7 +7,7 @@ import HoldfastRecords
 
 /// Publishes and acks of a channel since its last `tx.commit` or `tx.rollback`.
 struct Transaction {
-    /// Memory that a kept message is taken to use besides its properties and body, in bytes.
+    /// Memory that a kept message counts as, besides its properties and body, in bytes.
     fileprivate static var messageCost: Int { 768 }
 
     /// The publication is nil if no queue gets the message.
@@ -75,7 +75,7 @@ extension Channel {
         }
         let unrouted = zip(open.publishes, publications).filter { $1 == nil }.map(\.0)
         for (delivery, _) in restartTransaction() { release(delivery) }
-        session.wakeStarved()
+        session.wakeBlockedConsumers()
         whenStored { [self] in
             for (message, isMandatory, _) in unrouted { replyOrReturn(message, isMandatory: isMandatory) }
             send(.txCommitOk)

@@ -16,7 +16,7 @@ final class Channel {
         case closed
     }
 
-    /// Memory that a channel is taken to use, in bytes.
+    /// Memory that a channel counts as, in bytes.
     static let cost = 1024
 
     let number: UInt16
@@ -29,14 +29,15 @@ final class Channel {
     var lastQueue: ByteString?
 
     var incoming: IncomingMessage?
-    /// Nil until `confirm.select`, and until `tx.select`.
+    /// Nil until `confirm.select`.
     var confirms: Confirms?
+    /// Nil until `tx.select`.
     var transaction: Transaction?
 
     var consumers: [ByteString: Consumer] = [:]
     /// Tags of the consumers that have lost their queue during this channel's `queue.delete`; nil at other times.
     /// Their `basic.cancel` follows `delete-ok`, as in RabbitMQ: py-amqp would take it for a failure of the deletion.
-    var lateCancels: [ByteString]?
+    var deferredCancels: [ByteString]?
     /// Routing key by which direct replies reach this channel; nil if it does not consume them.
     var replyKey: ByteString?
     var lastTag: UInt64 = 0
@@ -54,7 +55,7 @@ final class Channel {
     var gateway: AMQPGateway { session.gateway }
     /// User who owns what this channel declares.
     var owner: ByteString { ByteString(session.link.client.user) }
-    var takesLoneAcks: Bool { state == .open && transaction == nil && incoming == nil }
+    var allowsAcksToOvertake: Bool { state == .open && transaction == nil && incoming == nil }
 
     func send(_ method: AMQPMethod) { session.send(method, on: number) }
 
@@ -86,7 +87,7 @@ final class Channel {
 
     private func handleRare(_ method: AMQPMethod) throws(AMQPError) {
         // Some of these methods walk over all consumers or deliveries of the channel.
-        session.intake.framesUntilCheck = 0
+        session.inputState.framesUntilCheck = 0
         switch method {
         case .channelOpen: throw AMQPError(.channelError, "second 'channel.open' seen")
         case .channelClose: close(with: .channelCloseOk)
@@ -130,12 +131,12 @@ final class Channel {
     ) {
         let method = session.currentMethod
         session.askForConfirms()
-        session.intake.isWaiting = true
+        session.inputState.isWaiting = true
         call { [self] result in
             session.answered()
             switch result {
             case .success(let value): if state == .open { use(value) } else { undo(value) }
-            case .failure(let refusal): if state == .open { fail(AMQPError(refusal), method: method) }
+            case .failure(let error): if state == .open { fail(AMQPError(error), method: method) }
             }
         }
     }
@@ -144,7 +145,7 @@ final class Channel {
     /// that follow.
     func whenStored(_ done: @escaping () -> Void) {
         session.askForConfirms()
-        session.intake.isWaiting = true
+        session.inputState.isWaiting = true
         whenAcknowledged { [session] isStored in
             session.cascade.whenDone {
                 session.answered()
@@ -160,7 +161,7 @@ final class Channel {
         manager.whenStored { isStored in hub.acknowledgements.whenReleased { done(isStored) } }
     }
 
-    // MARK: The end
+    // MARK: Closing
 
     /// Closes the channel, or the connection if the code asks for that.
     func fail(_ error: AMQPError, method: UInt32) {
@@ -199,7 +200,7 @@ final class Channel {
         }
     }
 
-    /// Gives back all that the channel has. Unacked messages return to their queues.
+    /// Releases all resources of the channel. Unacked messages return to their queues.
     func end() {
         state = .closed
         for (_, consumer) in consumers.sorted(by: { $0.key < $1.key }) { consumer.cancel() }

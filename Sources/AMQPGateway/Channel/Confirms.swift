@@ -4,7 +4,7 @@ import HoldfastAMQPWire
 /// in which they were made. So `multiple` never covers a publish that is still open.
 struct Confirms {
     private var published: UInt64 = 0
-    /// Number of the last publish that has its answer in `answers`, or had it there.
+    /// Number of the last publish whose answer was added to `answers`.
     private var answered: UInt64 = 0
     private var answers: [AMQPMethod] = []
 

@@ -8,15 +8,16 @@ import HoldfastRecords
 
 /// One subscription of a channel, to a queue or to direct replies.
 final class Consumer: QueueConsumer {
-    /// Memory that a consumer counts as, in bytes. It is rounded up, because all of a connection end in one turn.
+    /// Memory that a consumer counts as, in bytes. It is rounded up, because a connection's consumers all end in one
+    /// turn.
     static let cost = 2_048
     /// Limit for unacked deliveries if the client has set none.
-    private static let largestPrefetch = Int(UInt16.max)
+    private static let maximumPrefetch = Int(UInt16.max)
 
     let channel: Channel
     let tag: ByteString
     let acknowledges: Bool
-    /// Nil until the queue manager has answered, after the end, and for direct replies.
+    /// The consumer's queue; nil until the queue manager has answered, after the end, and for direct replies.
     var queue: QueueID?
     /// Name of the queue, for later checks of the rights; nil for direct replies.
     var queueName: ByteString?
@@ -24,15 +25,15 @@ final class Consumer: QueueConsumer {
     /// Limit for `unacked`; 0 if the client has set none.
     var prefetch: Int
     var unacked = 0
-    /// Room that `SharedPrefetch` has reserved for this consumer, and the consumer's state in its line.
+    /// Credit that `SharedPrefetch` has reserved for this consumer, and the consumer's state in its waiting list.
     var reserved = 0
-    var isInLine = false
+    var isWaiting = false
     var wantsTurn = false
     private var awaitsTurn = false
     /// Value of `AMQPMetrics.delivered` at the last delivery.
     private(set) var servedAt: UInt64 = 0
     /// Whether the consumer is in `AMQPSession.blockedConsumers`.
-    private var isStarved = false
+    private var isBlocked = false
 
     init(_ channel: Channel, tag: ByteString, acknowledges: Bool) {
         self.channel = channel
@@ -41,15 +42,16 @@ final class Consumer: QueueConsumer {
         prefetch = channel.consumerPrefetch
     }
 
-    private var ownRoom: Int { (prefetch == 0 ? Self.largestPrefetch : prefetch) - unacked }
+    private var ownCredit: Int { (prefetch == 0 ? Self.maximumPrefetch : prefetch) - unacked }
 
-    /// An ack wakes its own queue. For the limits that consumers share, the channel and the session know whom to wake.
-    var hasRoom: Bool {
-        if acknowledges, ownRoom <= 0 { return false }
+    /// Whether the consumer can take a message. If a shared limit prevents that, the channel or the session wakes it
+    /// later. An ack wakes only its own queue.
+    var hasCapacity: Bool {
+        if acknowledges, ownCredit <= 0 { return false }
         let session = channel.session
-        if session.hasRoomForDeliveries { return !acknowledges || channel.sharedPrefetch.admit(self) }
-        if !isStarved {
-            isStarved = true
+        if session.acceptsDeliveries { return !acknowledges || channel.sharedPrefetch.admit(self) }
+        if !isBlocked {
+            isBlocked = true
             session.blockedConsumers.append(self)
             session.link.awaitsDrain = true
         }
@@ -58,18 +60,18 @@ final class Consumer: QueueConsumer {
 
     var credit: Int {
         if channel.session.link.isMuted { return 0 }
-        return acknowledges ? max(min(ownRoom, channel.sharedPrefetch.room(for: self)), 0) : Self.largestPrefetch
+        return acknowledges ? max(min(ownCredit, channel.sharedPrefetch.credit(for: self)), 0) : Self.maximumPrefetch
     }
 
     /// Called for each consumer that is taken from `AMQPSession.blockedConsumers`.
-    func endStarving() {
-        isStarved = false
-        if queue != nil, hasRoom { wake() }
+    func unblock() {
+        isBlocked = false
+        if queue != nil, hasCapacity { wake() }
     }
 
     func wake() { if let queue { channel.manager.wake(queue) } }
 
-    /// Lets the queue use the reserved room, and frees the rest after that.
+    /// Lets the queue use the reserved credit, and frees the rest after that.
     func awaitTurn() {
         guard !awaitsTurn, let queue else { return }
         awaitsTurn = true
@@ -84,7 +86,7 @@ final class Consumer: QueueConsumer {
     func deliver(_ delivery: Delivery) {
         let number = channel.record(delivery.receipt, for: self)
         servedAt = channel.gateway.metrics.delivered + 1
-        announce(delivery.message, number, isRedelivered: delivery.isRedelivered)
+        sendDeliver(delivery.message, number, isRedelivered: delivery.isRedelivered)
         channel.sendContent(delivery.message, failures: delivery.failures)
     }
 
@@ -94,11 +96,11 @@ final class Consumer: QueueConsumer {
         guard session.unsentBytes < session.link.hub.settings.maximumQueuedBytes,
             message.properties.count <= session.maximumPropertyBytes
         else { return channel.manager.countDrop(.replyLost, at: channel.named(Channel.replyQueue)) }
-        announce(message, channel.record(nil, for: self), isRedelivered: false)
+        sendDeliver(message, channel.record(nil, for: self), isRedelivered: false)
         channel.sendContent(message, failures: 0)
     }
 
-    private func announce(_ message: QueueMessage, _ number: UInt64, isRedelivered: Bool) {
+    private func sendDeliver(_ message: QueueMessage, _ number: UInt64, isRedelivered: Bool) {
         channel.send(
             .deliver(
                 consumer: tag, tag: number, isRedelivered: isRedelivered, exchange: message.exchange,
@@ -108,7 +110,7 @@ final class Consumer: QueueConsumer {
     func onQueueDeleted() {
         queue = nil
         cancel()
-        if channel.session.terms.takesCancel { channel.announceCancel(tag) }
+        if channel.session.parameters.supportsCancel { channel.notifyCancel(tag) }
     }
 
     /// Ends the subscription. Its unacked deliveries stay with the channel.
@@ -117,6 +119,6 @@ final class Consumer: QueueConsumer {
         if takesReplies, let key = channel.replyKey.take() { channel.gateway.replyConsumers[key] = nil }
         if channel.consumers.removeValue(forKey: tag) != nil { channel.session.heldBytes -= Self.cost }
         channel.sharedPrefetch.endTurn(of: self)
-        channel.sharedPrefetch.prune(living: channel.consumers.count)
+        channel.sharedPrefetch.prune(activeCount: channel.consumers.count)
     }
 }

@@ -7,15 +7,15 @@ import HoldfastQueues
 import HoldfastRecords
 
 /// Results of a connection's handshake.
-struct ConnectionTerms {
+struct ConnectionParameters {
     /// Name that the property `user-id` must have. A guest has the name that it claims.
     var user: ByteString = ""
     var maximumChannels = 0
     /// Whether the client understands `basic.cancel` and `connection.blocked` from the server.
-    var takesCancel = false
-    var takesBlocked = false
+    var supportsCancel = false
+    var supportsBlocked = false
     /// Whether the client expects `connection.close` if its login is refused. Others expect only a closed socket.
-    var takesRefusal = false
+    var supportsLoginFailure = false
     /// Whether `basic.qos` without `global` also applies to running consumers. py-amqp expects that of every broker
     /// that is not called RabbitMQ, and Celery raises its prefetch in this way.
     var changesRunningPrefetch = false
@@ -29,11 +29,11 @@ extension AMQPSession {
     ]
 
     /// Answers the protocol header. A client of another protocol gets the header that this server expects.
-    func greet(_ header: ByteSlice) {
+    func handleProtocolHeader(_ header: ByteSlice) {
         guard header == AMQPFrame.protocolHeader else {
             gateway.metrics.connectionErrors += 1
             output.protocolHeader()
-            leave(.closed, reason: "the client does not speak AMQP 0-9-1: it began with \(header.array)")
+            transition(to: .closed, reason: "the client does not speak AMQP 0-9-1: it began with \(header.array)")
             return closeLink()
         }
         var capabilities = FieldTable()
@@ -64,15 +64,15 @@ extension AMQPSession {
         case (_, .connectionClose): closeForClient()
         case (.awaitsStartOk, .connectionStartOk(let properties, let mechanism, let response, _)):
             let capabilities = properties["capabilities"]?.table
-            terms.takesCancel = capabilities?["consumer_cancel_notify"] == .bool(true)
-            terms.takesBlocked = capabilities?["connection.blocked"] == .bool(true)
-            terms.takesRefusal = capabilities?["authentication_failure_close"] == .bool(true)
-            terms.changesRunningPrefetch = properties["product"]?.text == "py-amqp"
+            parameters.supportsCancel = capabilities?["consumer_cancel_notify"] == .bool(true)
+            parameters.supportsBlocked = capabilities?["connection.blocked"] == .bool(true)
+            parameters.supportsLoginFailure = capabilities?["authentication_failure_close"] == .bool(true)
+            parameters.changesRunningPrefetch = properties["product"]?.text == "py-amqp"
             link.summary.setName((properties["connection_name"] ?? properties["product"])?.text?.bytes)
             try logIn(mechanism, response)
         case (.awaitsTuneOk, .connectionTuneOk(let channelMax, let frameMax, let heartbeat)):
             try tune(channels: Int(channelMax), frame: Int(frameMax))
-            pulse.intervalMilliseconds = Int(heartbeat).converted(from: .seconds, to: .milliseconds)
+            heartbeats.intervalMilliseconds = Int(heartbeat).converted(from: .seconds, to: .milliseconds)
         case (.awaitsOpen, .connectionOpen(let host)): try open(host, frame)
         // Passwords do not expire here, so there is nothing to renew.
         case (.open, .updateSecret): send(.updateSecretOk)
@@ -93,7 +93,7 @@ extension AMQPSession {
     // MARK: Login
 
     private func logIn(_ mechanism: ByteString, _ response: ByteString) throws(AMQPError) {
-        let refusal = AMQPError(.accessRefused, "Login was refused using authentication mechanism \(mechanism)")
+        let loginError = AMQPError(.accessRefused, "Login was refused using authentication mechanism \(mechanism)")
         let credentials: (name: String, password: ByteSlice)?
         switch mechanism {
         case "PLAIN": credentials = ClientLink.plainCredentials(ByteSlice(response.bytes))
@@ -103,13 +103,13 @@ extension AMQPSession {
         }
         guard link.mustLogIn else { return try admitGuest(named: credentials?.name) }
         if mechanism == "EXTERNAL" {
-            guard link.logInByCertificate() else { throw refusal }
+            guard link.logInByCertificate() else { throw loginError }
             return offerTune(to: link.client.user)
         }
-        intake.isWaiting = true
+        inputState.isWaiting = true
         link.logIn(credentials) { [self] answer in
             guard phase == .awaitsStartOk else { return }
-            if case .accepted = answer { offerTune(to: link.client.user) } else { fail(refusal) }
+            if case .accepted = answer { offerTune(to: link.client.user) } else { fail(loginError) }
             answered()
         }
     }
@@ -145,7 +145,7 @@ extension AMQPSession {
 
     private func offerTune(to user: String) {
         let settings = gateway.settings
-        terms.user = ByteString(user)
+        parameters.user = ByteString(user)
         input.maximumFrame = Self.bytesBeforeLogin
         phase = .awaitsTuneOk
         send(
@@ -157,7 +157,7 @@ extension AMQPSession {
     private func tune(channels: Int, frame: Int) throws(AMQPError) {
         try Self.check("frame_max", frame, AMQPFrame.minimumLimit...gateway.settings.maximumFrame)
         try Self.check("channel_max", channels, 1...Int(gateway.settings.maximumChannels))
-        terms.maximumChannels = channels
+        parameters.maximumChannels = channels
         input.maximumFrame = frame
         output.maximumFrame = frame
         phase = .awaitsOpen
@@ -166,11 +166,11 @@ extension AMQPSession {
     /// A `value` of 0 means "no limit".
     private static func check(_ name: String, _ value: Int, _ allowed: ClosedRange<Int>) throws(AMQPError) {
         if allowed.contains(value) { return }
-        let problem =
+        let violation =
             value == 0 || value > allowed.upperBound
             ? "higher than the maximum allowed value (\(allowed.upperBound))"
             : "lower than the minimum allowed value (\(allowed.lowerBound))"
-        throw AMQPError(.notAllowed, "negotiated \(name) = \(value) is \(problem)")
+        throw AMQPError(.notAllowed, "negotiated \(name) = \(value) is \(violation)")
     }
 
     private func open(_ host: ByteString, _ frame: AMQPFrame) throws(AMQPError) {

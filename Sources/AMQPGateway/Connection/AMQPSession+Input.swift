@@ -3,16 +3,16 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 
-/// Reasons why a session does not handle its next frame, and the frames that it has put off.
-struct Intake {
+/// Reasons why a session does not handle its next frame, and the frames that it has deferred.
+struct InputState {
     /// Memory of a frame in `deferred` besides its payload, in bytes.
     private static var frameCost: Int { 128 }
 
-    /// Whether an answer of the queue manager, or the comparison of a password, is missing.
+    /// Whether the session waits for an answer of the queue manager, or for the check of a password.
     var isWaiting = false
     /// Whether that answer has come, and the next frames have not been looked at yet.
     var wasAnswered = false
-    /// Whether the next frame needs room. The gateway tries it again at the end of each turn.
+    /// Whether the next frame waits because of backpressure. The gateway tries it again at the end of each turn.
     var isStalled = false
     /// Whether a publish waits for disk space. Only acks pass it.
     var isBlocked = false
@@ -25,7 +25,7 @@ struct Intake {
     private var deferred = Deque<AMQPFrame>()
     private(set) var deferredBytes = 0
 
-    mutating func putOff(_ frame: AMQPFrame, asFirst: Bool) {
+    mutating func deferFrame(_ frame: AMQPFrame, asFirst: Bool) {
         if asFirst { deferred.prepend(frame) } else { deferred.append(frame) }
         deferredBytes += frame.payload.count + Self.frameCost
     }
@@ -36,8 +36,8 @@ struct Intake {
         return frame
     }
 
-    /// Drops all that waits, because the connection ends.
-    mutating func forget() {
+    /// Drops the deferred frames and ends all waits, because the connection ends.
+    mutating func reset() {
         (isWaiting, wasAnswered, isBlocked) = (false, true, false)
         (borrower, deferred, deferredBytes) = (nil, [], 0)
     }
@@ -47,26 +47,26 @@ extension AMQPSession {
     /// Size of the frames that a blocked connection may send before it is no longer read, in bytes.
     private static let blockedBytes = 1 << 20
     /// Memory that each connection may hold, whatever the others hold, in bytes.
-    private static let smallHolding = 256 << 10
+    private static let guaranteedBytes = 256 << 10
 
     /// Handles the frames that have arrived, as far as it can.
     func proceed() {
-        guard !intake.isRunning, !intake.isStalled else { return }
-        intake.isRunning = true
-        intake.wasAnswered = false
+        guard !inputState.isRunning, !inputState.isStalled else { return }
+        inputState.isRunning = true
+        inputState.wasAnswered = false
         link.beginQuotas(clientID: nil)
-        if phase == .awaitsHeader, let header = input.protocolHeader() { greet(header) }
+        if phase == .awaitsHeader, let header = input.protocolHeader() { handleProtocolHeader(header) }
         if phase != .awaitsHeader { handleFrames() }
         currentMethod = 0
         askForConfirms()
         lend(to: nil)
         link.endQuotas()
-        intake.isRunning = false
+        inputState.isRunning = false
     }
 
     /// Called at the end of a turn, if the session was stalled.
     func retry() {
-        intake.isStalled = false
+        inputState.isStalled = false
         proceed()
         if link.isPaused, !backlog.isFull { link.markDirty() }
     }
@@ -74,44 +74,44 @@ extension AMQPSession {
     /// Ends a wait. The next frames are handled at the end of the turn, so that the queue manager is not in the middle
     /// of a job.
     func answered() {
-        intake.isWaiting = false
-        intake.wasAnswered = true
+        inputState.isWaiting = false
+        inputState.wasAnswered = true
         link.markDirty()
     }
 
     private func handleFrames() {
-        intake.framesUntilCheck = 0
+        inputState.framesUntilCheck = 0
         var reading = link.hub.stopwatch?()
         defer { gateway.chargeTime(since: &reading) }
-        if intake.isBlocked, !gateway.replica.diskSpace.isIntakeStopped { setBlocked(false) }
-        while phase != .closed, link.isOpen, !intake.isWaiting, !intake.isStalled {
+        if inputState.isBlocked, !gateway.replica.diskSpace.isIntakeStopped { setBlocked(false) }
+        while phase != .closed, link.isOpen, !inputState.isWaiting, !inputState.isStalled {
             if phase == .open, !gateway.hasBudget {
-                guard input.bufferedBytes + intake.deferredBytes > 0 else { return }
-                intake.isStalled = true
+                guard input.bufferedBytes + inputState.deferredBytes > 0 else { return }
+                inputState.isStalled = true
                 return gateway.markAwaitingBudget(self)
             }
-            if intake.framesUntilCheck == 0 {
+            if inputState.framesUntilCheck == 0 {
                 if mustPause { return stall() }
                 gateway.chargeTime(since: &reading)
-                intake.framesUntilCheck = 64
+                inputState.framesUntilCheck = 64
             }
-            intake.framesUntilCheck -= 1
+            inputState.framesUntilCheck -= 1
             guard let frame = nextFrame() else { return }
             // Large properties take long to decode.
-            if frame.kind == .header, frame.payload.count > 1024 { intake.framesUntilCheck = 0 }
+            if frame.kind == .header, frame.payload.count > 1024 { inputState.framesUntilCheck = 0 }
             do { try handle(frame) } catch { fail(error) }
         }
     }
 
     private var mustPause: Bool {
-        guard phase == .open, input.bufferedBytes + intake.deferredBytes > 0 else { return false }
+        guard phase == .open, input.bufferedBytes + inputState.deferredBytes > 0 else { return false }
         return gateway.replica.isHandingOver || link.isMuted || unsentBytes > link.hub.settings.maximumQueuedBytes
     }
 
     private func nextFrame() -> AMQPFrame? {
         currentMethod = 0
-        if !intake.isBlocked, let frame = intake.takeDeferred() { return frame }
-        if intake.isBlocked, intake.deferredBytes >= Self.blockedBytes {
+        if !inputState.isBlocked, let frame = inputState.takeDeferred() { return frame }
+        if inputState.isBlocked, inputState.deferredBytes >= Self.blockedBytes {
             stall()
             return nil
         }
@@ -130,7 +130,7 @@ extension AMQPSession {
             if frame.channel == 0 { return }
             throw AMQPError(.unexpectedFrame, "heartbeat on channel \(frame.channel)")
         }
-        if intake.isBlocked, !mayPassBlock(frame) { return intake.putOff(frame.detached(), asFirst: false) }
+        if inputState.isBlocked, !mayPassBlock(frame) { return inputState.deferFrame(frame.detached(), asFirst: false) }
         guard frame.channel != 0, phase == .open else { return try handleOnConnection(frame) }
         if recentChannel?.number != frame.channel { recentChannel = channels[frame.channel] }
         guard let channel = recentChannel else { return try openChannel(frame) }
@@ -150,8 +150,8 @@ extension AMQPSession {
         // Client and server may close a channel at the same time. Then this answer comes when the channel is gone.
         if case .channelCloseOk = method { return }
         guard case .channelOpen = method else { throw AMQPError(.channelError, "expected 'channel.open'") }
-        guard channels.count < terms.maximumChannels else {
-            let limit = terms.maximumChannels
+        guard channels.count < parameters.maximumChannels else {
+            let limit = parameters.maximumChannels
             throw AMQPError(
                 .notAllowed, "number of channels opened (\(limit)) has reached the negotiated channel_max (\(limit))")
         }
@@ -171,8 +171,8 @@ extension AMQPSession {
 
     /// Lets at most one unfinished message refer to a receive buffer. Otherwise each channel could keep one in memory.
     func lend(to channel: Channel?) {
-        if intake.borrower !== channel { intake.borrower?.detachContent() }
-        intake.borrower = channel
+        if inputState.borrower !== channel { inputState.borrower?.detachContent() }
+        inputState.borrower = channel
     }
 
     func askForConfirms() {
@@ -181,23 +181,23 @@ extension AMQPSession {
         confirming.removeAll(keepingCapacity: true)
     }
 
-    // MARK: Waiting for room
+    // MARK: Backpressure
 
     private func stall() {
-        intake.isStalled = true
+        inputState.isStalled = true
         gateway.markStalled(self)
     }
 
     /// Handles `frame` again in a later turn, before all others.
     func postpone(_ frame: AMQPFrame) {
-        intake.putOff(frame, asFirst: true)
+        inputState.deferFrame(frame, asFirst: true)
         stall()
     }
 
     /// Whether the log takes messages now. If not, `frame` is handled again when it does.
     func mayStore(_ frame: AMQPFrame) -> Bool {
         if gateway.replica.diskSpace.isIntakeStopped {
-            intake.putOff(frame, asFirst: true)
+            inputState.deferFrame(frame, asFirst: true)
             setBlocked(true)
         } else if gateway.replica.isCongested {
             postpone(frame)
@@ -209,19 +209,21 @@ extension AMQPSession {
 
     /// Whether the node has memory for a message of `bytes`. If not, `frame` is handled again when it has.
     func mayHold(_ bytes: Int, _ frame: AMQPFrame) -> Bool {
-        guard heldBytes + bytes > Self.smallHolding, gateway.holdsTooMuch else { return true }
+        guard heldBytes + bytes > Self.guaranteedBytes, gateway.isOverMemoryLimit else { return true }
         postpone(frame)
         return false
     }
 
     private func setBlocked(_ isBlocked: Bool) {
-        intake.isBlocked = isBlocked
-        if terms.takesBlocked { send(isBlocked ? .connectionBlocked(reason: "low on disk") : .connectionUnblocked) }
+        inputState.isBlocked = isBlocked
+        if parameters.supportsBlocked {
+            send(isBlocked ? .connectionBlocked(reason: "low on disk") : .connectionUnblocked)
+        }
     }
 
-    /// Acks pass publishes that wait for disk space, because they make room. Those of a transaction keep their place.
+    /// Acks pass publishes that wait for disk space, because they free space. Those of a transaction keep their order.
     private func mayPassBlock(_ frame: AMQPFrame) -> Bool {
-        guard frame.kind == .method, frame.payload.count >= 4, channels[frame.channel]?.takesLoneAcks == true
+        guard frame.kind == .method, frame.payload.count >= 4, channels[frame.channel]?.allowsAcksToOvertake == true
         else { return false }
         let id = frame.payload.uint32(at: 0)
         let acks: [AMQPMethod] = [

@@ -16,18 +16,18 @@ final class AMQPSession: ClientSession {
         case closed
     }
 
-    /// Most bytes that a client may send before it has logged in.
+    /// Maximum number of bytes that a client may send before it has logged in.
     static let bytesBeforeLogin = 8 << 10
-    /// Unhandled input from which the link stops reading, in bytes, if the session waits.
+    /// Size of the unhandled input at which the link of a waiting session stops reading, in bytes.
     private static let readAhead = 128 << 10
-    /// Time that a client has to close its socket, after the server's last word.
+    /// Time that a client has to close its socket, after the server's last frame.
     private static let closingMilliseconds = 1000
 
     let gateway: AMQPGateway
     let link: ClientLink
     var phase = Phase.awaitsHeader
-    var terms = ConnectionTerms()
-    /// The connection's place at the queue manager; nil until the connection is open.
+    var parameters = ConnectionParameters()
+    /// The connection's session with the queue manager; nil until the connection is open.
     var queueSession: QueueSession?
     /// Deletions that follow from the end of this connection's consumers, or from its own end.
     let cascade = Cascade()
@@ -35,16 +35,16 @@ final class AMQPSession: ClientSession {
     /// Channel of the last frame, to save a lookup.
     var recentChannel: Channel?
     var input = FrameSplitter(maximumFrame: AMQPSession.bytesBeforeLogin)
-    var intake = Intake()
+    var inputState = InputState()
     var output = FrameWriter()
-    var pulse = Pulse()
+    var heartbeats = Heartbeats()
     /// Time until the link is closed, in milliseconds; nil while the connection is open.
     var timeLeft: Int?
     /// `AMQPMethod.id` of the method that is being handled; 0 if none is.
     var currentMethod: UInt32 = 0
     /// Channels with publishes whose confirms were not asked for yet.
     var confirming: [Channel] = []
-    /// Consumers that had no room because of the connection's socket, quota or memory.
+    /// Consumers that are blocked because of the connection's socket, quota or memory.
     var blockedConsumers: [Consumer] = []
     /// Memory that counts against `AMQPSettings.maximumHeldBytesPerConnection`.
     var heldBytes = 0 { didSet { gateway.metrics.heldBytes += heldBytes - oldValue } }
@@ -60,7 +60,7 @@ final class AMQPSession: ClientSession {
     // MARK: ClientSession
 
     func receive(_ chunk: ByteSlice) {
-        pulse.hasHeard = true
+        heartbeats.hasReceived = true
         guard phase != .closed else { return }
         input.append(chunk)
         proceed()
@@ -68,26 +68,26 @@ final class AMQPSession: ClientSession {
 
     func sendReady() {
         guard output.count > 0 else { return }
-        pulse.hasSpoken = true
+        heartbeats.hasSent = true
         if link.hasFetchQuota { _ = link.chargeFetch(output.count) }
         link.send(output.finish().map(StoredBytes.memory))
     }
 
     func onSent() {
-        wakeStarved()
-        if intake.wasAnswered { proceed() }
+        wakeBlockedConsumers()
+        if inputState.wasAnswered { proceed() }
     }
 
     var backlog: SessionBacklog {
         let limit = link.mustLogIn ? Self.bytesBeforeLogin : Self.readAhead
-        let isFull = (intake.isWaiting || intake.isStalled) && input.bufferedBytes >= limit
-        return SessionBacklog(isEmpty: !intake.isWaiting, isFull: isFull, bytes: output.count)
+        let isFull = (inputState.isWaiting || inputState.isStalled) && input.bufferedBytes >= limit
+        return SessionBacklog(isEmpty: !inputState.isWaiting, isFull: isFull, bytes: output.count)
     }
 
     func onDismissed(reason: String) { fail(AMQPError(.connectionForced, reason)) }
 
     func onEnd() {
-        leave(.closed, reason: "")
+        transition(to: .closed, reason: "")
         _ = output.finish()
     }
 
@@ -106,18 +106,18 @@ final class AMQPSession: ClientSession {
 
     /// Whether consumers may get more. They get less if the clients of this node together have much to read: the hub
     /// would otherwise close slow consumers.
-    var hasRoomForDeliveries: Bool {
-        let isTight = link.hub.roomForAnswers < link.hub.settings.maximumUnreadBytes / 2
-        return unsentBytes < (isTight ? 16 << 10 : 1 << 20) && !link.isMuted && link.isOpen
+    var acceptsDeliveries: Bool {
+        let isMemoryLow = link.hub.roomForAnswers < link.hub.settings.maximumUnreadBytes / 2
+        return unsentBytes < (isMemoryLow ? 16 << 10 : 1 << 20) && !link.isMuted && link.isOpen
             && heldBytes < gateway.settings.maximumHeldBytesPerConnection / 4 * 3
     }
 
-    func wakeStarved() {
+    func wakeBlockedConsumers() {
         guard !blockedConsumers.isEmpty else { return }
         // The first queue may fill the socket again. So the consumer that has waited longest goes first.
         let waiting = blockedConsumers.sorted { $0.servedAt < $1.servedAt }
         blockedConsumers = []
-        for consumer in waiting { consumer.endStarving() }
+        for consumer in waiting { consumer.unblock() }
         link.awaitsDrain = !blockedConsumers.isEmpty
     }
 
@@ -133,31 +133,31 @@ final class AMQPSession: ClientSession {
         heldBytes += bytes
     }
 
-    // MARK: The end
+    // MARK: Closing
 
     /// Closes the connection with an error. `canRead` is false if the input cannot be split into frames any more.
     func fail(_ error: AMQPError, canRead: Bool = true) {
         if phase != .closing, phase != .closed {
-            let isClientsFault = error.code != .connectionForced
-            if isClientsFault {
+            let isClientError = error.code != .connectionForced
+            if isClientError {
                 gateway.metrics.connectionErrors += 1
                 gateway.onWarning?(link.client.host, error.description)
             }
-            if phase == .awaitsStartOk, error.code == .accessRefused, !terms.takesRefusal {
-                leave(.closed, reason: error.description)
+            if phase == .awaitsStartOk, error.code == .accessRefused, !parameters.supportsLoginFailure {
+                transition(to: .closed, reason: error.description)
                 return closeLink()
             }
-            let method = isClientsFault ? currentMethod : 0
+            let method = isClientError ? currentMethod : 0
             if phase != .awaitsHeader { send(.connectionClose(CloseReply(error, method: method))) }
-            leave(.closing, reason: error.description)
+            transition(to: .closing, reason: error.description)
         }
-        if !canRead { leave(.closed, reason: closeReason) }
+        if !canRead { transition(to: .closed, reason: closeReason) }
     }
 
     /// Answers `connection.close` when the connection's acks and publishes are committed, and its queues are gone.
     func closeForClient() {
         let manager = queueSession?.manager
-        leave(.closed, reason: "the client did not close its socket after connection.close")
+        transition(to: .closed, reason: "the client did not close its socket after connection.close")
         guard let manager else { return send(.connectionCloseOk) }
         timeLeft = nil
         manager.whenStored { [self] isStored in
@@ -170,13 +170,14 @@ final class AMQPSession: ClientSession {
 
     func closeLink() { link.close(reason: closeReason) }
 
-    /// Gives back all that the connection has. `reason` is for the log, in case the server closes the socket.
-    func leave(_ next: Phase, reason: String) {
+    /// Begins a closing phase, and releases all resources of the connection. `reason` is for the log, in case the
+    /// server closes the socket.
+    func transition(to next: Phase, reason: String) {
         let wasOpen = phase == .open
         phase = next
         closeReason = reason
         timeLeft = Self.closingMilliseconds
-        intake.forget()
+        inputState.reset()
         if next == .closed { input = FrameSplitter(maximumFrame: 0) }
         link.markDirty()
         guard wasOpen, let queueSession else { return }
@@ -187,7 +188,7 @@ final class AMQPSession: ClientSession {
         confirming = []
         blockedConsumers = []
         gateway.metrics.connections -= 1
-        queueSession.manager.leave(queueSession.client, cascade)
+        queueSession.manager.disconnect(queueSession.client, cascade)
     }
 }
 

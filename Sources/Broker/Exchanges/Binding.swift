@@ -26,14 +26,14 @@ package struct Binding: Comparable, Sendable {
 
     package var arguments: FieldTable { packed.table }
 
-    /// Memory that the binding counts as, in bytes. This includes its places in a `BindingIndex`.
+    /// Memory that the binding counts as, in bytes. This includes its entries in a `BindingIndex`.
     package var memoryBytes: Int { 512 + key.count + packed.byteCount }
 
     /// Reason why a headers exchange cannot use this binding; nil if it can.
-    package var headersFault: InvalidArgumentError? {
+    package var invalidMatchArgument: InvalidArgumentError? {
         do throws(InvalidArgumentError) {
             for field in arguments.fields where field.name == HeadersRule.matchArgument {
-                _ = try field.word(of: ["all", "any", "all-with-x", "any-with-x"])
+                _ = try field.choice(of: ["all", "any", "all-with-x", "any-with-x"])
             }
             return nil
         } catch {

@@ -11,7 +11,7 @@ struct BindingSearch {
     let maximumSteps: Int
 
     /// Whether the search was too costly. `found` is then incomplete.
-    var isGivenUp: Bool { steps > maximumSteps }
+    var isOverBudget: Bool { steps > maximumSteps }
 }
 
 /// Finds the bindings that match a message. The cost grows with the number of matches, not with that of all bindings.
@@ -21,22 +21,22 @@ extension BindingIndex {
     }
 
     func find(key: ByteString, from source: Endpoint, _ search: inout BindingSearch) {
-        collect(from: place(ofKey: key, from: source), &search) { $0.source == source && $0.binding.key == key }
+        collect(from: position(ofKey: key, from: source), &search) { $0.source == source && $0.binding.key == key }
     }
 
-    private func place(ofKey key: ByteString, from source: Endpoint) -> ChunkedArray<Entry>.Index {
+    private func position(ofKey key: ByteString, from source: Endpoint) -> ChunkedArray<Entry>.Index {
         bySource.lowerBound { $0.source != source ? $0.source < source : $0.binding.key < key }
     }
 
     private func collect(
-        from start: ChunkedArray<Entry>.Index, _ search: inout BindingSearch, while isMeant: (Entry) -> Bool
+        from start: ChunkedArray<Entry>.Index, _ search: inout BindingSearch, while matches: (Entry) -> Bool
     ) {
         search.steps += BindingSearch.lookUpSteps
-        var place = start
-        while !search.isGivenUp, let entry = bySource.element(at: place), isMeant(entry) {
+        var position = start
+        while !search.isOverBudget, let entry = bySource.element(at: position), matches(entry) {
             search.steps += 1
             if isLive(entry) { search.found.append(entry.binding.destination) }
-            place = bySource.index(after: place)
+            position = bySource.index(after: position)
         }
     }
 
@@ -49,7 +49,7 @@ extension BindingIndex {
         let words = key.isEmpty ? [] : key.bytes.split(separator: dot, omittingEmptySubsequences: false)
         if words.isEmpty { find(key: key, from: source, &search) }
         var waiting: [(prefix: [UInt8], counts: [Int])] = [([], [0])]
-        while !search.isGivenUp, let (prefix, counts) = waiting.popLast() {
+        while !search.isOverBudget, let (prefix, counts) = waiting.popLast() {
             search.steps += counts.count * (1 + counts.count / 16)
             for (word, reached) in Self.continuations(of: counts, in: words) {
                 var pattern = ByteString(prefix + word)
@@ -57,7 +57,7 @@ extension BindingIndex {
                 if reached.last == words.count, !pattern.isEmpty { find(key: pattern, from: source, &search) }
                 pattern.bytes.append(dot)
                 search.steps += BindingSearch.lookUpSteps
-                guard let next = bySource.element(at: place(ofKey: pattern, from: source)), next.source == source,
+                guard let next = bySource.element(at: position(ofKey: pattern, from: source)), next.source == source,
                     next.binding.key.hasPrefix(pattern)
                 else { continue }
                 waiting.append((pattern.bytes, reached))
@@ -75,12 +75,12 @@ extension BindingIndex {
         if open.isEmpty { return result }
         result.append(([UInt8(ascii: "*")], open.map { $0 + 1 }))
         for count in open {
-            guard let place = result.firstIndex(where: { $0.word == words[count] }) else {
+            guard let position = result.firstIndex(where: { $0.word == words[count] }) else {
                 result.append((words[count], [count + 1]))
                 continue
             }
             // "#" and "*" in a routing key are matched by the first two results already.
-            if place > 1 { result[place].counts.append(count + 1) }
+            if position > 1 { result[position].counts.append(count + 1) }
         }
         return result
     }
@@ -89,16 +89,16 @@ extension BindingIndex {
     /// ahead in the other. Only bindings with a common hash are decoded and tried.
     func find(headers: MessageHeaders, from source: Endpoint, _ search: inout BindingSearch) {
         var tried: Set<UInt64> = []
-        var place = place(ofHash: HeadersRule.always, from: source)
-        while !search.isGivenUp, let (hash, entry) = byHeader.element(at: place), entry.source == source {
+        var position = position(ofHash: HeadersRule.always, from: source)
+        while !search.isOverBudget, let (hash, entry) = byHeader.element(at: position), entry.source == source {
             search.steps += BindingSearch.lookUpSteps
             let next = headers.hashes.lowerBound { $0 < hash }
             guard next < headers.hashes.count else { return }
             guard headers.hashes[next] == hash else {
-                place = self.place(ofHash: headers.hashes[next], from: source)
+                position = self.position(ofHash: headers.hashes[next], from: source)
                 continue
             }
-            place = byHeader.index(after: place)
+            position = byHeader.index(after: position)
             guard isLive(entry), entry.anchors.count == 1 || tried.insert(entry.number).inserted else { continue }
             let rule = HeadersRule(entry.binding.arguments)
             search.steps += 3 * rule.conditions.count + entry.binding.packed.byteCount / 8

@@ -70,10 +70,10 @@ package struct BindingIndex: Sendable {
         entries(from: exchange).filter(isLive).map(\.binding).sorted()
     }
 
-    /// Some bindings with their exchanges, and the number of all that were asked for.
+    /// One page of bindings with their exchanges, and the number of bindings on all pages.
     package typealias Page = (rows: [(exchange: QueueName, binding: Binding)], total: Int)
 
-    /// `rows` are the positions of the bindings that are wanted. Their order stays the same from page to page.
+    /// Returns the bindings at the positions `rows`. Their order stays the same from page to page.
     package func bindings(from exchange: QueueName, rows: Range<Int>) -> Page { page(entries(from: exchange), rows) }
     package func bindings(to queue: QueueID, rows: Range<Int>) -> Page { page(entries(to: queue), rows) }
 
@@ -118,13 +118,14 @@ package struct BindingIndex: Sendable {
 
     private func find(_ binding: Binding, from exchange: QueueName) -> Entry? {
         guard let source = endpointOfExchange[exchange], let target = endpoint(of: binding.destination, near: exchange),
-            let entry = bySource.element(at: place(of: binding, from: source, to: target)),
+            let entry = bySource.element(at: position(of: binding, from: source, to: target)),
             entry.source == source, entry.target == target, entry.binding == binding, isLive(entry)
         else { return nil }
         return entry
     }
 
-    private func place(of binding: Binding, from source: Endpoint, to target: Endpoint) -> ChunkedArray<Entry>.Index {
+    private func position(of binding: Binding, from source: Endpoint, to target: Endpoint) -> ChunkedArray<Entry>.Index
+    {
         bySource.lowerBound { entry in
             if entry.source != source { return entry.source < source }
             let order = entry.binding.key.compare(binding.key)
@@ -133,11 +134,11 @@ package struct BindingIndex: Sendable {
         }
     }
 
-    private func placeByTarget(of entry: Entry) -> ChunkedArray<Entry>.Index {
+    private func positionByTarget(of entry: Entry) -> ChunkedArray<Entry>.Index {
         byTarget.lowerBound { ($0.target, $0.source, $0.number) < (entry.target, entry.source, entry.number) }
     }
 
-    func place(
+    func position(
         ofHash hash: UInt64, from source: Endpoint, number: UInt64 = 0
     ) -> ChunkedArray<(hash: UInt64, entry: Entry)>.Index {
         byHeader.lowerBound { ($0.entry.source, $0.hash, $0.entry.number) < (source, hash, number) }
@@ -158,10 +159,10 @@ package struct BindingIndex: Sendable {
         lastNumber += 1
         let entry = Entry(
             exchange, binding, from: source, to: target, anchors: anchors, number: lastNumber, payer: payer)
-        bySource.insert(entry, at: place(of: binding, from: source, to: target))
-        byTarget.insert(entry, at: placeByTarget(of: entry))
+        bySource.insert(entry, at: position(of: binding, from: source, to: target))
+        byTarget.insert(entry, at: positionByTarget(of: entry))
         for hash in anchors {
-            byHeader.insert((hash, entry), at: place(ofHash: hash, from: source, number: lastNumber))
+            byHeader.insert((hash, entry), at: position(ofHash: hash, from: source, number: lastNumber))
         }
         usage.add(binding.memoryBytes, to: payer)
     }
@@ -177,12 +178,12 @@ package struct BindingIndex: Sendable {
     private func anchors(for rule: HeadersRule, from source: Endpoint) -> [UInt64] {
         let hashes = rule.conditions.prefix(Self.maximumAnchors).map { HeadersRule.hash($0.name, $0.value) }
         guard rule.needsAll else { return rule.conditions.count > hashes.count ? [HeadersRule.always] : hashes }
-        let crowds = hashes.map { hash in
-            byHeader[place(ofHash: hash, from: source)...].prefix(16).count {
+        let collisions = hashes.map { hash in
+            byHeader[position(ofHash: hash, from: source)...].prefix(16).count {
                 $0.hash == hash && $0.entry.source == source
             }
         }
-        return [zip(crowds, hashes).min { $0.0 < $1.0 }?.1 ?? HeadersRule.always]
+        return [zip(collisions, hashes).min { $0.0 < $1.0 }?.1 ?? HeadersRule.always]
     }
 
     /// Returns false if there is no such binding.
@@ -193,9 +194,11 @@ package struct BindingIndex: Sendable {
     }
 
     private mutating func remove(_ entry: Entry) {
-        bySource.remove(at: place(of: entry.binding, from: entry.source, to: entry.target))
-        byTarget.remove(at: placeByTarget(of: entry))
-        for hash in entry.anchors { byHeader.remove(at: place(ofHash: hash, from: entry.source, number: entry.number)) }
+        bySource.remove(at: position(of: entry.binding, from: entry.source, to: entry.target))
+        byTarget.remove(at: positionByTarget(of: entry))
+        for hash in entry.anchors {
+            byHeader.remove(at: position(ofHash: hash, from: entry.source, number: entry.number))
+        }
         usage.add(-entry.binding.memoryBytes, to: entry.payer)
     }
 

@@ -18,6 +18,8 @@ package enum ExchangeType: UInt8, CaseIterable, Sendable, Coded {
 /// An exchange as a client has declared it (AMQP 0-9-1, `exchange.declare`).
 package struct ExchangeDeclaration: Equatable, Sendable {
     package static let alternateArgument: ByteString = "alternate-exchange"
+    /// Prefix of the names that are reserved for the `standard` exchanges.
+    package static let reservedPrefix: ByteString = "amq."
     /// Exchanges that every virtual host has. The default exchange is not among them: it has no bindings.
     package static let standard: [(name: ByteString, type: ExchangeType)] = [
         ("amq.direct", .direct), ("amq.fanout", .fanout), ("amq.headers", .headers), ("amq.match", .headers),
@@ -64,7 +66,8 @@ package struct ExchangeDeclaration: Equatable, Sendable {
     /// Memory that the exchange counts as, in bytes. It is rounded up, so that exchanges stay few enough to list.
     package var memoryBytes: Int { 3_072 + owned.packed.byteCount + owner.count }
 
-    package var fault: InvalidArgumentError? {
+    /// The first argument that is not valid; nil if all are.
+    package var invalidArgument: InvalidArgumentError? {
         do throws(InvalidArgumentError) {
             for field in arguments.fields where field.name == Self.alternateArgument { _ = try field.shortText() }
             return nil

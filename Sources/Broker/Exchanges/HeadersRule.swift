@@ -5,7 +5,7 @@ import HoldfastRecords
 /// "all-with-x" and "any-with-x". An argument without a value asks only for the presence of the header.
 struct HeadersRule {
     static let matchArgument: ByteString = "x-match"
-    /// Hash under which a binding is filed if every message must try it.
+    /// Hash under which a binding is indexed if every message must try it.
     static let always: UInt64 = 0
 
     let needsAll: Bool

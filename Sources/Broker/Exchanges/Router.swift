@@ -14,14 +14,14 @@ package struct Router: Sendable {
         /// Cost of the routing. A step is about a tenth of a microsecond.
         package var steps = 0
         /// Whether routing needs too many steps. The lists are then incomplete.
-        package var isGivenUp = false
+        package var isOverBudget = false
     }
 
     /// Maximum number of routing keys whose result in a topic exchange is cached, and of destinations in all results.
     private static let maximumKeys = 10_000
     private static let maximumDestinations = 250_000
 
-    private struct Question: Hashable {
+    private struct CacheKey: Hashable {
         let exchange: QueueName
         let key: ByteString
     }
@@ -31,7 +31,7 @@ package struct Router: Sendable {
     /// Queues that a command in the log is about to delete. They get no messages any more.
     package var deleting: Set<QueueID> = []
     private let maximumSteps: Int
-    private var topicMatches: [Question: [Binding.Destination]] = [:]
+    private var topicMatches: [CacheKey: [Binding.Destination]] = [:]
     private var cachedDestinations = 0
     /// Value of `RoutingTable.changedAt` for which `topicMatches` is right.
     private var changedAt: UInt64 = 0
@@ -41,30 +41,30 @@ package struct Router: Sendable {
 
     package mutating func bind(_ source: ExchangeDeclaration, _ binding: Binding, payer: ByteString) {
         transient.insert(binding, from: source, payer: payer)
-        forgetMatches()
+        clearCache()
     }
 
     /// Returns false if there is no such binding.
     package mutating func unbind(_ source: QueueName, _ binding: Binding) -> Bool {
-        forgetMatches()
+        clearCache()
         return transient.remove(binding, from: source)
     }
 
     package mutating func remove(exchange: QueueName) {
         transient.remove(exchange: exchange)
-        forgetMatches()
+        clearCache()
     }
 
     package mutating func remove(exclusiveQueue: QueueID) {
         transient.remove(queue: exclusiveQueue)
         transient.sweep(limit: 4)
-        forgetMatches()
+        clearCache()
     }
 
     /// Frees about `limit` bindings of removed queues and exchanges.
     package mutating func sweep(limit: Int) { transient.sweep(limit: limit) }
 
-    private mutating func forgetMatches() {
+    private mutating func clearCache() {
         topicMatches = [:]
         cachedDestinations = 0
     }
@@ -75,7 +75,7 @@ package struct Router: Sendable {
     ) -> Targets {
         if changedAt != table.changedAt {
             changedAt = table.changedAt
-            forgetMatches()
+            clearCache()
         }
         var targets = Targets()
         var search = BindingSearch(maximumSteps: maximumSteps)
@@ -83,7 +83,7 @@ package struct Router: Sendable {
         var visited: Set<ByteString> = []
         var waiting: [ByteString] = []
         var next: ExchangeDeclaration? = first
-        while let exchange = next, !search.isGivenUp {
+        while let exchange = next, !search.isOverBudget {
             if exchange.type == .headers, prepared == nil {
                 prepared = MessageHeaders(headers)
                 search.steps += headers?.fields.count ?? 0
@@ -104,8 +104,8 @@ package struct Router: Sendable {
             next = nil
             while next == nil, let name = waiting.popLast() { next = table[first.name.sibling(name)] }
         }
-        (targets.steps, targets.isGivenUp) = (search.steps, search.isGivenUp)
-        if !search.isGivenUp { targets.queues.sortUniquely() }
+        (targets.steps, targets.isOverBudget) = (search.steps, search.isOverBudget)
+        if !search.isOverBudget { targets.queues.sortUniquely() }
         return targets
     }
 
@@ -123,7 +123,7 @@ package struct Router: Sendable {
         case .direct:
             withIndexes(of: exchange, table) { for key in keys { $0.find(key: key, from: $1, &search) } }
         case .topic:
-            for key in keys where !search.isGivenUp { find(topic: key, in: exchange, table, &search) }
+            for key in keys where !search.isOverBudget { find(topic: key, in: exchange, table, &search) }
         }
     }
 
@@ -138,17 +138,17 @@ package struct Router: Sendable {
     private mutating func find(
         topic key: ByteString, in exchange: ExchangeDeclaration, _ table: RoutingTable, _ search: inout BindingSearch
     ) {
-        let question = Question(exchange: exchange.name, key: key)
-        if let known = topicMatches[question] {
+        let cacheKey = CacheKey(exchange: exchange.name, key: key)
+        if let known = topicMatches[cacheKey] {
             search.steps += 2 + known.count
             return search.found += known
         }
         let before = search.found.count
         search.steps += BindingSearch.lookUpSteps
         withIndexes(of: exchange, table) { $0.find(topic: key, from: $1, &search) }
-        if search.isGivenUp { return }
-        if topicMatches.count >= Self.maximumKeys || cachedDestinations > Self.maximumDestinations { forgetMatches() }
-        topicMatches[question] = Array(search.found[before...])
+        if search.isOverBudget { return }
+        if topicMatches.count >= Self.maximumKeys || cachedDestinations > Self.maximumDestinations { clearCache() }
+        topicMatches[cacheKey] = Array(search.found[before...])
         cachedDestinations += search.found.count - before
     }
 }

@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Commands that change exchanges and bindings. To repeat one changes nothing.
+/// Commands that change exchanges and bindings. They are idempotent.
 package enum RoutingCommand: Equatable, Sendable {
     /// Keeps an existing exchange of the same name as it is.
     case declare(ExchangeDeclaration)

@@ -25,12 +25,12 @@ package struct RoutingTable: Sendable {
         exchanges[exchanges.lowerBound { $0.name.host < host }..<exchanges.lowerBound { $0.name.host <= host }]
     }
 
-    private func place(of name: QueueName) -> ChunkedArray<ExchangeDeclaration>.Index {
+    private func position(of name: QueueName) -> ChunkedArray<ExchangeDeclaration>.Index {
         exchanges.lowerBound { $0.name < name }
     }
 
     private func stored(_ name: QueueName) -> ExchangeDeclaration? {
-        exchanges.element(at: place(of: name)).flatMap { $0.name == name ? $0 : nil }
+        exchanges.element(at: position(of: name)).flatMap { $0.name == name ? $0 : nil }
     }
 
     /// User who pays for the memory of a binding: the owner of its destination. For a destination without an owner, it
@@ -55,7 +55,7 @@ package struct RoutingTable: Sendable {
         case .delete(let name, let ifUnused):
             guard let exchange = stored(name) else { return .done }
             if ifUnused, bindings.hasBindings(from: name) { return .refused(.exchangeInUse) }
-            exchanges.remove(at: place(of: name))
+            exchanges.remove(at: position(of: name))
             bindings.usage.add(-exchange.memoryBytes, to: exchange.owner)
             bindings.remove(exchange: name)
             sweep(limit: Self.sweptAtOnce)
@@ -75,7 +75,7 @@ package struct RoutingTable: Sendable {
         if exchanges.count >= Self.maximumExchanges {
             return .refused(.tooMany("exchanges", limit: Self.maximumExchanges))
         }
-        exchanges.insert(declaration, at: place(of: declaration.name))
+        exchanges.insert(declaration, at: position(of: declaration.name))
         bindings.usage.add(declaration.memoryBytes, to: declaration.owner)
         return .done
     }

@@ -1,19 +1,20 @@
 import HoldfastBytes
 import HoldfastRecords
 
-/// Batch of messages for one queue. The leader has built it, with log-append time, so nothing in it is checked.
+/// Batch of records in a `QueueUpdate`, for a queue or any other partition. The leader has built it, with log-append
+/// time, so nothing in it is checked.
 package struct QueueBatch: Sendable {
-    let queue: UInt32
+    package let key: PartitionKey
     let bytes: ByteSlice
 
-    package init(queue: UInt32, bytes: ByteSlice) {
-        self.queue = queue
+    package init(_ key: PartitionKey, bytes: ByteSlice) {
+        self.key = key
         self.bytes = bytes
     }
 }
 
 extension Admission {
-    /// Makes the payload of a `QueueUpdate`, and gives the batches their offsets. Batches of deleted queues are left
+    /// Makes the payload of a `QueueUpdate`, and gives the batches their offsets. Batches of deleted topics are left
     /// out. Call `seal` before this function, so that admitted batches get an earlier entry.
     package mutating func updateQueues(
         _ batches: [QueueBatch], _ steps: [QueueUpdate.Step], index: UInt64, broker: Broker
@@ -25,7 +26,7 @@ extension Admission {
         var payload: [ByteSlice] = [.empty]
         var touched: [Int] = []
         for batch in batches {
-            let key = PartitionKey(queue: batch.queue)
+            let key = batch.key
             guard let base = endOffset(of: key, broker) else { continue }
             let tail = openTail(key)
             let count = UInt32(bitPattern: RecordBatchFields(batch.bytes).recordCount)

@@ -15,7 +15,7 @@ extension BrokerState {
         }
     }
 
-    private func hasTaken(_ queue: UInt32, _ refusing: Set<UInt32>) -> Bool {
-        directory.slot(queue) != nil && !refusing.contains(queue)
+    private func hasTaken(_ topic: UInt32, _ refusing: Set<UInt32>) -> Bool {
+        directory.slot(topic) != nil && !refusing.contains(topic)
     }
 }

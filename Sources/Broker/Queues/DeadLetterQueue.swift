@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastRecords
 
-/// The queue `dlq.<queue>`, which the leader makes for dead letters that have no other place. If a Kafka topic or an
+/// The queue `dlq.<queue>`, which the leader makes for dead letters that have no other target. If a Kafka topic or an
 /// exclusive queue has that name, the next ones are `dlq2.<queue>`, `dlq3.<queue>` and so on.
 package enum DeadLetterQueue {
     package static let attempts = 1...99

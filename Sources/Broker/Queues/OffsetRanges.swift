@@ -42,14 +42,14 @@ package struct OffsetRanges: Equatable, Sendable {
     package var last: Int64? { spans.last.map { ($0.end - 1) << 6 + Int64(63 - $0.bits.leadingZeroBitCount) } }
 
     package func contains(_ offset: Int64) -> Bool {
-        guard let span = spans.element(at: place(of: offset >> 6)), span.start <= offset >> 6 else { return false }
+        guard let span = spans.element(at: position(of: offset >> 6)), span.start <= offset >> 6 else { return false }
         return span.bits >> (offset & 63) & 1 == 1
     }
 
     /// Smallest offset from `offset` on that is not in the set.
     package func firstAbsent(from offset: Int64) -> Int64 {
         var offset = offset
-        while let span = spans.element(at: place(of: offset >> 6)), span.start <= offset >> 6 {
+        while let span = spans.element(at: position(of: offset >> 6)), span.start <= offset >> 6 {
             let absent = ~span.bits >> (offset & 63)
             if absent != 0 { return offset + Int64(absent.trailingZeroBitCount) }
             offset = (span.bits == .max ? span.end : offset >> 6 + 1) << 6
@@ -60,7 +60,7 @@ package struct OffsetRanges: Equatable, Sendable {
     /// Smallest offset from `offset` on that is in the set; nil if there is none.
     package func first(from offset: Int64) -> Int64? {
         var offset = offset
-        while let span = spans.element(at: place(of: offset >> 6)) {
+        while let span = spans.element(at: position(of: offset >> 6)) {
             offset = max(offset, span.start << 6)
             let present = span.bits >> (offset & 63)
             if present != 0 { return offset + Int64(present.trailingZeroBitCount) }
@@ -74,10 +74,10 @@ package struct OffsetRanges: Equatable, Sendable {
     package func count(in range: Range<Int64>) -> Int64 {
         var sum: Int64 = 0
         Self.forEachPart(of: range) { words, mask in
-            var place = place(of: words.lowerBound)
-            while let span = spans.element(at: place), span.start < words.upperBound {
+            var position = position(of: words.lowerBound)
+            while let span = spans.element(at: position), span.start < words.upperBound {
                 sum += Int64((span.start..<span.end).clamped(to: words).count * (span.bits & mask).nonzeroBitCount)
-                place = spans.index(after: place)
+                position = spans.index(after: position)
             }
         }
         return sum
@@ -105,7 +105,7 @@ package struct OffsetRanges: Equatable, Sendable {
     // MARK: Words
 
     /// Position of the first span that has `word` or a later one.
-    private func place(of word: Int64) -> ChunkedArray<Span>.Index { spans.lowerBound { $0.end <= word } }
+    private func position(of word: Int64) -> ChunkedArray<Span>.Index { spans.lowerBound { $0.end <= word } }
 
     /// Splits a range into a part of its first word, whole words, and a part of its last word.
     @inline(__always) private static func forEachPart(
@@ -123,16 +123,16 @@ package struct OffsetRanges: Equatable, Sendable {
     private mutating func set(_ range: Range<Int64>, to value: UInt64) {
         Self.forEachPart(of: range) { words, mask in
             guard words.count == 1 else { return assign(value, to: words) }
-            let place = place(of: words.lowerBound)
-            let span = spans.element(at: place).flatMap { $0.start <= words.lowerBound ? $0 : nil }
+            let position = position(of: words.lowerBound)
+            let span = spans.element(at: position).flatMap { $0.start <= words.lowerBound ? $0 : nil }
             let old = span?.bits ?? 0
             let new = old & ~mask | value & mask
             if new == old { return }
             guard let span, span.end - span.start == 1, new != 0,
-                spans.element(at: spans.index(after: place))?.bits != new,
-                place == spans.startIndex || spans[spans.index(before: place)].bits != new
+                spans.element(at: spans.index(after: position))?.bits != new,
+                position == spans.startIndex || spans[spans.index(before: position)].bits != new
             else { return assign(new, to: words) }
-            spans[place].bits = new
+            spans[position].bits = new
             count += Int64(new.nonzeroBitCount - old.nonzeroBitCount)
         }
     }
@@ -141,10 +141,10 @@ package struct OffsetRanges: Equatable, Sendable {
         var new = Span(start: words.lowerBound, end: words.upperBound, bits: bits)
         var kept: (before: Span?, after: Span?)
         // The loop also takes the spans that only touch the words, because they may join the new one.
-        var place = place(of: words.lowerBound - 1)
-        while let old = spans.element(at: place), old.start <= words.upperBound {
+        var position = position(of: words.lowerBound - 1)
+        while let old = spans.element(at: position), old.start <= words.upperBound {
             count -= (old.end - old.start) * Int64(old.bits.nonzeroBitCount)
-            place = spans.remove(at: place)
+            position = spans.remove(at: position)
             if old.bits == bits {
                 (new.start, new.end) = (min(new.start, old.start), max(new.end, old.end))
                 continue
@@ -154,9 +154,9 @@ package struct OffsetRanges: Equatable, Sendable {
             }
             if old.end > words.upperBound { kept.after = Span(start: words.upperBound, end: old.end, bits: old.bits) }
         }
-        if let before = kept.before { add(before, at: self.place(of: before.start)) }
-        if bits != 0 { add(new, at: self.place(of: new.start)) }
-        if let after = kept.after { add(after, at: self.place(of: after.start)) }
+        if let before = kept.before { add(before, at: self.position(of: before.start)) }
+        if bits != 0 { add(new, at: self.position(of: new.start)) }
+        if let after = kept.after { add(after, at: self.position(of: after.start)) }
     }
 
     /// Adds a span behind all others, unless it is empty. It must not join the last one.
@@ -164,9 +164,9 @@ package struct OffsetRanges: Equatable, Sendable {
         if span.start < span.end, span.bits != 0 { add(span, at: spans.endIndex) }
     }
 
-    private mutating func add(_ span: Span, at place: ChunkedArray<Span>.Index) {
+    private mutating func add(_ span: Span, at position: ChunkedArray<Span>.Index) {
         count += (span.end - span.start) * Int64(span.bits.nonzeroBitCount)
-        spans.insert(span, at: place)
+        spans.insert(span, at: position)
     }
 }
 

@@ -31,16 +31,18 @@ struct OwnedArguments: Equatable, Sendable, Coded {
 extension FieldTable {
     /// Arguments of a client, with each name once. Throws if a name has two different values: one of them could pass
     /// a check, and the other be used.
-    package func withoutRepetitions() throws(InvalidArgumentError) -> FieldTable {
+    package func withoutDuplicates() throws(InvalidArgumentError) -> FieldTable {
         var known: [ByteString: FieldValue] = [:]
         var result = FieldTable()
         for field in fields {
-            if field.name == OwnedArguments.ownerName { throw field.fault("another name; the broker uses this one") }
+            if field.name == OwnedArguments.ownerName {
+                throw field.invalid(expected: "another name; the broker uses this one")
+            }
             guard let earlier = known.updateValue(field.value, forKey: field.name) else {
                 result.fields.append(field)
                 continue
             }
-            if earlier != field.value { throw field.fault("one value, but it is given with two") }
+            if earlier != field.value { throw field.invalid(expected: "one value, but it is given with two") }
         }
         return result
     }

@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Says where the unsettled messages of each priority may be in a queue. Its size does not depend on their number.
+/// Tells where the unsettled messages of each priority may be in a queue. Its size does not depend on their number.
 ///
 /// Each priority has a few ranges of offsets. They cover all its messages, and may cover others, too. The leader reads
 /// the first ready message of the highest priority's ranges, and passes over it if it has another priority.
@@ -24,9 +24,11 @@ package struct PriorityIndex: Equatable, Sendable {
         }
 
         private mutating func halve() {
-            let gaps = (1..<ranges.count).map { (size: ranges[$0].lowerBound - ranges[$0 - 1].upperBound, place: $0) }
-            let kept = gaps.sorted { ($0.size, $1.place) > ($1.size, $0.place) }.prefix(gaps.count / 2)
-            let starts = [0] + kept.map(\.place).sorted()
+            let gaps = (1..<ranges.count).map {
+                (size: ranges[$0].lowerBound - ranges[$0 - 1].upperBound, position: $0)
+            }
+            let kept = gaps.sorted { ($0.size, $1.position) > ($1.size, $0.position) }.prefix(gaps.count / 2)
+            let starts = [0] + kept.map(\.position).sorted()
             ranges = zip(starts, starts.dropFirst() + [ranges.count]).map {
                 ranges[$0].lowerBound..<ranges[$1 - 1].upperBound
             }
@@ -87,7 +89,7 @@ package struct PriorityIndex: Equatable, Sendable {
 
     mutating func firstUnread(of ready: OffsetRanges) -> Int64? { unread.advance(toFirstOf: ready) }
 
-    /// Files messages of one priority. The first must be the one that `firstUnread` has named.
+    /// Adds messages of one priority. The first must be the one that `firstUnread` has named.
     mutating func read(_ offsets: Range<Int64>, priority: UInt8) {
         unread.remove(below: offsets.upperBound)
         insert(offsets, priority: priority)
@@ -95,12 +97,12 @@ package struct PriorityIndex: Equatable, Sendable {
 
     mutating func insert(_ offsets: Range<Int64>, priority: UInt8) {
         guard priority > 0 else { return }
-        let place = levels.lowerBound { $0.priority < priority }
-        if place == levels.count || levels[place].priority != priority {
-            levels.insert(Level(priority: priority), at: place)
+        let position = levels.lowerBound { $0.priority < priority }
+        if position == levels.count || levels[position].priority != priority {
+            levels.insert(Level(priority: priority), at: position)
         }
         let limit = min(Self.maximumRanges, 8 * Self.maximumRanges / levels.count)
-        levels[place].cover.insert(offsets, limit: limit)
+        levels[position].cover.insert(offsets, limit: limit)
     }
 
     /// The first ready offset that may have the highest priority; nil if no ready message is known to be above 0.

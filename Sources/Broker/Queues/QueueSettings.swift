@@ -44,13 +44,13 @@ package struct QueueSettings: Equatable, Sendable {
     package private(set) var isQuorum = false
     package private(set) var deadLetterExchange: ByteString?
     package private(set) var deadLetterKey: ByteString?
-    /// Whether a dead letter without a place waits, instead of being dropped (`x-dead-letter-strategy`).
+    /// Whether a dead letter without a target waits, instead of being dropped (`x-dead-letter-strategy`).
     package private(set) var isAtLeastOnce = false
     /// Number of failed deliveries after which a message is still delivered again; nil for no limit.
     package private(set) var deliveryLimit: Int64?
     package private(set) var hasSingleActiveConsumer = false
     /// The first argument that is not valid. It has no effect.
-    package private(set) var fault: InvalidArgumentError?
+    package private(set) var invalidArgument: InvalidArgumentError?
 
     package init(_ arguments: FieldTable) {
         // The queue type comes first, because it sets a default. Of repeated arguments only the first one counts.
@@ -59,11 +59,12 @@ package struct QueueSettings: Equatable, Sendable {
             do throws(InvalidArgumentError) {
                 try set(FieldTable.Field(name: name, value: value))
             } catch {
-                fault = fault ?? error
+                invalidArgument = invalidArgument ?? error
             }
         }
-        if deadLetterKey != nil, deadLetterExchange == nil, fault == nil {
-            fault = InvalidArgumentError(argument: "x-dead-letter-routing-key", expected: "x-dead-letter-exchange, too")
+        if deadLetterKey != nil, deadLetterExchange == nil, invalidArgument == nil {
+            invalidArgument = InvalidArgumentError(
+                argument: "x-dead-letter-routing-key", expected: "x-dead-letter-exchange, too")
         }
     }
 
@@ -84,42 +85,42 @@ package struct QueueSettings: Equatable, Sendable {
             let limit = try field.integer(in: Int64.min...Int64.max)
             deliveryLimit = limit < 0 ? nil : limit
         case "x-dead-letter-strategy":
-            isAtLeastOnce = try field.word(of: ["at-most-once", "at-least-once"]) == "at-least-once"
+            isAtLeastOnce = try field.choice(of: ["at-most-once", "at-least-once"]) == "at-least-once"
         case "x-dead-letter-exchange": deadLetterExchange = try field.shortText()
         case "x-dead-letter-routing-key": deadLetterKey = try field.shortText()
         case "x-queue-type":
-            isQuorum = try field.word(of: ["quorum", "classic", "undefined"]) == "quorum"
+            isQuorum = try field.choice(of: ["quorum", "classic", "undefined"]) == "quorum"
             // The priorities are those of RabbitMQ 4.3. Version 4.2 only tells those above 4 from the others.
             if isQuorum { (deliveryLimit, maximumPriority, defaultPriority) = (Self.defaultDeliveryLimit, 31, 4) }
         case "x-overflow":
             let words = [Overflow.dropHead, .reject, .rejectAndDeadLetter].map(\.rawValue)
-            overflow = Overflow(rawValue: try field.word(of: words)) ?? overflow
+            overflow = Overflow(rawValue: try field.choice(of: words)) ?? overflow
         case "x-single-active-consumer":
-            guard case .bool(let isSet) = field.value else { throw field.fault("true or false") }
+            guard case .bool(let isSet) = field.value else { throw field.invalid(expected: "true or false") }
             hasSingleActiveConsumer = isSet
-        default: throw field.fault("no such argument, because the queue is not a stream")
+        default: throw field.invalid(expected: "no such argument, because the queue is not a stream")
         }
     }
 }
 
 extension FieldTable.Field {
-    func fault(_ expected: String) -> InvalidArgumentError { InvalidArgumentError(argument: name, expected: expected) }
+    func invalid(expected: String) -> InvalidArgumentError { InvalidArgumentError(argument: name, expected: expected) }
 
     fileprivate func integer(in range: ClosedRange<Int64>) throws(InvalidArgumentError) -> Int64 {
         guard let number = value.integer, range.contains(number) else {
-            throw fault("an integer from \(range.lowerBound) to \(range.upperBound)")
+            throw invalid(expected: "an integer from \(range.lowerBound) to \(range.upperBound)")
         }
         return number
     }
 
     func shortText() throws(InvalidArgumentError) -> ByteString {
-        guard let text = value.text, text.count <= 255 else { throw fault("a text of at most 255 bytes") }
+        guard let text = value.text, text.count <= 255 else { throw invalid(expected: "a text of at most 255 bytes") }
         return text
     }
 
-    func word(of words: [String]) throws(InvalidArgumentError) -> String {
+    func choice(of words: [String]) throws(InvalidArgumentError) -> String {
         guard let word = value.text?.description, words.contains(word) else {
-            throw fault("one of " + words.joined(separator: ", "))
+            throw invalid(expected: "one of " + words.joined(separator: ", "))
         }
         return word
     }

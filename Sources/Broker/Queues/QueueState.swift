@@ -4,7 +4,7 @@ import HoldfastRecords
 /// A queue as a client has declared it (AMQP 0-9-1, `queue.declare`).
 package struct QueueDeclaration: Equatable, Sendable {
     package var name: QueueName
-    /// Only compared when the queue is declared again: queues that are not durable are stored, too.
+    /// The flag is only compared when the queue is declared again. Queues that are not durable are stored, too.
     package var isDurable: Bool
     package var isAutoDelete: Bool
     fileprivate var owned: OwnedArguments
@@ -16,7 +16,7 @@ package struct QueueDeclaration: Equatable, Sendable {
         owned = OwnedArguments(arguments, owner: owner)
     }
 
-    /// `QueueSettings` reads these. Each access decodes them.
+    /// The arguments, which `QueueSettings` interprets. Each access decodes them.
     package var arguments: FieldTable {
         get { owned.packed.table }
         set { owned.packed = PackedTable(newValue) }
@@ -46,7 +46,7 @@ package struct QueueState: Equatable, Sendable {
     }
 
     package let declaration: QueueDeclaration
-    /// No message from this offset on was ever given to a consumer. It may be above the partition's end offset.
+    /// No message from this offset on was ever delivered. It may be above the partition's end offset.
     package internal(set) var deliveredLimit: Int64 = 0
     /// Settled offsets above the log start.
     package internal(set) var settled = OffsetRanges()

@@ -23,7 +23,7 @@ package struct QueueUpdate: Equatable, Sendable {
     /// Otherwise the deletion of a dead-letter queue could lose them.
     package struct Move: Equatable, Sendable {
         package var offsets = OffsetRanges()
-        /// Numbers of the topics that get the copies.
+        /// Numbers of the topics that get the copies: queues or ordinary topics.
         package let targets: [UInt32]
 
         package init(targets: [UInt32]) { self.targets = targets }

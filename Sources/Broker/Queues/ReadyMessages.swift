@@ -6,7 +6,7 @@ import HoldfastBytes
 /// message is both acknowledged and dead-lettered. Ready messages take no memory of their own, unless they were
 /// returned.
 package struct ReadyMessages: Sendable {
-    /// Facts about one message, which only its record has.
+    /// Offset, size and priority of one message. The last two are known only when its record is read.
     package struct Summary: Equatable, Sendable {
         package let offset: Int64
         /// Size of the body, in bytes.
@@ -21,7 +21,7 @@ package struct ReadyMessages: Sendable {
         }
     }
 
-    /// How often clients have returned a message since this node began to lead.
+    /// Number of times that clients have returned a message since this node began to lead.
     package struct Attempts: Equatable, Sendable {
         package var returns: Int32 = 0
         /// Returns that count for the delivery limit.
@@ -30,8 +30,8 @@ package struct ReadyMessages: Sendable {
         package init() {}
     }
 
-    /// Smallest number of messages by which `QueueState.deliveredLimit` is raised.
-    private static let smallestRaise: Int64 = 16
+    /// Minimum number of messages by which `QueueState.deliveredLimit` is raised.
+    private static let minimumRaise: Int64 = 16
     /// Time after which deliveries no longer count for the size of a raise.
     private static let paceWindow = Duration.seconds(1)
 
@@ -40,21 +40,21 @@ package struct ReadyMessages: Sendable {
     /// Offset up to which messages were added to `ready`.
     package private(set) var end: Int64 = 0
     /// Earlier leaders may have delivered the messages below this offset.
-    private var flaggedBelow: Int64 = 0
+    private var redeliveredBelow: Int64 = 0
     /// Ready messages that clients have returned, by offset.
     private var returned: [Int64: Attempts] = [:]
 
     /// Committed value of `QueueState.deliveredLimit`, and the value that was proposed last.
     private var deliveredLimit = Int64.max
     private var proposed = Int64.max
-    private var givenBelow: Int64 = 0
-    private var givenSinceRaise: Int64 = 0
+    private var deliveredBelow: Int64 = 0
+    private var deliveredSinceRaise: Int64 = 0
     private var raisedAt = Instant.zero
 
-    /// Ready messages below this offset were passed to `note`. Only queues with a byte limit do that.
-    package private(set) var notedBelow: Int64 = 0
+    /// Ready messages below this offset were passed to `measure`. Only queues with a byte limit do that.
+    package private(set) var measuredBelow: Int64 = 0
     /// Number and body size in bytes of those messages.
-    package private(set) var noted: (count: Int64, bytes: Int64) = (0, 0)
+    package private(set) var measured: (count: Int64, bytes: Int64) = (0, 0)
 
     /// Nil in a queue without priorities.
     private var priorities: PriorityIndex?
@@ -64,7 +64,7 @@ package struct ReadyMessages: Sendable {
     /// the ready messages, and this bounds their memory, also in `QueueState.settled`.
     package var maximumSpans = Int.max
 
-    /// Makes the view of an empty queue that is not in the log. All its messages may be given out at once.
+    /// Makes the view of an empty queue that is not in the log. All its messages may be delivered at once.
     package init() {}
 
     /// Makes the order depend on priorities. `saved` is `QueueState.priorities`. Call it before a message is taken.
@@ -73,18 +73,19 @@ package struct ReadyMessages: Sendable {
         priorities?.extend(to: end)
     }
 
-    /// Makes the view of a queue in the log. The leader of `term` must not have settled or given out its messages yet.
+    /// Makes the view of a queue in the log. The leader of `term` must not have settled or delivered its messages yet.
     package init(_ queue: QueueState, _ partition: PartitionState, term: UInt64) {
         let epoch = partition.leaderEpochs.starts.last
         let inherited = epoch.flatMap { $0.epoch == LeaderEpochs.epoch(of: term) ? $0.offset : nil }
-        flaggedBelow = min(queue.deliveredLimit, inherited ?? partition.endOffset)
+        redeliveredBelow = min(queue.deliveredLimit, inherited ?? partition.endOffset)
         proposed = queue.deliveredLimit
         end = partition.logStartOffset
         if let last = queue.settled.last { (ready, end) = (queue.settled.complement(in: end..<last), last + 1) }
         update(queue, partition)
     }
 
-    /// Takes over what was applied. Returns the number of ready messages that Kafka's DeleteRecords has removed.
+    /// Brings the view up to date with the applied entries. Returns the number of ready messages that Kafka's
+    /// DeleteRecords has removed.
     @discardableResult package mutating func update(_ queue: QueueState, _ partition: PartitionState) -> Int64 {
         deliveredLimit = queue.deliveredLimit
         start = partition.logStartOffset
@@ -94,7 +95,7 @@ package struct ReadyMessages: Sendable {
         let before = ready.count
         ready.remove(first..<start)
         for offset in returned.keys.sorted() where offset < start { returned[offset] = nil }
-        (notedBelow, noted) = (0, (0, 0))
+        (measuredBelow, measured) = (0, (0, 0))
         return before - ready.count
     }
 
@@ -144,35 +145,37 @@ package struct ReadyMessages: Sendable {
         return saved
     }
 
-    /// Offset of the message that `note` expects; nil if all ready ones are noted.
-    package var nextToNote: Int64? { ready.first(from: notedBelow) }
+    /// Offset of the message that `measure` expects; nil if all ready ones are measured.
+    package var nextToMeasure: Int64? { ready.first(from: measuredBelow) }
 
-    package mutating func note(_ message: Summary) {
-        notedBelow = message.offset + 1
+    package mutating func measure(_ message: Summary) {
+        measuredBelow = message.offset + 1
         count(message)
     }
 
-    private mutating func count(_ message: Summary) { noted = (noted.count + 1, noted.bytes + Int64(message.size)) }
+    private mutating func count(_ message: Summary) {
+        measured = (measured.count + 1, measured.bytes + Int64(message.size))
+    }
 
     // MARK: Taking and returning
 
-    /// Whether a message may be given out. The next leader must know that it may have been.
-    package func mayGive(_ offset: Int64) -> Bool { offset < deliveredLimit }
+    /// Whether a message may be delivered. The next leader must know that it may have been.
+    package func mayDeliver(_ offset: Int64) -> Bool { offset < deliveredLimit }
 
     /// Takes a ready message for a client.
-    package mutating func give(_ message: Summary) -> (isRedelivered: Bool, attempts: Attempts) {
-        guard mayGive(message.offset) else { fatalError("ReadyMessages: \(message) is not below \(deliveredLimit)") }
+    package mutating func deliver(_ message: Summary) -> (isRedelivered: Bool, attempts: Attempts) {
+        guard mayDeliver(message.offset) else { fatalError("ReadyMessages: \(message) is not below \(deliveredLimit)") }
         let attempts = take(message)
-        givenBelow = max(givenBelow, message.offset + 1)
-        if attempts == nil { givenSinceRaise += 1 }
-        return (attempts != nil || message.offset < flaggedBelow, attempts ?? Attempts())
+        deliveredBelow = max(deliveredBelow, message.offset + 1)
+        if attempts == nil { deliveredSinceRaise += 1 }
+        return (attempts != nil || message.offset < redeliveredBelow, attempts ?? Attempts())
     }
 
     /// Takes a ready message. The result is nil if no client has returned it.
     @discardableResult package mutating func take(_ message: Summary) -> Attempts? {
         ready.remove(message.offset)
         if priorities != nil { taken.insert(message.offset..<message.offset + 1) }
-        if message.offset < notedBelow { noted = (noted.count - 1, noted.bytes - Int64(message.size)) }
+        if message.offset < measuredBelow { measured = (measured.count - 1, measured.bytes - Int64(message.size)) }
         return returned.isEmpty ? nil : returned.removeValue(forKey: message.offset)
     }
 
@@ -181,32 +184,32 @@ package struct ReadyMessages: Sendable {
 
     /// Takes all ready messages. With `isPadded`, the result may include settled offsets, so that it has few ranges.
     package mutating func takeAll(isPadded: Bool) -> OffsetRanges {
-        defer { (ready, returned, noted) = (OffsetRanges(), [:], (0, 0)) }
+        defer { (ready, returned, measured) = (OffsetRanges(), [:], (0, 0)) }
         guard isPadded, priorities != nil, let first = ready.first else { return ready }
         return taken.complement(in: first..<end)
     }
 
-    /// Notes that taken messages are settled by an entry of the log, which need not be committed yet.
+    /// Records that taken messages are settled by an entry of the log, which need not be committed yet.
     package mutating func onSettled(_ offsets: Range<Int64>) { if !taken.isEmpty { taken.remove(offsets) } }
 
-    /// Makes a message ready again, at its old place, unless it was deleted meanwhile.
-    package mutating func putBack(_ message: Summary, _ attempts: Attempts = Attempts()) {
+    /// Makes a message ready again, at its old position, unless it was deleted meanwhile.
+    package mutating func requeue(_ message: Summary, _ attempts: Attempts = Attempts()) {
         if !taken.isEmpty { taken.remove(message.offset) }
         guard message.offset >= start else { return }
         priorities?.insert(message.offset..<message.offset + 1, priority: message.priority)
         ready.insert(message.offset..<message.offset + 1)
         returned[message.offset] = attempts
-        if message.offset < notedBelow { count(message) }
+        if message.offset < measuredBelow { count(message) }
     }
 
-    /// New value for `QueueState.deliveredLimit`, which the caller must propose; nil if there is room enough. The room
-    /// is twice what was given out lately, so that deliveries do not wait for commits.
-    package mutating func raise(now: Instant) -> Int64? {
-        let front = max(givenBelow, next ?? end)
-        guard proposed - front <= max(givenSinceRaise, Self.smallestRaise / 2) else { return nil }
-        let pace = now - raisedAt < Self.paceWindow ? givenSinceRaise : 0
-        (givenSinceRaise, raisedAt) = (0, now)
-        proposed = max(proposed, front + max(2 * pace, Self.smallestRaise))
+    /// New value for `QueueState.deliveredLimit`, which the caller must propose; nil if it is high enough. The margin
+    /// is twice what was delivered lately, so that deliveries do not wait for commits.
+    package mutating func raiseDeliveredLimit(now: Instant) -> Int64? {
+        let front = max(deliveredBelow, next ?? end)
+        guard proposed - front <= max(deliveredSinceRaise, Self.minimumRaise / 2) else { return nil }
+        let pace = now - raisedAt < Self.paceWindow ? deliveredSinceRaise : 0
+        (deliveredSinceRaise, raisedAt) = (0, now)
+        proposed = max(proposed, front + max(2 * pace, Self.minimumRaise))
         return proposed
     }
 }

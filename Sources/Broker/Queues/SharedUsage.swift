@@ -18,5 +18,5 @@ package struct SharedUsage<Owner: Hashable & Sendable>: Sendable {
     }
 
     /// Number of bytes that `owner` may still add; negative if it has too much.
-    package func room(for owner: Owner, limit: Int) -> Int { (limit - total - self[owner]) / 2 }
+    package func availableBytes(for owner: Owner, limit: Int) -> Int { (limit - total - self[owner]) / 2 }
 }

@@ -12,9 +12,10 @@ package struct FieldTable: Equatable, Sendable, ExpressibleByDictionaryLiteral {
         }
     }
 
-    /// Most tables and arrays inside each other that are decoded. The decoder calls itself for each level.
+    /// Maximum nesting depth of tables and arrays. The decoder calls itself for each level.
     package static let maximumDepth = 64
-    /// Most values that are decoded, on all levels together. A value of one byte takes many bytes in memory.
+    /// Maximum number of values that are decoded, on all levels together. A value of one byte takes many bytes in
+    /// memory.
     package static let maximumValues = 1 << 16
 
     package var fields: [Field] = []
@@ -45,8 +46,8 @@ package struct FieldTable: Equatable, Sendable, ExpressibleByDictionaryLiteral {
     /// The table with a text in place of each byte array.
     package var withTexts: FieldTable {
         var table = self
-        for place in fields.indices {
-            if case .bytes(let bytes) = fields[place].value { table.fields[place].value = .text(bytes) }
+        for index in fields.indices {
+            if case .bytes(let bytes) = fields[index].value { table.fields[index].value = .text(bytes) }
         }
         return table
     }

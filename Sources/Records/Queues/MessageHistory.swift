@@ -3,7 +3,7 @@ import HoldfastBytes
 /// Facts that the broker has recorded about a message since it was published. They are in the record header
 /// `hf.history`, which no client can write. The header `x-death` is only for applications: they may publish it again.
 package struct MessageHistory: Equatable, Sendable {
-    /// The place and the address that a message had before it became a dead letter.
+    /// The queue and the address that a message had before it became a dead letter.
     package struct Origin: Equatable, Sendable {
         package let queue: ByteString
         package let exchange: ByteString
@@ -22,22 +22,23 @@ package struct MessageHistory: Equatable, Sendable {
     package var payer: ByteString = ""
     /// Whether the user who chose the routing keys may not write to the queues that have these names.
     package var keysAreDenied = false
-    /// Number of dead letters that the message may have become since a consumer last rejected it. Each death
-    /// multiplies it by the number of its copies.
+    /// Number of dead letters that the message may have become since a consumer last rejected it. Each
+    /// dead-lettering multiplies it by the number of its copies.
     package var copies: UInt32 = 1
-    /// Queues in which the message has died since a consumer last rejected it; at most 255.
+    /// Queues that have dead-lettered the message since a consumer last rejected it; at most 255.
     package var visited: [ByteString] = []
-    /// Routing keys of the header BCC, which the broker has removed; at most 1,000.
+    /// Routing keys that consumers cannot see, such as those of AMQP's header `BCC`; at most 1,000.
     package var hiddenKeys: [ByteString] = []
-    /// Whether a dead-letter routing key has replaced the keys of the header CC, which the message still shows.
-    package var hasOneKey = false
+    /// Whether a dead-letter routing key has replaced the further keys that the properties still show.
+    package var ignoresExtraKeys = false
     /// Nil unless the message is a dead letter.
     package var origin: Origin?
 
     package init() {}
 
     /// Format: payer, flag, copies (u32), number of visited queues (u8) and their names, number of hidden keys (u16)
-    /// and the keys, then the origin if there is one, and a flag if `hasOneKey` is set. Later versions may add fields.
+    /// and the keys, then the origin if there is one, and a flag if `ignoresExtraKeys` is set. Later versions may add
+    /// fields.
     package init(_ bytes: ByteSlice) throws(DecodeError) {
         var reader = ByteReader(bytes)
         payer = try reader.longString()
@@ -50,7 +51,7 @@ package struct MessageHistory: Equatable, Sendable {
                 queue: try reader.shortString(), exchange: try reader.shortString(),
                 routingKey: try reader.shortString(), keysAreDenied: try reader.uint8() != 0)
         }
-        if !reader.isAtEnd { hasOneKey = try reader.uint8() != 0 }
+        if !reader.isAtEnd { ignoresExtraKeys = try reader.uint8() != 0 }
     }
 
     package func encode() -> ByteSlice {
@@ -67,7 +68,7 @@ package struct MessageHistory: Equatable, Sendable {
             for name in [origin.queue, origin.exchange, origin.routingKey] { writer.shortString(name) }
             writer.uint8(origin.keysAreDenied ? 1 : 0)
         }
-        if hasOneKey { writer.uint8(1) }
+        if ignoresExtraKeys { writer.uint8(1) }
         return writer.finish()
     }
 }

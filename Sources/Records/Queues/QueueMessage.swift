@@ -90,13 +90,31 @@ package struct QueueMessage: Equatable, Sendable {
     }
 }
 
+/// The facts in a message's properties that queues act on, whatever the protocol is.
+package struct MessageAttributes: Sendable {
+    /// Time to live, in milliseconds; nil if the message has none of its own.
+    package var lifetime: Int64?
+    package var priority: UInt8?
+    /// Number of values in the headers. The cost of decoding the properties depends on it.
+    package var headerValues = 0
+
+    package init() {}
+}
+
 extension MessageProperties {
-    /// Longest lifetime of a message or a queue, in milliseconds: ten years, as in RabbitMQ.
+    /// Maximum lifetime of a message or a queue, in milliseconds: ten years, as in RabbitMQ.
     package static let maximumLifetime: Int64 = 315_360_000_000
 
     /// `expiration` in milliseconds; nil if it is missing or not a number from 0 to `maximumLifetime`.
     package var lifetime: Int64? {
         expiration.flatMap { Int64($0.description) }.flatMap { (0...Self.maximumLifetime).contains($0) ? $0 : nil }
+    }
+
+    package var attributes: MessageAttributes {
+        var attributes = MessageAttributes()
+        (attributes.lifetime, attributes.priority) = (lifetime, priority)
+        attributes.headerValues = headers?.valueCount ?? 0
+        return attributes
     }
 
     /// Key of the message's record.

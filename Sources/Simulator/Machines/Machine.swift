@@ -87,7 +87,7 @@ package final class Machine {
         let transport = SimulatedTransport(node: id, network: network)
         let environment = NodeEnvironment(
             settings: settings, disk: disk, queue: queue, transport: transport, clock: clock, entropy: entropy,
-            queueFactory: QueueEnvironment(clock: clock, entropy: entropy))
+            queueFactory: QueueEnvironment(clock: clock, entropy: entropy, format: AMQPProperties.self))
         let (node, findings) = try Node.open(environment, identity: identity)
         node.replica.callbacks.onFault = { [unowned self] in fault = $0 }
         node.replica.callbacks.onRemoved = { [unowned self] _ in isRemoved = true }

@@ -154,7 +154,7 @@ struct DeadLetterTests {
         try rig.bind("q", to: "amq.fanout")
         let manager = try rig.manager
         manager.delete(queue: rig.name("q"), ifUnused: false, ifEmpty: true, by: 0) { _ in }
-        while manager.changing.isEmpty { try #require(rig.cluster.step()) }
+        while manager.log.changing.isEmpty { try #require(rig.cluster.step()) }
         #expect(try rig.route("a", to: "q").queues.isEmpty && rig.route("a", to: "", by: "amq.fanout").queues.isEmpty)
     }
 
@@ -201,9 +201,9 @@ struct DeadLetterTests {
         try rig.bind("dead", to: "amq.fanout")
         try rig.publish(["a"], to: "mine")
         try rig.manager.settle(try #require(try rig.get("mine")?.receipt), .reject)
-        try rig.manager.leave(client)
+        try rig.manager.disconnect(client)
         rig.cluster.run(milliseconds: 100)
-        #expect(try rig.drain("dead") == ["a"] && rig.manager.exclusive.memoryBytes == 0)
+        #expect(try rig.drain("dead") == ["a"] && rig.manager.registry.exclusive.memoryBytes == 0)
     }
 
     @Test(arguments: [true, false], ["amq.direct", "missing"] as [ByteString])

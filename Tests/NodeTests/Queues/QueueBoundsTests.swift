@@ -143,14 +143,16 @@ struct QueueBoundsTests {
         try rig.declare("other", exclusiveTo: second)
         #expect(try rig.publish(["b"], to: "other") == [true] && rig.drain("mine").count == 15)
         #expect(try rig.publish(["c"], to: "mine") == [true])
-        for client in [first, second] { try rig.manager.leave(client) }
+        for client in [first, second] { try rig.manager.disconnect(client) }
         rig.cluster.settle()
-        #expect(try !rig.exists("mine") && rig.manager.exclusive.memoryBytes == 0 && rig.replica.appliedIndex == before)
+        #expect(
+            try !rig.exists("mine") && rig.manager.registry.exclusive.memoryBytes == 0
+                && rig.replica.appliedIndex == before)
     }
 
     @Test func moreQueuesThanSlotsAreReadFromTheDisk() throws {
         let rig = try QueueRig { $0.cacheBytes = 0 }
-        let names = (0..<3 * ReadAhead.slots).map { ByteString("q\($0)") }
+        let names = (0..<3 * MessageReader.permits).map { ByteString("q\($0)") }
         for name in names {
             try rig.declare(name)
             try rig.publish(["a"], to: name)
@@ -161,8 +163,8 @@ struct QueueBoundsTests {
             try rig.manager.wake(taker.queue)
         }
         try #require(rig.cluster.leader).endTurn()
-        #expect(try rig.manager.readAhead.usedSlots == ReadAhead.slots)
+        #expect(try rig.manager.reader.usedPermits == MessageReader.permits)
         rig.cluster.settle()
-        #expect(try takers.allSatisfy { $0.bodies == ["a"] } && rig.manager.readAhead.usedSlots == 0)
+        #expect(try takers.allSatisfy { $0.bodies == ["a"] } && rig.manager.reader.usedPermits == 0)
     }
 }

@@ -9,7 +9,7 @@ import Testing
 @testable import HoldfastNode
 @testable import HoldfastQueues
 
-@Suite struct QueueDeskTests {
+@Suite struct QueueManagerTests {
     private func deaths(_ delivery: Delivery?) throws -> [String] {
         let headers = try MessageProperties(try #require(delivery).message.properties).headers
         return try #require(headers?["x-death"]?.array).compactMap(\.table).map {

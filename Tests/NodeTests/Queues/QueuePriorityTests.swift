@@ -76,9 +76,9 @@ struct QueuePriorityTests {
         try rig.declare("q", Self.quorum)
         try publish([nil, 9] + Array(repeating: nil, count: 3_000), rig)
         try rig.changeLeader()
-        var dispatch = try #require(try rig.replica.broker.topicNumber(named: "q").flatMap(rig.manager.restored))
-            .dispatch
-        #expect(dispatch.nextToRank ?? .max > 2_700)
+        var view = try #require(try rig.replica.broker.topicNumber(named: "q").flatMap(rig.manager.registry.restored))
+            .messages
+        #expect(view.nextToRank ?? .max > 2_700)
         #expect(try rig.get("q")?.message.body.text == "1")
     }
 

@@ -11,12 +11,12 @@ struct QueueCensusTests {
             try rig.declare(name)
             try rig.publish(["1", "2"], to: name)
         }
-        var census = QueueTotalsScan(try rig.manager)
-        #expect(census.proceed(limit: 2) == nil)
+        var scan = QueueTotalsScan(try rig.manager)
+        #expect(scan.proceed(limit: 2) == nil)
         for name in ["a", "d"] as [ByteString] {
             _ = try rig.ask { $0.delete(queue: rig.name(name), ifUnused: false, ifEmpty: false, by: 0, $1) }
         }
-        #expect(census.proceed(limit: 2)?.counters.published == 8)
+        #expect(scan.proceed(limit: 2)?.counters.published == 8)
         let later = try rig.manager.totals
         #expect(later.counters.published == 8 && later.queues == 2 && later.ready == 4)
     }

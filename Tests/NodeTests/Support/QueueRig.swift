@@ -1,3 +1,4 @@
+import HoldfastAMQPGateway
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
@@ -22,7 +23,7 @@ final class QueueRig {
 
         init(room: Int) { self.room = room }
 
-        var hasRoom: Bool { room > 0 }
+        var hasCapacity: Bool { room > 0 }
         var credit: Int { room }
         var bodies: [String] { got.map(\.message.body.text) }
 
@@ -109,7 +110,7 @@ final class QueueRig {
     ) throws -> Publication {
         let message = QueueMessage(
             exchange: exchange, routingKey: queue, properties: properties.encode(), body: ByteSlice(utf8: body))
-        return try manager.route(message, properties, host: "/")
+        return try manager.route(try AMQPProperties.prepare(message, properties, for: manager), host: "/")
     }
 
     /// Publishes in one turn of the event loop. Returns for each message whether it was taken.

@@ -1,24 +1,23 @@
 import HoldfastBroker
 import HoldfastBytes
-import HoldfastNode
 
-/// Adds up the figures of all queues in steps, so that 100,000 queues do not hold up the event loop.
+/// Adds up the metrics of all queues in steps, so that 100,000 queues do not hold up the event loop.
 ///
 /// It counts the queues that existed when it began, also those that are deleted meanwhile. So no counter is missed or
 /// counted twice, and the sums of the counters never fall.
 package struct QueueTotalsScan {
-    private let desk: QueueManager
-    private let used: [QueueID: LeaderQueue]
+    private let manager: QueueManager
+    private let loaded: [QueueID: LeaderQueue]
     private var topics: ArraySlice<UInt32>
     private var exclusive: Slice<ChunkedArray<(topic: String, queue: LeaderQueue)>>
     private var totals: QueueTotals
 
-    package init(_ desk: QueueManager) {
-        self.desk = desk
-        used = desk.queues
-        topics = desk.replica.broker.queueCount > 0 ? desk.replica.broker.topicNumbers[...] : []
-        exclusive = desk.exclusive.byName[...]
-        totals = QueueTotals(counters: desk.otherCounters)
+    package init(_ manager: QueueManager) {
+        self.manager = manager
+        loaded = manager.registry.loaded
+        topics = manager.context.broker.queueCount > 0 ? manager.context.broker.topicNumbers[...] : []
+        exclusive = manager.registry.exclusive.byName[...]
+        totals = QueueTotals(counters: manager.monitor.otherCounters)
     }
 
     /// Looks at up to `limit` topics and as many exclusive queues. Returns the sums when none is left.
@@ -26,7 +25,7 @@ package struct QueueTotalsScan {
         var left = limit
         while left > 0, let number = topics.popFirst() {
             left -= 1
-            guard let queue = used[QueueID(number)] ?? desk.restored(number) else { continue }
+            guard let queue = loaded[QueueID(number)] ?? manager.registry.restored(number) else { continue }
             // Large arguments take as long to decode as several queues.
             left -= queue.declaration.argumentBytes / 128
             add(queue)
@@ -37,7 +36,7 @@ package struct QueueTotalsScan {
     }
 
     private mutating func add(_ queue: LeaderQueue) {
-        let report = desk.report(of: queue, reads: false)
+        let report = manager.report(of: queue, reads: false)
         totals.queues += 1
         totals.ready += report.ready
         totals.unacked += report.unacked

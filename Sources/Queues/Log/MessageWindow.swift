@@ -8,7 +8,7 @@ struct StoredMessage: Sendable {
     let offset: Int64
     /// Time when the leader took the message, in milliseconds since 1970.
     let timestamp: Int64
-    /// Value of the property `expiration`, in milliseconds.
+    /// The message's own time to live, in milliseconds.
     let lifetime: Int64?
     let priority: UInt8?
     /// Whether this stands for a Kafka record that cannot be converted. The body is then a batch with that record.
@@ -23,7 +23,7 @@ enum MessageLookUp {
     case message(StoredMessage)
     /// These offsets have no messages: they belong to transaction markers or aborted records, or were deleted.
     case gap(Range<Int64>)
-    /// The message must be read first. The queue is looked at again after that.
+    /// The message must be read first. The queue is served again after that.
     case pending
 }
 
@@ -41,11 +41,11 @@ struct MessageWindow: Sendable {
     private var messages: [StoredMessage] = []
     /// Approximate size in memory, in bytes.
     private(set) var byteCount = 0
-    /// Cost of the decoding.
+    /// Cost of the decoding, in `Steps`.
     private(set) var steps = 0
     private let maximumSteps: Int
 
-    /// Stored batches of a queue, and what is needed to decode them on any thread.
+    /// Stored batches of a queue, with all that is needed to decode them on any thread.
     struct Source: Sendable {
         let queue: ByteString
         /// Offsets to decode. The first batch may begin earlier.
@@ -93,7 +93,7 @@ struct MessageWindow: Sendable {
         let body = try Compression.records(of: batch, header)
         byteCount += body.count
         var records = RecordIterator(header: header, body: body)
-        // The headers of earlier records are skipped without a look.
+        // The headers of earlier records are skipped, and not decoded.
         records.maximumHeaderBytes = header.baseOffset < offsets.lowerBound ? 0 : Self.maximumHeaderBytes
         var earlier = records
         while let record = try records.next() {
@@ -127,14 +127,15 @@ struct MessageWindow: Sendable {
         byteCount += batch.count
     }
 
-    /// Returns false, and adds nothing, if the properties do not fit into a frame or the history does not decode.
+    /// Returns false, and adds nothing, if the properties are too large or the history does not decode.
     private mutating func add(_ record: Record, of queue: ByteString, _ isFromClient: Bool) -> Bool {
-        let (message, properties) = QueueMessage.read(record, of: queue, isFromClient: isFromClient)
-        steps += Steps.message + 4 * record.headers.count + Steps.coding(properties, bytes: message.properties.count)
+        let (message, decoded) = QueueMessage.read(record, of: queue, isFromClient: isFromClient)
+        let attributes = decoded.attributes
+        steps += Steps.message + 4 * record.headers.count + Steps.coding(attributes, bytes: message.properties.count)
         guard message.properties.count <= QueueMessage.maximumPropertyBytes else { return false }
         var stored = StoredMessage(
-            offset: record.offset, timestamp: record.timestamp, lifetime: properties.lifetime,
-            priority: properties.priority, message: message)
+            offset: record.offset, timestamp: record.timestamp, lifetime: attributes.lifetime,
+            priority: attributes.priority, message: message)
         if !isFromClient, record.headers.count == 2, record.headers[1].name == QueueMessage.historyHeader {
             guard let history = record.headers[1].value,
                 case .success = Result(catching: { try MessageHistory(history) })
@@ -149,11 +150,11 @@ struct MessageWindow: Sendable {
 
     /// `offset` must be one of `offsets`.
     func lookUp(_ offset: Int64) -> MessageLookUp {
-        var place = Int(offset - offsets.lowerBound)
-        if place >= messages.count || messages[place].offset != offset {
-            place = messages.lowerBound { $0.offset < offset }
+        var index = Int(offset - offsets.lowerBound)
+        if index >= messages.count || messages[index].offset != offset {
+            index = messages.lowerBound { $0.offset < offset }
         }
-        guard place < messages.count else { return .gap(offset..<offsets.upperBound) }
-        return messages[place].offset == offset ? .message(messages[place]) : .gap(offset..<messages[place].offset)
+        guard index < messages.count else { return .gap(offset..<offsets.upperBound) }
+        return messages[index].offset == offset ? .message(messages[index]) : .gap(offset..<messages[index].offset)
     }
 }

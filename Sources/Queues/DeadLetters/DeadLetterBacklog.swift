@@ -1,10 +1,10 @@
 import HoldfastBytes
 
-/// Messages of one queue that are neither ready nor held, and wait to become dead letters, oldest first.
+/// Messages of one queue that are neither ready nor unacked, and wait to become dead letters, oldest first.
 final class DeadLetterBacklog {
-    /// Time after which a problem raises an alarm.
+    /// Time for which the first message may wait before it raises an alarm.
     private static let alarmDelay = Duration.seconds(10)
-    /// Shortest and longest time between two attempts.
+    /// Minimum and maximum time between two attempts.
     private static let retryDelay = Duration.milliseconds(20)...Duration.seconds(1)
 
     /// Whether the messages have expired or exceeded a length limit. These may wait for long, so all others have a
@@ -14,8 +14,8 @@ final class DeadLetterBacklog {
     /// Number of messages, and size of their bodies in bytes.
     private(set) var count: Int64 = 0
     private(set) var bytes: Int64 = 0
-    /// Reason why the first message waits, and since when.
-    private var problem: (reason: UnroutedReason, since: Instant)?
+    /// Reason why the first message waits, and the time when it began to wait.
+    private var blocked: (reason: UnroutedReason, since: Instant)?
     /// No attempt is made before this time.
     var retryAt = Instant.zero
 
@@ -33,20 +33,20 @@ final class DeadLetterBacklog {
     }
 
     func removeFirst(bytes size: Int) {
-        (count, bytes, problem) = (count - 1, bytes - Int64(size), nil)
+        (count, bytes, blocked) = (count - 1, bytes - Int64(size), nil)
         runs[0].offsets.removeFirst()
         if runs[0].offsets.isEmpty { runs.removeFirst() }
     }
 
-    /// Puts off the next attempt. The longer the problem lasts, the rarer the attempts are.
-    func pause(for reason: UnroutedReason, now: Instant) {
-        let since = problem?.since ?? now
-        problem = (reason, since)
+    /// Delays the next attempt. The longer the first message waits, the rarer the attempts are.
+    func backOff(for reason: UnroutedReason, now: Instant) {
+        let since = blocked?.since ?? now
+        blocked = (reason, since)
         retryAt = now + min(max((now - since) / 2, Self.retryDelay.lowerBound), Self.retryDelay.upperBound)
     }
 
-    /// The problem, if it has lasted long enough for an alarm.
-    func lastingProblem(now: Instant) -> UnroutedReason? {
-        problem.flatMap { now - $0.since >= Self.alarmDelay ? $0.reason : nil }
+    /// Reason why the first message waits, if it has waited long enough for an alarm.
+    func alarmReason(now: Instant) -> UnroutedReason? {
+        blocked.flatMap { now - $0.since >= Self.alarmDelay ? $0.reason : nil }
     }
 }

@@ -7,7 +7,7 @@ package enum DropReason: String, CaseIterable, Sendable {
     /// The queue has no dead-letter exchange, and the message was rejected, has expired, or exceeded a length limit.
     case rejected, expired
     case maximumLength = "maxlen"
-    /// A dead letter has no place. The message has exceeded a limit, or its queue ends with its clients.
+    /// A dead letter has no target. The message has exceeded a limit, or its queue ends with its clients.
     case noRoute = "no_route"
     case targetFull = "target_full"
     case cycle
@@ -37,7 +37,7 @@ package enum UnroutedReason: String, Sendable {
     case noDeadLetterQueue = "the queue dlq.<queue> is full or cannot be created"
 }
 
-/// Something that has happened to the messages of a queue, for the operator's log.
+/// An event that concerns the messages of a queue, for the operator's log.
 package struct QueueNotice: Sendable {
     package enum Kind: Equatable, Sendable {
         case dropped(DropReason)
@@ -64,7 +64,7 @@ package enum QueueAlarm: Equatable, Sendable {
     package var text: String {
         switch self {
         case .failingMessage(let offset): "has a message at offset \(offset) that consumers keep returning"
-        case .deadLettersWait(let problem): "has dead letters that wait, because \(problem.rawValue)"
+        case .deadLettersWait(let reason): "has dead letters that wait, because \(reason.rawValue)"
         }
     }
 
@@ -92,21 +92,21 @@ struct QueueNotices {
     private var quietUntil = Instant.zero
 
     mutating func add(_ kind: QueueNotice.Kind, of name: QueueName, count: Int64) {
-        var place = pending.firstIndex { $0.kind == kind && $0.name == name }
+        var index = pending.firstIndex { $0.kind == kind && $0.name == name }
         // Alarms have their own allowance, so that drops do not crowd them out.
         let isNamed = pending.count { $0.kind.isAlarm == kind.isAlarm } < Self.maximumNamed
-        if place == nil, !isNamed {
+        if index == nil, !isNamed {
             if kind.isAlarm { return }
-            place = pending.firstIndex { $0.kind == kind && $0.name == nil }
+            index = pending.firstIndex { $0.kind == kind && $0.name == nil }
         }
         // Each target would make a notice of its own.
-        if place == nil, !isNamed, case .diverted(_, let problem) = kind, kind != .diverted(to: "", problem) {
-            return add(.diverted(to: "", problem), of: name, count: count)
+        if index == nil, !isNamed, case .diverted(_, let reason) = kind, kind != .diverted(to: "", reason) {
+            return add(.diverted(to: "", reason), of: name, count: count)
         }
-        guard let place else {
+        guard let index else {
             return pending.append(QueueNotice(kind: kind, name: isNamed ? name : nil, count: count))
         }
-        pending[place].count += count
+        pending[index].count += count
     }
 
     /// The notices that are due. If `now` is nil, all are due.
@@ -115,43 +115,5 @@ struct QueueNotices {
         quietUntil = (now ?? .zero) + Self.interval
         defer { pending = [] }
         return pending
-    }
-}
-
-extension QueueManager {
-    /// Counts messages that are gone without an acknowledgement.
-    func countDrop(_ reason: DropReason, in queue: LeaderQueue, count: Int64 = 1) {
-        guard count > 0 else { return }
-        // A spool replaces its progress messages and empties its outboxes as a matter of course. Nothing is lost there.
-        let isRoutine = replica.settings.isSpool || reason == .maximumLength && queue.settings.maximumLength == 1
-        if isRoutine, queue.name.name.hasPrefix("holdfast.spool.") { return }
-        // The counters of a deleted queue are in `otherCounters` already.
-        if queue.isGone { otherCounters.add(count, reason) } else { queue.traffic.counters.add(count, reason) }
-        drops[reason, default: 0] += UInt64(count)
-        notices.add(.dropped(reason), of: queue.name, count: count)
-    }
-
-    /// Counts a published message that no queue and no client gets.
-    package func countDrop(_ reason: DropReason, at exchange: QueueName) {
-        otherCounters.add(1, reason)
-        drops[reason, default: 0] += 1
-        notices.add(.dropped(reason), of: exchange, count: 1)
-    }
-
-    /// Raises or ends the alarm of a queue.
-    func updateAlarm(of queue: LeaderQueue) {
-        guard queue.alarm != nil || queue.failing != nil || !queue.backlogs.isEmpty else { return }
-        let problem = queue.backlogs.lazy.compactMap { $0.lastingProblem(now: self.now) }.first
-        let alarm = problem.map(QueueAlarm.deadLettersWait) ?? queue.failing.map(QueueAlarm.failingMessage)
-        guard alarm != queue.alarm else { return }
-        queue.alarm = alarm
-        alarmed[queue.id] = alarm == nil ? nil : queue
-        if let alarm { notices.add(.alarm(alarm), of: queue.name, count: 1) }
-    }
-
-    /// Number of queues with an alarm, and at most `limit` of them.
-    package func alarms(limit: Int) -> (count: Int, some: [(queue: QueueName, alarm: QueueAlarm)]) {
-        let some = alarmed.values.prefix(limit).sorted { $0.id < $1.id }
-        return (alarmed.count, some.compactMap { queue in queue.alarm.map { (queue.name, $0) } })
     }
 }

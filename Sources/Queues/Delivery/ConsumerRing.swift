@@ -3,7 +3,7 @@ import HoldfastBytes
 /// Consumers of one queue. Those with the same priority take turns.
 struct ConsumerRing {
     final class Member {
-        /// Nil after the consumer has left.
+        /// Nil after the consumer was removed.
         fileprivate(set) var consumer: (any QueueConsumer)?
         let options: ConsumerOptions
 
@@ -13,16 +13,16 @@ struct ConsumerRing {
         }
     }
 
-    /// Consumers with one priority, oldest first, and the position of the one whose turn it is.
+    /// Consumers with one priority, oldest first, and the index of the one whose turn it is.
     private struct Level {
         let priority: Int64
         var members: [Member]
         var turn = 0
     }
 
-    /// Highest priority first. Members that have left stay until they are the majority, so that leaving is cheap.
+    /// Highest priority first. Removed members stay until they are the majority, so that a removal is cheap.
     private var levels: [Level] = []
-    private var leftCount = 0
+    private var removedCount = 0
     private var memberOfConsumer: [ObjectIdentifier: Member] = [:]
     /// Whether only one consumer gets messages, until it leaves (`x-single-active-consumer`).
     private let hasSingleActive: Bool
@@ -46,11 +46,11 @@ struct ConsumerRing {
         memberOfConsumer[ObjectIdentifier(consumer)] = member
         hasExclusive = options.isExclusive
         if hasSingleActive, count == 1 { active = member }
-        let place = levels.lowerBound { $0.priority > options.priority }
-        if place < levels.count, levels[place].priority == options.priority {
-            levels[place].members.append(member)
+        let index = levels.lowerBound { $0.priority > options.priority }
+        if index < levels.count, levels[index].priority == options.priority {
+            levels[index].members.append(member)
         } else {
-            levels.insert(Level(priority: options.priority, members: [member]), at: place)
+            levels.insert(Level(priority: options.priority, members: [member]), at: index)
         }
     }
 
@@ -58,27 +58,29 @@ struct ConsumerRing {
     mutating func remove(_ consumer: any QueueConsumer) -> Bool {
         guard let member = memberOfConsumer.removeValue(forKey: ObjectIdentifier(consumer)) else { return false }
         member.consumer = nil
-        leftCount += 1
+        removedCount += 1
         hasExclusive = false
-        guard leftCount > count else { return true }
+        guard removedCount > count else { return true }
         for level in levels.indices { levels[level].members.removeAll { $0.consumer == nil } }
         levels.removeAll { $0.members.isEmpty }
-        leftCount = 0
+        removedCount = 0
         return true
     }
 
-    /// The consumer for the next message; nil if none has room. It stays the same until `advance` is called. Each
+    /// The consumer for the next message; nil if none has capacity. It stays the same until `advance` is called. Each
     /// consumer that is asked adds one to `steps`.
     mutating func next(steps: inout Int) -> Member? {
-        if hasSingleActive { return activeMember(steps: &steps).flatMap { $0.consumer?.hasRoom == true ? $0 : nil } }
+        if hasSingleActive {
+            return activeMember(steps: &steps).flatMap { $0.consumer?.hasCapacity == true ? $0 : nil }
+        }
         for level in levels.indices {
             let size = levels[level].members.count
             for step in 0..<size {
-                let place = (levels[level].turn + step) % size
+                let index = (levels[level].turn + step) % size
                 steps += 1
-                guard levels[level].members[place].consumer?.hasRoom == true else { continue }
-                levels[level].turn = place
-                return levels[level].members[place]
+                guard levels[level].members[index].consumer?.hasCapacity == true else { continue }
+                levels[level].turn = index
+                return levels[level].members[index]
             }
         }
         return nil
@@ -103,14 +105,14 @@ struct ConsumerRing {
         return sum
     }
 
-    /// The oldest consumer with the highest priority takes the place of one that has left or yields. The result is nil
+    /// The oldest consumer with the highest priority replaces one that was removed or yields. The result is nil
     /// while the yielding one holds messages: two consumers must never work at the same time.
     private mutating func activeMember(steps: inout Int) -> Member? {
-        let hasLeft = active?.consumer == nil
-        guard hasLeft || yieldsToPriority && levels[0].priority != active?.options.priority else { return active }
-        steps += leftCount
+        let isRemoved = active?.consumer == nil
+        guard isRemoved || yieldsToPriority && levels[0].priority != active?.options.priority else { return active }
+        steps += removedCount
         let best = levels.lazy.flatMap(\.members).first { $0.consumer != nil }
-        if !hasLeft, best?.options.priority == active?.options.priority { return active }
+        if !isRemoved, best?.options.priority == active?.options.priority { return active }
         if active?.consumer?.unacked ?? 0 > 0 { return nil }
         active = best
         return active

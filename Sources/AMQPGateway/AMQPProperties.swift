@@ -1,0 +1,131 @@
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastQueues
+import HoldfastRecords
+
+/// The properties of a message in AMQP 0-9-1, with the headers that RabbitMQ gives a meaning: `CC` and `BCC`
+/// ("Sender-selected Distribution"), and `x-death` ("Dead Letter Exchanges"). It needs no listener and no session.
+package struct AMQPProperties: ProtocolProperties {
+    private static let deathsHeader: ByteString = "x-death"
+    private static let unroutedHeader: ByteString = "x-dlq-reason"
+    /// Maximum number of routing keys in the header `CC` or `BCC`.
+    private static let maximumKeys = 1_000
+
+    private var decoded: MessageProperties
+    package private(set) var encoded: ByteSlice
+
+    package init(_ bytes: ByteSlice) throws(DecodeError) {
+        decoded = try MessageProperties(bytes)
+        encoded = bytes
+    }
+
+    package var attributes: MessageAttributes { decoded.attributes }
+    package var recordKey: ByteSlice? { decoded.recordKey }
+    package var headers: FieldTable? { decoded.headers }
+    package var extraRoutingKeys: [ByteString]? { decoded.headers?["CC"].map { Self.keys(in: $0.array ?? []) } }
+
+    /// Longer texts than 255 bytes are no routing keys.
+    private static func keys(in list: [FieldValue]) -> [ByteString] {
+        list.prefix(maximumKeys).compactMap(\.text).filter { $0.count <= 255 }
+    }
+
+    // MARK: Publishing
+
+    /// Checks a message that a client publishes, takes its routing keys from the headers, and removes the header `BCC`.
+    /// `properties` are those of the message, decoded.
+    package static func prepare(
+        _ message: QueueMessage, _ properties: MessageProperties, for manager: QueueManager
+    ) throws(AMQPError) -> RoutableMessage {
+        guard manager.isOpen else { throw .notLeading }
+        let attributes = properties.attributes
+        if let expiration = properties.expiration, attributes.lifetime == nil {
+            throw AMQPError(
+                .preconditionFailed, "invalid expiration '\(expiration)': expected a number of milliseconds")
+        }
+        manager.chargeDecoding(attributes, bytes: message.properties.count)
+        var result = RoutableMessage(message, attributes, recordKey: properties.recordKey, headers: properties.headers)
+        guard let headers = properties.headers else { return result }
+        result.hiddenKeys = try keys(in: "BCC", of: headers)
+        result.routingKeys += try keys(in: "CC", of: headers)
+        if headers["BCC"] != nil {
+            var visible = properties
+            visible.headers?["BCC"] = nil
+            (result.message.properties, result.headers) = (visible.encode(), visible.headers)
+        }
+        return result
+    }
+
+    private static func keys(in header: ByteString, of headers: FieldTable) throws(AMQPError) -> [ByteString] {
+        guard let value = headers[header] else { return [] }
+        guard let list = value.array, list.count <= maximumKeys else {
+            throw AMQPError(
+                .preconditionFailed,
+                "invalid message: header \(header) must be an array of at most \(maximumKeys) texts")
+        }
+        return keys(in: list)
+    }
+
+    // MARK: Dead letters
+
+    package mutating func record(_ event: DeadLetterEvent) -> Bool {
+        let original = decoded
+        addDeath(event)
+        decoded.expiration = nil
+        if encodeIfFitting() { return true }
+        // The message keeps its old headers. But it must not expire a second time, in `dlq.<queue>`.
+        decoded = original
+        decoded.expiration = nil
+        encoded = decoded.encode()
+        return false
+    }
+
+    package mutating func record(_ reason: UnroutedReason) {
+        decoded.headers?[Self.unroutedHeader] = .text(ByteString(reason.rawValue))
+        encodeIfFitting()
+    }
+
+    /// Counts the event in `x-death`. The count goes on if a client has published the message again with that header.
+    private mutating func addDeath(_ event: DeadLetterEvent) {
+        let (queue, reason) = (FieldValue.text(event.queue), FieldValue.text(Self.name(of: event.reason)))
+        var earlier = decoded.headers?[Self.deathsHeader]?.array?.compactMap(\.table) ?? []
+        var death: FieldTable = [
+            "count": .int64(0), "reason": reason, "queue": queue,
+            "time": .timestamp(UInt64(max(event.time, 0).converted(from: .milliseconds, to: .seconds))),
+            "exchange": .text(event.exchange), "routing-keys": .array(event.routingKeys.map { .text($0) }),
+        ]
+        death["original-expiration"] = decoded.expiration.map { .text($0) }
+        if let index = earlier.firstIndex(where: { $0["queue"] == queue && $0["reason"] == reason }) {
+            death = earlier.remove(at: index)
+        }
+        death["count"] = .int64(min(death["count"]?.integer ?? 0, .max - 1) + 1)
+        var headers = decoded.headers.take() ?? FieldTable()
+        for prefix in (headers["x-first-death-reason"] == nil ? ["x-first-death"] : []) + ["x-last-death"] {
+            headers[ByteString(prefix + "-reason")] = reason
+            headers[ByteString(prefix + "-queue")] = queue
+            headers[ByteString(prefix + "-exchange")] = .text(event.exchange)
+        }
+        headers[Self.deathsHeader] = .array(([death] + earlier).map { .table($0) })
+        headers[Self.unroutedHeader] = nil
+        decoded.headers = headers
+    }
+
+    private static func name(of reason: DeadLetterReason) -> ByteString {
+        switch reason {
+        case .rejected: "rejected"
+        case .expired: "expired"
+        case .maximumLength: "maxlen"
+        case .deliveryLimit: "delivery_limit"
+        case .undeliverable: "undeliverable"
+        }
+    }
+
+    /// Returns false, and leaves `encoded` as it is, if the properties no longer fit into a frame.
+    @discardableResult private mutating func encodeIfFitting() -> Bool {
+        let bytes = decoded.encode()
+        guard bytes.count <= QueueMessage.maximumPropertyBytes,
+            decoded.headers?.valueCount ?? 0 <= FieldTable.maximumValues
+        else { return false }
+        encoded = bytes
+        return true
+    }
+}

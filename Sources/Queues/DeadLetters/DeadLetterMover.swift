@@ -1,0 +1,272 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRecords
+
+/// Progress of `QueueManager.redrive`.
+final class Redrive {
+    /// Number of messages that may still move.
+    fileprivate var remaining: Int
+    /// Offset of the next message to look at.
+    fileprivate var next: Int64 = 0
+    /// Offset at which the run ends. Messages that are dead-lettered again while it runs are not moved again.
+    fileprivate let end: Int64
+    fileprivate var moved = 0
+    let answer: QueueAnswer<(moved: Int, left: Int)>
+
+    init(limit: Int, end: Int64, _ answer: @escaping QueueAnswer<(moved: Int, left: Int)>) {
+        (remaining, self.end, self.answer) = (limit, end, answer)
+    }
+}
+
+/// Moves dead letters to other queues, and back. The copies and the settling of the original are in one log entry.
+final class DeadLetterMover {
+    /// Maximum number of times that a message is dead-lettered in a row, without a consumer that rejects it.
+    private static let maximumHops = 100
+
+    private enum Decision {
+        /// The reason is nil unless the message goes to `dlq.<queue>`.
+        case store(DeadLetter, in: [LeaderQueue], UnroutedReason?)
+        case drop(DropReason)
+        case wait(UnroutedReason)
+    }
+
+    private let context: QueueContext
+    private let scheduler: QueueScheduler
+    private let monitor: QueueMonitor
+    private let registry: QueueRegistry
+    private let reader: MessageReader
+    private let log: QueueLog
+    private let lifecycle: QueueLifecycle
+    private let router: MessageRouter
+    private let writer: MessageWriter
+
+    init(
+        _ context: QueueContext, _ scheduler: QueueScheduler, _ monitor: QueueMonitor, _ registry: QueueRegistry,
+        _ reader: MessageReader, _ log: QueueLog, _ lifecycle: QueueLifecycle, _ router: MessageRouter,
+        _ writer: MessageWriter
+    ) {
+        (self.context, self.scheduler, self.monitor, self.registry) = (context, scheduler, monitor, registry)
+        (self.reader, self.log, self.lifecycle, self.router, self.writer) = (reader, log, lifecycle, router, writer)
+    }
+
+    /// Makes a dead letter of a message that is neither ready nor unacked any more. `moveBacklogs` moves it.
+    func add(_ message: ReadyMessages.Summary, of queue: LeaderQueue, _ reason: DeadLetterReason) {
+        queue.alarm.onRemoved(message.offset..<message.offset + 1)
+        let drop: DropReason? =
+            switch reason {
+            case .rejected: .rejected
+            case .expired: .expired
+            case .maximumLength: .maximumLength
+            case .deliveryLimit, .undeliverable: nil
+            }
+        guard let drop, queue.settings.deadLetterExchange == nil else {
+            return queue.backlog(for: reason).append(message.offset, bytes: Int(message.size), reason)
+        }
+        monitor.countDrop(drop, in: queue)
+        log.settle(message.offset, in: queue)
+    }
+
+    func moveBacklogs(of queue: LeaderQueue) {
+        guard !queue.backlogs.isEmpty else { return }
+        for backlog in queue.backlogs { while moveFirst(of: backlog, queue) {} }
+        queue.backlogs.removeAll { $0.count == 0 }
+    }
+
+    /// Returns false if there is nothing to do now.
+    private func moveFirst(of backlog: DeadLetterBacklog, _ queue: LeaderQueue) -> Bool {
+        guard let (offset, reason) = backlog.first else { return false }
+        guard backlog.retryAt <= context.now else {
+            scheduler.schedule(queue, afterMilliseconds: (backlog.retryAt - context.now).wholeMilliseconds)
+            return false
+        }
+        guard scheduler.mayPropose(for: queue) else { return false }
+        switch reader.lookUp(offset, in: queue) {
+        case .pending: return false
+        case .gap: backlog.removeFirst(bytes: 0)
+        case .message(let stored):
+            let letter = DeadLetter(stored.message, history: stored.history, format: context.environment.format)
+            switch decide(letter, of: queue, reason, isConverted: !stored.isUnreadable) {
+            case .wait(let unrouted):
+                backlog.backOff(for: unrouted, now: context.now)
+                return true
+            case .drop(let drop):
+                monitor.countDrop(drop, in: queue)
+                log.settle(offset, in: queue)
+            case .store(let letter, let targets, let unrouted):
+                writer.move(stored, of: queue, as: accept(letter, of: queue, for: targets, unrouted), reason)
+            }
+            backlog.removeFirst(bytes: stored.message.body.count)
+        }
+        return true
+    }
+
+    /// Dead-letters a message that a full queue has refused. Its publisher is told, so the dead letter is only a copy,
+    /// and is left out if it would have to wait.
+    func add(refused publication: Publication, by queue: LeaderQueue) {
+        guard queue.settings.deadLetterExchange != nil else { return }
+        let letter = DeadLetter(publication.message, history: publication.history, format: context.environment.format)
+        guard !context.isBudgetSpent || publication.queues.count == 1,
+            case .store(let letter, let targets, nil) = decide(letter, of: queue, .maximumLength, isConverted: true),
+            log.pendingBytes + targets.count * letter.size <= context.settings.maximumQueueEntryBytes
+        else { return monitor.countDrop(.maximumLength, in: queue) }
+        writer.store(accept(letter, of: queue, for: targets, nil))
+    }
+
+    // MARK: Deciding
+
+    /// Decides where a message goes. It changes nothing, but may begin to create `dlq.<queue>`.
+    private func decide(
+        _ original: DeadLetter, of queue: LeaderQueue, _ reason: DeadLetterReason, isConverted: Bool
+    ) -> Decision {
+        var letter = original
+        letter.leave(queue, reason, time: context.clock.wallMilliseconds)
+        context.charge(Steps.command + 3 * letter.codingSteps)
+        if let key = queue.settings.deadLetterKey {
+            letter.history.keysAreDenied = !context.mayWrite(queue.user, to: queue.name.sibling(key))
+        }
+        var (targets, unrouted) = ([LeaderQueue](), isConverted ? UnroutedReason.headersTooLarge : .unreadable)
+        if reason != .undeliverable, letter.isAnnotated { (targets, unrouted) = route(letter, of: queue, reason) }
+        guard targets.isEmpty else { return admit(letter, of: queue, to: targets, nil) }
+        if reason.isLimit {
+            switch (unrouted, queue.settings.isAtLeastOnce) {
+            case (.missingExchange, true), (.noRoute, true), (.targetFull, true): return .wait(unrouted)
+            // A missing exchange is probably a mistake, so expired messages are kept. A length limit bounds the disk.
+            case (.missingExchange, false) where reason == .maximumLength, (.noRoute, false): return .drop(.noRoute)
+            case (.targetFull, false): return .drop(.targetFull)
+            case (.cycle, false): return .drop(.cycle)
+            default: break
+            }
+        }
+        if !queue.usesFallbackQueue(for: reason) { return .drop(unrouted == .targetFull ? .targetFull : .noRoute) }
+        letter.divert(unrouted)
+        guard let fallback = fallbackQueue(for: queue), writer.hasCapacity(in: fallback, for: letter.message) else {
+            return .wait(context.areWritesBlocked ? .lowDisk : .noDeadLetterQueue)
+        }
+        return admit(letter, of: queue, to: [fallback], unrouted)
+    }
+
+    /// Finds the queues that take a dead letter. The `UnroutedReason` has a meaning only if there are none.
+    private func route(
+        _ letter: DeadLetter, of queue: LeaderQueue, _ reason: DeadLetterReason
+    ) -> ([LeaderQueue], UnroutedReason) {
+        guard let name = queue.settings.deadLetterExchange else { return ([], .noExchange) }
+        let exchange = context.broker.routing[queue.name.sibling(name)]
+        guard exchange != nil || name.isEmpty else { return ([], .missingExchange) }
+        if let exchange, context.environment.policy?.isDenied(queue.user, exchange: exchange.name) == true {
+            return ([], .denied)
+        }
+        let (keys, headers) = (letter.keys + letter.history.hiddenKeys, letter.properties.headers)
+        let found = router.targets(of: exchange, keys: keys, headers: headers, host: queue.name.host) {
+            !letter.history.keysAreDenied && context.mayWrite(queue.user, to: $0)
+        }
+        guard let found, letter.history.visited.count <= Self.maximumHops else { return ([], .tooCostly) }
+        if found.queues.isEmpty { return ([], found.isDenied ? .denied : .noRoute) }
+        // All dead letters that come from one message have the limits of one publish. Eleven full queues that pass
+        // theirs to each other would otherwise make 40 million.
+        let visited = Set(letter.history.visited)
+        let unvisited = found.queues.compactMap(registry.queue).filter { !visited.contains($0.name.name) }
+        let copies = Int(letter.history.copies) * unvisited.count
+        let fitting = context.settings.maximumQueueEntryBytes / letter.size
+        if unvisited.count > 1, copies > min(context.settings.maximumQueuesPerMessage, fitting) {
+            return ([], .tooCostly)
+        }
+        if fitting == 0 { return ([], .tooCostly) }
+        if unvisited.isEmpty { return ([], .cycle) }
+        let available = unvisited.filter { writer.hasCapacity(in: $0, for: letter.message) }
+        let needsAll = reason.isLimit && queue.settings.isAtLeastOnce
+        return (needsAll && available.count < unvisited.count ? [] : available, .targetFull)
+    }
+
+    /// Makes the checks that a client's publish must pass: size, disks and quota.
+    private func admit(
+        _ letter: DeadLetter, of queue: LeaderQueue, to targets: [LeaderQueue], _ unrouted: UnroutedReason?
+    ) -> Decision {
+        if targets.contains(where: { $0.owner == nil }) {
+            if letter.size > context.settings.maximumQueueEntryBytes { return .wait(.tooLarge) }
+            if context.areWritesBlocked { return .wait(.lowDisk) }
+        }
+        if chargeQuota(bytes: 0, for: letter, of: queue) > 0 { return .wait(.overQuota) }
+        return .store(letter, in: targets, unrouted)
+    }
+
+    /// Counts and charges a dead letter that is about to be stored.
+    private func accept(
+        _ letter: DeadLetter, of queue: LeaderQueue, for targets: [LeaderQueue], _ unrouted: UnroutedReason?
+    ) -> Publication {
+        var letter = letter
+        letter.history.copies *= UInt32(targets.count)
+        let publication = letter.publication(to: targets.map(\.id))
+        _ = chargeQuota(bytes: publication.byteCount, for: letter, of: queue)
+        queue.traffic.counters.deadLettered += 1
+        if let unrouted { monitor.onDiverted(from: queue, to: targets[0], unrouted) }
+        return publication
+    }
+
+    /// Charges the publisher's quota, or else that of the queue's user. Returns the time to wait, in milliseconds.
+    private func chargeQuota(bytes: Int, for letter: DeadLetter, of queue: LeaderQueue) -> Int {
+        let user = letter.history.payer.isEmpty ? queue.user : letter.history.payer
+        return user.isEmpty ? 0 : context.environment.policy?.chargeProduce(bytes, to: user) ?? 0
+    }
+
+    /// The queue `dlq.<queue>`, for dead letters that have no other target. If it is missing, its creation begins.
+    private func fallbackQueue(for queue: LeaderQueue) -> LeaderQueue? {
+        for attempt in DeadLetterQueue.attempts {
+            context.charge(Steps.request)
+            let declaration = DeadLetterQueue.declaration(for: queue.declaration, attempt: attempt)
+            let name = declaration.name
+            if log.changing.contains(name) { return nil }
+            if let found = registry.queue(named: name) {
+                if found.owner == nil { return found }
+            } else if !lifecycle.isTakenByTopic(name) {
+                guard !context.areWritesBlocked, lifecycle.hasCapacity(for: declaration) else { return nil }
+                scheduler.beginOwnCommand()
+                lifecycle.create(declaration) { [scheduler] result in
+                    scheduler.endOwnCommand()
+                    guard case .success = result else { return }
+                    for backlog in queue.backlogs { backlog.retryAt = .zero }
+                    scheduler.markDue(queue)
+                }
+                return nil
+            }
+        }
+        return nil
+    }
+
+    // MARK: Redrive
+
+    /// Looks at the next message of the redrive that is the queue's first request. Returns false if it must wait.
+    func advance(_ redrive: Redrive, of queue: LeaderQueue) -> Bool {
+        guard redrive.remaining > 0, !context.areWritesBlocked,
+            let offset = queue.messages.ready.first(from: redrive.next), offset < redrive.end
+        else {
+            queue.waiters.requests.removeFirst()
+            log.whenStored {
+                redrive.answer($0 ? .success((redrive.moved, queue.counts.ready)) : .failure(.notLeading))
+            }
+            return true
+        }
+        guard scheduler.mayPropose(for: queue) else { return false }
+        switch reader.lookUp(offset, in: queue) {
+        case .pending: return false
+        case .gap(let offsets): log.skip(offsets, in: queue)
+        case .message(let stored):
+            redrive.next = offset + 1
+            guard stored.history != nil else { return true }
+            var letter = DeadLetter(stored.message, history: stored.history, format: context.environment.format)
+            context.charge(Steps.request + letter.codingSteps)
+            guard let target = letter.restoreOrigin().flatMap({ registry.queue(named: queue.name.sibling($0)) }),
+                target !== queue, target.owner == nil, !router.isBeingDeleted(target.id),
+                writer.hasCapacity(in: target, for: letter.message),
+                letter.size <= context.settings.maximumQueueEntryBytes
+            else { return true }
+            queue.messages.take(queue.summary(of: stored))
+            queue.assigned.offsets.remove(offset)
+            writer.move(stored, of: queue, as: letter.publication(to: [target.id]), nil)
+            redrive.remaining -= 1
+            redrive.moved += 1
+        }
+        return true
+    }
+}

@@ -1,0 +1,362 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
+
+/// The dispatcher's knowledge of when the messages of one queue expire.
+struct ExpiryState {
+    /// A message with a time to live. Both times are in milliseconds.
+    fileprivate struct Expiry {
+        let offset: Int64
+        let timestamp: Int64
+        let lifetime: Int64
+
+        /// Returns nil if the message never expires.
+        init?(of stored: StoredMessage, in queue: LeaderQueue) {
+            guard let lifetime = queue.settings.messageLifetime ?? stored.lifetime else { return nil }
+            (offset, timestamp) = (stored.offset, stored.timestamp)
+            self.lifetime = min(lifetime, stored.lifetime ?? lifetime)
+        }
+    }
+
+    /// The oldest ready message, and when it expires; nil for never. This saves reading it again.
+    fileprivate var head: (offset: Int64, expiry: Expiry?)?
+    /// All messages below `end` were in the queue at the time `at`.
+    fileprivate var observed: (end: Int64, at: Instant) = (0, .zero)
+}
+
+/// Serves one queue at a time: it applies expiry and length limits, delivers messages, and settles them.
+final class Dispatcher {
+    /// Maximum number of messages of one queue that are handled before the next queue gets its turn.
+    private static let messagesPerVisit = 4_096
+    /// Maximum time for which a request lets consumers go first.
+    private static let requestTimeout = Duration.seconds(1)
+
+    private typealias Expiry = ExpiryState.Expiry
+
+    /// Result of applying the limits to the oldest message.
+    private enum HeadOutcome {
+        case dropped, kept
+        /// The message must be read first.
+        case pending
+    }
+
+    /// State of one call of `serve`.
+    private struct Visit {
+        let queue: LeaderQueue
+        let mayDeliver: Bool
+        /// Whether a client has wanted a message.
+        var hasDemand = false
+        /// Whether enough priorities are known for a delivery.
+        var knowsPriorities = true
+        /// Time by which messages expire, once it was needed. The inner value is nil if too few clocks are known.
+        var time: Int64??
+    }
+
+    private let context: QueueContext
+    private let scheduler: QueueScheduler
+    private let monitor: QueueMonitor
+    private let registry: QueueRegistry
+    private let reader: MessageReader
+    private let log: QueueLog
+    private let scanner: QueueScanner
+    private let lifecycle: QueueLifecycle
+    private let deadLetters: DeadLetterMover
+
+    init(
+        _ context: QueueContext, _ scheduler: QueueScheduler, _ monitor: QueueMonitor, _ registry: QueueRegistry,
+        _ reader: MessageReader, _ log: QueueLog, _ scanner: QueueScanner, _ lifecycle: QueueLifecycle,
+        _ deadLetters: DeadLetterMover
+    ) {
+        (self.context, self.scheduler, self.monitor, self.registry) = (context, scheduler, monitor, registry)
+        (self.reader, self.log, self.scanner) = (reader, log, scanner)
+        (self.lifecycle, self.deadLetters) = (lifecycle, deadLetters)
+    }
+
+    /// Does the work that is due for a queue. With `mayDeliver`, a majority has just confirmed that this node leads.
+    func serve(_ queue: LeaderQueue, mayDeliver: Bool) {
+        if queue.isDeleted { return drain(queue) }
+        registry.refresh(queue)
+        reader.finishRead(of: queue)
+        if queue.owner != nil { queue.expiringAtOnce = MessageCount() }
+        // A queue that cannot be read, or has much to drop, must not hold up its own deletion.
+        while let first = queue.waiters.operations.first, context.now >= first.timeout.deadline, !context.isBudgetSpent
+        {
+            queue.waiters.operations.removeFirst()
+            first.run(nil)
+        }
+        guard !queue.isDeleted, finishRequeues(of: queue) else { return }
+        deadLetters.moveBacklogs(of: queue)
+        var visit = Visit(queue: queue, mayDeliver: mayDeliver)
+        var count = 0
+        let knowsSizes = scanner.scanSizes(of: queue)
+        visit.knowsPriorities = scanner.scanPriorities(of: queue)
+        while knowsSizes, advance(&visit), !queue.isDeleted {
+            count += 1
+            if count < Self.messagesPerVisit, !context.isBudgetSpent { continue }
+            scheduler.markDue(queue)
+            break
+        }
+        guard context.isOpen, !queue.isDeleted else { return }
+        deadLetters.moveBacklogs(of: queue)
+        if visit.hasDemand { log.raiseDeliveredLimit(of: queue) }
+        let isServed = visit.knowsPriorities && (count > 0 || !visit.hasDemand && !queue.cache.isReading)
+        scanner.endVisit(of: queue, isServed: isServed)
+        if queue.messages.ready.isEmpty, queue.backlogs.isEmpty { reader.evict(queue) }
+        reader.releasePermit(of: queue)
+        monitor.updateAlarm(of: queue)
+        if !queue.consumers.woken.isEmpty, !queue.schedule.awaitsReadBarrier { notifyWoken(of: queue) }
+        if !queue.waiters.operations.isEmpty || !queue.waiters.requests.isEmpty { scheduler.scheduleRetry(queue) }
+        lifecycle.deleteIfUnused(queue)
+    }
+
+    /// Frees a deleted exclusive queue. Its dead letters go first: a client may reject a message and close its
+    /// connection at once.
+    private func drain(_ queue: LeaderQueue) {
+        guard registry.exclusive.draining[queue.id] != nil else { return }
+        deadLetters.moveBacklogs(of: queue)
+        lifecycle.releaseIfDrained(queue)
+    }
+
+    private func notifyWoken(of queue: LeaderQueue) {
+        let woken = queue.consumers.woken
+        queue.consumers.woken = []
+        context.charge(Steps.message * woken.count)
+        for consumer in woken { consumer.onServed() }
+    }
+
+    // MARK: Requests
+
+    func timeout(for queue: LeaderQueue) -> QueueWaiters.Timeout {
+        .init(
+            deliveries: queue.traffic.counters.delivered + UInt64(Self.messagesPerVisit),
+            deadline: context.now + Self.requestTimeout)
+    }
+
+    func enqueue(_ request: QueueWaiters.Request, for queue: LeaderQueue) {
+        queue.usage.lastAt = context.now
+        queue.priorityScan.resetGoal()
+        queue.waiters.requests.append(request)
+        scheduler.markDue(queue)
+    }
+
+    /// Continues a request of `QueueLog.perform` when waiting consumers have their messages, and the limits are
+    /// applied.
+    func afterServing<Value>(
+        _ queue: LeaderQueue, _ answer: @escaping QueueAnswer<Value>, _ body: @escaping () throws(QueueError) -> Void
+    ) throws(QueueError) {
+        let mayShrink = queue.consumers.count > 0 || queue.mayExpire || queue.settings.hasLengthLimit
+        guard mayShrink && !queue.messages.ready.isEmpty || !queue.unacked.pendingRequeues.isEmpty else {
+            return try body()
+        }
+        let operation = QueueWaiters.Operation(timeout: timeout(for: queue)) { [log, name = queue.name] error in
+            if let error { return answer(.failure(error)) }
+            // Another client has begun to delete the queue meanwhile.
+            guard !log.changing.contains(name) else {
+                return log.perform(on: [name], answer) { () throws(QueueError) in throw .notFound(.queue(name)) }
+            }
+            log.run(body, answer)
+        }
+        queue.waiters.operations.append(operation)
+        scheduler.markDue(queue)
+    }
+
+    // MARK: Delivering
+
+    /// Does the next thing at the head of the queue. Returns false if there is nothing to do now.
+    ///
+    /// Consumers with capacity go first, then the limits, then all other clients. That is the order in which they would
+    /// act if a message were ready at the moment of its publish, and not one commit later.
+    private func advance(_ visit: inout Visit) -> Bool {
+        let queue = visit.queue
+        if case .redrive(let redrive) = queue.waiters.requests.first { return deadLetters.advance(redrive, of: queue) }
+        let isOverdue = queue.hasOverdueClient(now: context.now)
+        var steps = 0
+        let member = isOverdue || queue.messages.ready.isEmpty ? nil : queue.consumers.next(steps: &steps)
+        context.charge(steps)
+        if member == nil || queue.assigned.deliveriesBeforeLimit == 0 && queue.isOverflowing {
+            let head = applyLimits(&visit)
+            guard head == .kept else { return head == .dropped }
+        }
+        if let member { return offer(to: member.options, &visit) { deliver($0, to: member, $1) } }
+        guard isOverdue || queue.assigned.offsets.isEmpty else { return false }
+        if let operation = queue.waiters.operations.popFirst() {
+            operation.run(nil)
+            return true
+        }
+        guard case .get(let options, _, let answer) = queue.waiters.requests.first else { return false }
+        guard !queue.messages.ready.isEmpty else {
+            queue.waiters.requests.removeFirst()
+            answer(.success(nil))
+            return true
+        }
+        return offer(to: options, &visit) { stored, _ in
+            queue.waiters.requests.removeFirst()
+            let delivery = makeDelivery(of: stored, from: queue, acknowledges: options.acknowledges)
+            answer(.success((delivery, queue.counts.ready)))
+            return true
+        }
+    }
+
+    /// Passes the next message to `use`, or dead-letters it if the client must not get it. Returns false if the
+    /// message must wait.
+    private func offer(to client: ConsumerOptions, _ visit: inout Visit, use: (StoredMessage, Visit) -> Bool) -> Bool {
+        let queue = visit.queue
+        guard visit.knowsPriorities, let offset = queue.messages.next else { return false }
+        visit.hasDemand = true
+        switch reader.lookUp(offset, in: queue) {
+        case .pending: return false
+        case .gap(let offsets): log.skip(offsets, in: queue)
+        case .message(let stored):
+            guard scanner.confirmNext(stored, of: queue) else { return true }
+            let isAssigned = !queue.assigned.offsets.isEmpty && queue.assigned.offsets.contains(offset)
+            if !isAssigned, isExpired(Expiry(of: stored, in: queue), &visit) {
+                deadLetter(stored, from: queue, .expired)
+            } else if stored.isUnreadable || stored.message.properties.count > client.maximumPropertyBytes {
+                deadLetter(stored, from: queue, .undeliverable)
+            } else {
+                return queue.messages.mayDeliver(offset) && use(stored, visit)
+            }
+        }
+        return true
+    }
+
+    private func deliver(_ stored: StoredMessage, to member: ConsumerRing.Member, _ visit: Visit) -> Bool {
+        let queue = visit.queue
+        guard visit.mayDeliver else {
+            scheduler.awaitReadBarrier(queue)
+            return false
+        }
+        queue.consumers.advance(after: member)
+        member.consumer?.deliver(makeDelivery(of: stored, from: queue, acknowledges: member.options.acknowledges))
+        return true
+    }
+
+    /// Takes a ready message for a client.
+    private func makeDelivery(of stored: StoredMessage, from queue: LeaderQueue, acknowledges: Bool) -> Delivery {
+        let summary = queue.summary(of: stored)
+        let (isRedelivered, attempts) = queue.messages.deliver(summary)
+        if !queue.assigned.offsets.isEmpty { queue.assigned.offsets.remove(stored.offset) }
+        queue.traffic.onDelivered(isRedelivered: isRedelivered, now: context.now)
+        queue.assigned.deliveriesBeforeLimit = max(queue.assigned.deliveriesBeforeLimit - 1, 0)
+        // The session adds a header to a message that has failed.
+        let size = stored.message.properties.count
+        context.charge(Steps.copying(size) + (attempts.failures > 0 ? Steps.decoding(bytes: size) : 0))
+        if acknowledges { queue.unacked.count += 1 } else { log.settle(stored.offset, in: queue) }
+        return Delivery(
+            message: stored.message,
+            receipt: acknowledges ? Receipt(queue: queue.id, message: summary, attempts: attempts) : nil,
+            isRedelivered: isRedelivered, failures: Int(attempts.failures))
+    }
+
+    // MARK: Limits
+
+    /// Removes the oldest message if it has expired or exceeds a length limit.
+    private func applyLimits(_ visit: inout Visit) -> HeadOutcome {
+        let queue = visit.queue
+        if !queue.assigned.offsets.isEmpty {
+            let (deadline, now) = (queue.assigned.deadline, context.now)
+            guard now >= deadline || queue.credit(upTo: 1, ignoring: queue.messages.ready.count, context) == 0 else {
+                scheduler.schedule(queue, afterMilliseconds: (deadline - now).wholeMilliseconds)
+                return .kept
+            }
+            queue.assigned.offsets = OffsetRanges()
+        }
+        queue.assigned.deliveriesBeforeLimit = 0
+        let isOver = queue.isOverflowing
+        guard isOver || queue.mayExpire, let offset = queue.messages.ready.first else { return .kept }
+        if !isOver, let head = queue.expiry.head, head.offset == offset, !isExpired(head.expiry, &visit) {
+            return .kept
+        }
+        switch reader.lookUp(offset, in: queue) {
+        case .pending: return .pending
+        case .gap(let offsets): log.skip(offsets, in: queue)
+        case .message(let stored):
+            let expiry = Expiry(of: stored, in: queue)
+            queue.expiry.head = (offset, expiry)
+            let hasExpired = isExpired(expiry, &visit)
+            guard hasExpired || isOver else { return .kept }
+            deadLetter(stored, from: queue, hasExpired ? .expired : .maximumLength)
+        }
+        return .dropped
+    }
+
+    /// Whether a message has expired. If not, the queue is served again by then. The clocks of a majority decide.
+    /// But a fast clock may have made the timestamp, or too few clocks may be right. So a message also expires when
+    /// this leader has seen it wait for its whole lifetime.
+    private func isExpired(_ expiry: Expiry?, _ visit: inout Visit) -> Bool {
+        guard let expiry else { return false }
+        let (queue, time) = (visit.queue, visit.time ?? context.replica.clusterClock.agreedMilliseconds)
+        visit.time = .some(time)
+        let now = context.now
+        if expiry.offset >= queue.expiry.observed.end { queue.expiry.observed = (queue.messages.end, now) }
+        let age = max((now - queue.expiry.observed.at).wholeMilliseconds, time.map { $0 - expiry.timestamp } ?? 0)
+        if age >= expiry.lifetime { return !lifecycle.isExpiryHeld(queue) }
+        let wait = time == nil ? Int64(QueueContext.retryMilliseconds) : expiry.lifetime - age
+        scheduler.schedule(queue, afterMilliseconds: wait)
+        return false
+    }
+
+    /// Makes a dead letter of a ready message.
+    private func deadLetter(_ stored: StoredMessage, from queue: LeaderQueue, _ reason: DeadLetterReason) {
+        let summary = queue.summary(of: stored)
+        queue.messages.take(summary)
+        queue.assigned.offsets.remove(stored.offset)
+        deadLetters.add(summary, of: queue, reason)
+        deadLetters.moveBacklogs(of: queue)
+    }
+
+    // MARK: Settling
+
+    func settle(_ receipt: Receipt, _ disposition: Disposition) {
+        if context.isBudgetSpent, disposition == .requeue || disposition == .fail,
+            let queue = registry.loaded[receipt.queue]
+        {
+            queue.unacked.pendingRequeues.append((receipt, disposition))
+            return scheduler.markDue(queue)
+        }
+        log.ensureCapacity(for: PendingQueueUpdate.settleBytes)
+        apply(disposition, to: receipt)
+    }
+
+    /// Makes returned messages ready. Returns false if some are left for a later turn.
+    private func finishRequeues(of queue: LeaderQueue) -> Bool {
+        while let (receipt, disposition) = queue.unacked.pendingRequeues.popFirst() {
+            apply(disposition, to: receipt)
+            if context.isBudgetSpent { break }
+        }
+        return queue.unacked.pendingRequeues.isEmpty
+    }
+
+    /// Carries a client's decision out now, in the pending entry.
+    func apply(_ disposition: Disposition, to receipt: Receipt) {
+        guard let queue = registry.loaded[receipt.queue] else { return }
+        endDelivery(from: queue)
+        var attempts = receipt.attempts
+        switch disposition {
+        case .ack:
+            queue.traffic.counters.acked += 1
+            return log.settle(receipt.offset, in: queue)
+        case .reject: return deadLetters.add(receipt.message, of: queue, .rejected)
+        case .requeue: break
+        case .fail:
+            if attempts.failures >= queue.settings.deliveryLimit ?? .max {
+                return deadLetters.add(receipt.message, of: queue, .deliveryLimit)
+            }
+            if attempts.failures < .max { attempts.failures += 1 }
+        }
+        if attempts.returns < .max { attempts.returns += 1 }
+        if attempts.returns > QueueSettings.defaultDeliveryLimit { queue.alarm.onFailing(receipt.offset) }
+        queue.messages.requeue(receipt.message, attempts)
+        // In RabbitMQ, only a quorum queue delivers a returned message before it applies its length limit.
+        if queue.settings.isQuorum, queue.consumers.count > 0 { queue.assigned.deliveriesBeforeLimit += 1 }
+    }
+
+    /// Records that a client no longer holds one of the queue's messages.
+    func endDelivery(from queue: LeaderQueue) {
+        queue.unacked.count -= 1
+        queue.priorityScan.resetGoal()
+        scheduler.markDue(queue)
+        context.charge(Steps.message)
+    }
+}

@@ -1,0 +1,136 @@
+import HoldfastBroker
+import HoldfastBytes
+
+/// The queues' log entries on their way to the commit, and the clients that wait for them.
+///
+/// A read barrier proves that this node still led at some time after the barrier began. Each entry that this leader
+/// commits proves the same, so it counts as a barrier, too. Without one, a deposed leader could confirm a message as
+/// unroutable that its successor has a binding for, or deliver a message that was acknowledged there.
+struct CommitOrder {
+    enum Proposal {
+        case update(PendingQueueUpdate, [QueueBatch], [QueueUpdate.Step])
+        /// The closure gets the result; nil if leadership has ended.
+        case command(Command, (ApplyResult?) -> Void)
+    }
+
+    private struct Wait {
+        let entries: UInt64
+        let barrier: UInt64
+        let done: (Bool) -> Void
+    }
+
+    /// Entries that Raft has not taken yet, because this node is handing over its leadership.
+    private(set) var unproposed = Deque<Proposal>()
+    private(set) var unproposedBytes = 0
+    private var proposed = Deque<(proposal: Proposal, barrier: UInt64)>()
+    /// Applied commands whose closures are not called yet.
+    private var results = Deque<(done: (ApplyResult?) -> Void, result: ApplyResult)>()
+    private var waits = Deque<Wait>()
+
+    /// Numbers of entries that were added and applied.
+    private var added: UInt64 = 0
+    private var applied: UInt64 = 0
+    /// Numbers of the last barrier that has begun, and of the newest one that has succeeded.
+    private var lastBarrier: UInt64 = 0
+    private var confirmedBarrier: UInt64 = 0
+    private var isConfirmed = false
+    private var isBarrierPending = false
+    /// False after a read barrier has failed, until the next tick.
+    private var mayBeginBarrier = true
+
+    var isIdle: Bool { applied == added }
+    var hasResults: Bool { isConfirmed || !results.isEmpty }
+    /// Whether a client waits for the entry that is still being filled.
+    var awaitsPendingEntry: Bool { waits.last?.entries ?? 0 > added }
+
+    /// The updates that are not applied yet.
+    var updates: [PendingQueueUpdate] {
+        (proposed.map(\.proposal) + unproposed).compactMap {
+            if case .update(let update, _, _) = $0 { update } else { nil }
+        }
+    }
+
+    // MARK: Entries
+
+    mutating func add(_ proposal: Proposal) {
+        added += 1
+        if case .update(let update, _, _) = proposal { unproposedBytes += update.byteCount }
+        unproposed.append(proposal)
+    }
+
+    /// Takes the next entry, which the caller must propose now.
+    mutating func takeUnproposed() -> Proposal {
+        let proposal = unproposed.removeFirst()
+        if case .update(let update, _, _) = proposal { unproposedBytes -= update.byteCount }
+        lastBarrier += 1
+        proposed.append((proposal, lastBarrier))
+        return proposal
+    }
+
+    /// Records that the oldest proposed entry is applied, and returns it.
+    mutating func onApplied(_ result: ApplyResult) -> Proposal {
+        let (proposal, barrier) = proposed.removeFirst()
+        applied += 1
+        confirm(barrier)
+        if case .command(_, let done) = proposal { results.append((done, result)) }
+        return proposal
+    }
+
+    // MARK: Read barriers
+
+    mutating func allowBarrier() { mayBeginBarrier = true }
+
+    /// Begins a read barrier if deliveries or waiting clients need one, and none is under way. Returns its number.
+    mutating func beginBarrier(forDeliveries: Bool) -> UInt64? {
+        guard mayBeginBarrier, !isBarrierPending, forDeliveries || waits.last?.barrier ?? 0 > lastBarrier else {
+            return nil
+        }
+        isBarrierPending = true
+        lastBarrier += 1
+        return lastBarrier
+    }
+
+    mutating func endBarrier(_ barrier: UInt64, hasSucceeded: Bool) {
+        isBarrierPending = false
+        guard !hasSucceeded else { return confirm(barrier) }
+        mayBeginBarrier = false
+        // The clients of the failed barrier need another one. Its number can be used again if no later barrier has
+        // begun.
+        if lastBarrier == barrier { lastBarrier -= 1 }
+    }
+
+    private mutating func confirm(_ barrier: UInt64) {
+        confirmedBarrier = max(confirmedBarrier, barrier)
+        isConfirmed = true
+    }
+
+    /// Whether a barrier has succeeded since the last call.
+    mutating func takeConfirmation() -> Bool {
+        defer { isConfirmed = false }
+        return isConfirmed
+    }
+
+    // MARK: Waiting clients
+
+    mutating func wait(includingPendingEntry: Bool, _ done: @escaping (Bool) -> Void) {
+        waits.append(Wait(entries: added + (includingPendingEntry ? 1 : 0), barrier: lastBarrier + 1, done: done))
+    }
+
+    /// Takes the next answer that is due, in order.
+    mutating func takeAnswer() -> (() -> Void)? {
+        if !results.isEmpty {
+            let (done, result) = results.removeFirst()
+            return { done(result) }
+        }
+        guard let wait = waits.first, wait.entries <= applied, wait.barrier <= confirmedBarrier else { return nil }
+        waits.removeFirst()
+        return { wait.done(true) }
+    }
+
+    /// Answers all clients, because leadership has ended.
+    mutating func end() {
+        while let answer = takeAnswer() { answer() }
+        for case .command(_, let done) in proposed.takeAll().map(\.proposal) + unproposed.takeAll() { done(nil) }
+        for wait in waits.takeAll() { wait.done(false) }
+    }
+}

@@ -1,0 +1,234 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
+
+/// The messages of one queue that were last read from the log.
+struct ReadCache {
+    fileprivate enum State {
+        case idle
+        /// The disk or another thread is at work.
+        case reading
+        /// Batches wait until the queue has budget to decode them.
+        case read(MessageWindow.Source)
+        case decoded(MessageWindow)
+    }
+
+    /// Two windows, so that returned messages and dead letters do not displace the ones that are delivered next.
+    private var recent: MessageWindow?
+    private var other: MessageWindow?
+    fileprivate var state = State.idle
+    /// Whether the queue has one of the permits for slow reads, or waits for one.
+    fileprivate var hasPermit = false
+    fileprivate var awaitsPermit = false
+    /// Whether the queue is in `MessageReader.evictionOrder`.
+    fileprivate var isEvictable = false
+    /// Offset and timestamp of the oldest unsettled message, as last read for a report.
+    fileprivate var oldest: (offset: Int64, time: Int64)?
+
+    var isReading: Bool { if case .idle = state { awaitsPermit } else { true } }
+    fileprivate var byteCount: Int { (recent?.byteCount ?? 0) + (other?.byteCount ?? 0) }
+
+    /// Looks into the windows; nil if neither has the offset.
+    fileprivate mutating func find(_ offset: Int64) -> MessageLookUp? {
+        if recent?.offsets.contains(offset) != true {
+            guard other?.offsets.contains(offset) == true else { return nil }
+            (recent, other) = (other, recent)
+        }
+        return recent?.lookUp(offset)
+    }
+
+    /// Replaces the older window, unless only that one has the offset `kept`.
+    fileprivate mutating func add(_ window: MessageWindow, keeping kept: Int64?) {
+        if let kept { _ = find(kept) }
+        (recent, other) = (window, recent)
+    }
+
+    fileprivate mutating func dropWindows() { (recent, other) = (nil, nil) }
+}
+
+/// Reads messages from the log, and limits the memory and the number of slow reads of all queues together.
+final class MessageReader {
+    /// Maximum number of reads that wait for the disk or another thread, or for their queue's turn after that. Their
+    /// memory is not in `cachedBytes`.
+    static let permits = 16
+    /// Maximum number of ranges of the log in one read.
+    private static let maximumRanges = 64
+
+    private let context: QueueContext
+    private let scheduler: QueueScheduler
+    private(set) var usedPermits = 0
+    /// Queues that wait for a permit.
+    private var waiting = Deque<LeaderQueue>()
+    /// Queues that may have windows, in the order in which they first got one.
+    private var evictionOrder = Deque<LeaderQueue>()
+    /// Size of the windows of all queues, in bytes.
+    private var cachedBytes = 0
+
+    init(_ context: QueueContext, _ scheduler: QueueScheduler) { (self.context, self.scheduler) = (context, scheduler) }
+
+    /// Finds a message that is ready, unacked or about to be dead-lettered. Reads it from the log if necessary.
+    func lookUp(_ offset: Int64, in queue: LeaderQueue) -> MessageLookUp {
+        context.charge(Steps.message)
+        guard let key = queue.key else {
+            return queue.memory.byOffset[offset].map { .message($0) } ?? .gap(offset..<offset + 1)
+        }
+        if let found = queue.cache.find(offset) { return found }
+        guard let start = context.broker.partition(key)?.logStartOffset, !queue.cache.isReading else { return .pending }
+        if offset < start { return .gap(offset..<start) }
+        guard !context.isBudgetSpent else {
+            scheduler.markDue(queue)
+            return .pending
+        }
+        guard isInMemory(key, from: offset) || acquirePermit(for: queue) else { return .pending }
+        read(queue, key, from: offset)
+        return queue.cache.find(offset) ?? .pending
+    }
+
+    /// Timestamp of the oldest unsettled message. For old log segments the index has only a later one. With `reads`,
+    /// the message is then read, so that the next result is exact.
+    func oldestTimestamp(of queue: LeaderQueue, reads: Bool) -> Int64? {
+        guard let key = queue.key else { return queue.memory.oldest?.timestamp }
+        guard let (estimate, isExact) = context.broker.firstTimestamp(of: key),
+            let offset = context.broker.partition(key)?.logStartOffset
+        else { return nil }
+        if isExact { return estimate }
+        if queue.cache.oldest?.offset != offset, reads, !context.isBudgetSpent, offset < queue.messages.end,
+            case .message(let stored) = lookUp(offset, in: queue)
+        {
+            queue.cache.oldest = (offset, stored.timestamp)
+        }
+        return queue.cache.oldest.flatMap { $0.offset == offset ? $0.time : nil } ?? estimate
+    }
+
+    private func isInMemory(_ key: PartitionKey, from offset: Int64) -> Bool {
+        var ranges: [StoredRange] = []
+        guard case .found = context.replica.reader.locate(key, from: offset, maximumBytes: 1, into: &ranges),
+            let first = ranges.first
+        else { return false }
+        return context.replica.reader.isInMemory(first)
+    }
+
+    // MARK: Permits
+
+    /// Returns false if the queue must wait for a permit. It is served again when one is free.
+    private func acquirePermit(for queue: LeaderQueue) -> Bool {
+        if queue.cache.hasPermit { return true }
+        if usedPermits < Self.permits {
+            usedPermits += 1
+            queue.cache.hasPermit = true
+        } else {
+            queue.cache.awaitsPermit = true
+            waiting.append(queue)
+        }
+        return queue.cache.hasPermit
+    }
+
+    /// Passes the permit of a queue on, unless its read is still under way.
+    func releasePermit(of queue: LeaderQueue) {
+        guard queue.cache.hasPermit, queue.isDeleted || !queue.cache.isReading else { return }
+        queue.cache.hasPermit = false
+        while let next = waiting.popFirst() {
+            if next.isDeleted { continue }
+            (next.cache.awaitsPermit, next.cache.hasPermit) = (false, true)
+            return scheduler.markDue(next)
+        }
+        usedPermits -= 1
+    }
+
+    // MARK: Reading
+
+    private func read(_ queue: LeaderQueue, _ key: PartitionKey, from offset: Int64) {
+        let reader = RangeReader(context.replica.reader, key, from: offset, to: queue.messages.end)
+        reader.needsOnlyRecords = true
+        queue.cache.state = .reading
+        var isInCall = true
+        // A turn could not decode more than this.
+        let maximumBytes = min(256 << 10, 3 * context.settings.stepsPerTurn)
+        reader.next(maximumBytes: maximumBytes, maximumRanges: Self.maximumRanges) { [self] stretch in
+            guard context.isOpen, !queue.isDeleted else { return }
+            var batches: [(ByteSlice, RecordBatchHeader)] = []
+            guard let stretch, stretch.forEachBatch({ batches.append(($0, $1)) }),
+                let partition = context.broker.partition(key)
+            else {
+                // The entry is being repaired, or was moved.
+                queue.cache.state = .idle
+                releasePermit(of: queue)
+                return scheduler.scheduleRetry(queue)
+            }
+            let aborted = partition.transactions.aborted(from: offset, before: stretch.nextOffset)
+            queue.cache.state = .read(
+                .init(queue: queue.name.name, offsets: offset..<stretch.nextOffset, batches: batches, aborted: aborted))
+            if !isInCall { scheduler.markDue(queue) }
+        }
+        isInCall = false
+        finishRead(of: queue)
+    }
+
+    /// Decodes and caches what has been read for the queue.
+    func finishRead(of queue: LeaderQueue) {
+        switch queue.cache.state {
+        case .idle, .reading: break
+        case .decoded(let window): cache(window, for: queue)
+        case .read(let source) where source.needsOtherThread:
+            guard acquirePermit(for: queue) else { return queue.cache.state = .idle }
+            queue.cache.state = .reading
+            context.replica.compute({ MessageWindow(source) }) { [self] window in
+                guard context.isOpen, !queue.isDeleted else { return }
+                queue.cache.state = .decoded(window)
+                scheduler.markDue(queue)
+            }
+        case .read(let source):
+            let window = MessageWindow(source, maximumSteps: context.settings.stepsPerTurn)
+            context.charge(window.steps)
+            cache(window, for: queue)
+        }
+    }
+
+    private func cache(_ window: MessageWindow, for queue: LeaderQueue) {
+        queue.cache.state = .idle
+        releasePermit(of: queue)
+        while cachedBytes > context.settings.queueReadAheadBytes, let oldest = evictionOrder.popFirst() {
+            oldest.cache.isEvictable = false
+            evict(oldest)
+        }
+        cachedBytes -= queue.cache.byteCount
+        // New messages are read for their priorities. They must not displace those that are delivered next.
+        queue.cache.add(window, keeping: queue.hasPriorities ? queue.messages.next : nil)
+        cachedBytes += queue.cache.byteCount
+        if !queue.cache.isEvictable { evictionOrder.append(queue) }
+        queue.cache.isEvictable = true
+    }
+
+    /// Frees the cached messages of a queue.
+    func evict(_ queue: LeaderQueue) {
+        cachedBytes -= queue.cache.byteCount
+        queue.cache.dropWindows()
+    }
+
+    // MARK: Events
+
+    func onDeleted(_ queue: LeaderQueue) {
+        evict(queue)
+        queue.cache.state = .idle
+        releasePermit(of: queue)
+    }
+
+    /// Forgets deleted queues, if they are many. `queueCount` is the number of the others.
+    func prune(queueCount: Int) {
+        if evictionOrder.count > 2 * queueCount { evictionOrder.removeAll(where: \.isDeleted) }
+    }
+
+    func close() { (usedPermits, waiting, evictionOrder, cachedBytes) = (0, [], [], 0) }
+
+    /// Describes the first broken invariant; nil if all hold. `queues` are all that are loaded.
+    func checkInvariants(_ queues: some Swift.Sequence<LeaderQueue>) -> String? {
+        var (bytes, permits) = (0, 0)
+        for queue in queues {
+            bytes += queue.cache.byteCount
+            if queue.cache.hasPermit { permits += 1 }
+        }
+        if bytes != cachedBytes { return "the queues cache \(bytes) bytes, but \(cachedBytes) are counted" }
+        return permits == usedPermits ? nil : "the queues have \(permits) read permits, but \(usedPermits) are counted"
+    }
+}

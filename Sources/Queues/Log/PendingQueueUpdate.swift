@@ -1,0 +1,128 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
+
+/// The `QueueUpdate` that is being filled. It has a part for each queue that has changed.
+struct PendingQueueUpdate {
+    struct Part {
+        let queue: LeaderQueue
+        var step: QueueUpdate.Step
+        /// Messages that `step` moves, so that they can be routed again if their targets are deleted. The reason is
+        /// nil unless the message is a dead letter.
+        var moved: [(message: ReadyMessages.Summary, reason: DeadLetterReason?)] = []
+        /// New messages of the queue.
+        var added = MessageCount()
+        /// Priority of the new messages; nil if they have several.
+        var priority: UInt8?
+        fileprivate var batches: [ByteSlice] = []
+        fileprivate var builder: RecordBatchBuilder?
+    }
+
+    /// Maximum size of a settled range or a move in the entry, in bytes.
+    static let settleBytes = 32
+
+    private(set) var parts: [Part] = []
+    /// Batches for partitions of ordinary topics.
+    private var topicBatches: [QueueBatch] = []
+    /// Approximate size of the entry, in bytes.
+    private(set) var byteCount = 0
+    /// Whether clients wait for this entry. Otherwise it has only acknowledgements, which can wait for more.
+    private(set) var isUrgent = false
+    /// Timestamp of all new messages of queues in the entry, in milliseconds since 1970; nil while it has none.
+    private(set) var timestamp: Int64?
+
+    var isEmpty: Bool { parts.isEmpty && topicBatches.isEmpty }
+
+    /// Index in `parts` of the part for a queue that is in the log. The part is added if it is missing.
+    private mutating func index(of queue: LeaderQueue) -> Int {
+        if let index = queue.pendingPart { return index }
+        queue.pendingPart = parts.count
+        parts.append(Part(queue: queue, step: QueueUpdate.Step(queue: UInt32(queue.id))))
+        byteCount += Self.settleBytes
+        return parts.count - 1
+    }
+
+    /// Adds a copy of a message. A batch has at most 128 KiB or one message, because it stays on the disk as a whole
+    /// while one of its messages is unsettled.
+    mutating func append(_ publication: Publication, headers: [RecordHeader], timestamp: Int64, to queue: LeaderQueue) {
+        let (index, size) = (index(of: queue), publication.size)
+        self.timestamp = timestamp
+        if let filled = parts[index].builder?.byteCount, filled + size > PartitionIndex.mergedBytes {
+            finishBatch(index)
+        }
+        if parts[index].builder == nil {
+            let capacity = parts[index].batches.isEmpty ? size : max(size, PartitionIndex.mergedBytes)
+            parts[index].builder = RecordBatchBuilder(capacity: capacity, attributes: RecordBatch.logAppendTimeBit)
+        }
+        let body = publication.message.body
+        parts[index].builder?.append(key: publication.key, value: body, headers: headers, timestamp: timestamp)
+        let priority = queue.settings.priority(of: publication.priority)
+        parts[index].priority = parts[index].added.count == 0 || parts[index].priority == priority ? priority : nil
+        parts[index].added.add(bytes: body.count)
+        byteCount += size
+        isUrgent = true
+    }
+
+    mutating func append(_ batch: ByteSlice, to key: PartitionKey) {
+        topicBatches.append(QueueBatch(key, bytes: batch))
+        byteCount += batch.count + 2 * Self.settleBytes
+        isUrgent = true
+    }
+
+    mutating func settle(_ offsets: Range<Int64>, in queue: LeaderQueue) {
+        let index = index(of: queue)
+        let isNewRange = !parts[index].step.settled.contains(offsets.lowerBound - 1)
+        if isNewRange { byteCount += Self.settleBytes }
+        parts[index].step.settled.insert(offsets)
+    }
+
+    mutating func move(
+        _ message: ReadyMessages.Summary, of queue: LeaderQueue, to targets: [UInt32], _ reason: DeadLetterReason?
+    ) {
+        let index = index(of: queue)
+        if parts[index].step.moves.last?.targets != targets {
+            parts[index].step.moves.append(QueueUpdate.Move(targets: targets))
+        }
+        let last = parts[index].step.moves.count - 1
+        parts[index].step.moves[last].offsets.insert(message.offset..<message.offset + 1)
+        parts[index].moved.append((message, reason))
+    }
+
+    mutating func add(_ mark: QueueState.Marks, to queue: LeaderQueue) {
+        let index = index(of: queue)
+        parts[index].step.marks.insert(mark)
+    }
+
+    mutating func setDeliveredLimit(_ limit: Int64, of queue: LeaderQueue) {
+        let index = index(of: queue)
+        parts[index].step.deliveredLimit = limit
+        isUrgent = true
+    }
+
+    mutating func save(_ priorities: PriorityIndex, of queue: LeaderQueue) {
+        let index = index(of: queue)
+        parts[index].step.priorities = priorities
+        byteCount += priorities.byteCount
+    }
+
+    private mutating func finishBatch(_ index: Int) {
+        if let batch = parts[index].builder?.finish() { parts[index].batches.append(batch) }
+        parts[index].builder = nil
+    }
+
+    /// Ends the entry. Returns its batches, grouped by partition, and the steps that change something.
+    mutating func finish() -> (batches: [QueueBatch], steps: [QueueUpdate.Step]) {
+        var batches: [QueueBatch] = []
+        var steps: [QueueUpdate.Step] = []
+        for index in parts.indices {
+            finishBatch(index)
+            let step = parts[index].step
+            batches += parts[index].batches.map { QueueBatch(PartitionKey(queue: step.queue), bytes: $0) }
+            if step != QueueUpdate.Step(queue: step.queue) { steps.append(step) }
+            parts[index].queue.pendingPart = nil
+        }
+        // The sort is stable, so the batches of a partition keep their order.
+        if !topicBatches.isEmpty { batches += topicBatches.sorted { $0.key < $1.key } }
+        return (batches, steps)
+    }
+}

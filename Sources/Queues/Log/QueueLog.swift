@@ -1,0 +1,238 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
+
+/// Writes the queues' changes to the log, and answers clients after the commit. All that clients do in one turn of
+/// the event loop becomes one `QueueUpdate`, unless it is large.
+final class QueueLog: CommitWaiter {
+    /// Ticket of a proposal that is not in `commits`.
+    private static let untrackedTicket: UInt64 = 1
+
+    private let context: QueueContext
+    private let scheduler: QueueScheduler
+    private let registry: QueueRegistry
+    private var pending = PendingQueueUpdate()
+    private var commits = CommitOrder()
+    /// Names of queues and exchanges that a command in the log is about to create or delete.
+    private(set) var changing: Set<QueueName> = []
+
+    init(_ context: QueueContext, _ scheduler: QueueScheduler, _ registry: QueueRegistry) {
+        (self.context, self.scheduler, self.registry) = (context, scheduler, registry)
+    }
+
+    /// Approximate size of the pending entry, in bytes.
+    var pendingBytes: Int { pending.byteCount }
+    /// Size of the messages that are accepted and not in the log yet, in bytes.
+    var unproposedBytes: Int { pending.byteCount + commits.unproposedBytes }
+    /// Whether a command was applied or leadership was confirmed, and the turn has not acted on that yet.
+    var hasResults: Bool { commits.hasResults }
+
+    // MARK: Requests
+
+    /// Calls `done` when all changes so far are committed, and a majority has confirmed this leader since the call.
+    /// Calls come in order, at the end of a turn. `done` gets false if leadership has ended instead.
+    func whenStored(_ done: @escaping (Bool) -> Void) {
+        guard context.isOpen else { return done(false) }
+        commits.wait(includingPendingEntry: !pending.isEmpty, done)
+    }
+
+    /// Runs a client's request after `whenStored`, and when no command is creating or deleting one of `names`. So the
+    /// request sees all earlier ones. `body` answers by itself, unless it throws.
+    func perform<Value>(
+        on names: [QueueName], _ answer: @escaping QueueAnswer<Value>, _ body: @escaping () throws(QueueError) -> Void
+    ) {
+        whenStored { [self] _ in
+            guard context.isOpen else { return answer(.failure(.notLeading)) }
+            if names.contains(where: changing.contains) { return perform(on: names, answer, body) }
+            run(body, answer)
+        }
+    }
+
+    /// Runs a client's request now. `answer` gets the error if `body` throws.
+    func run<Value>(_ body: () throws(QueueError) -> Void, _ answer: QueueAnswer<Value>) {
+        context.charge(Steps.request)
+        do throws(QueueError) {
+            try body()
+        } catch {
+            answer(.failure(error))
+        }
+    }
+
+    /// Proposes a command after the pending entry. Other requests for `name` wait until it is applied.
+    func propose(_ command: Command, changing name: QueueName? = nil, _ answer: @escaping QueueAnswer<Void>) {
+        guard context.isOpen else { return answer(.failure(.notLeading)) }
+        sealEntry()
+        context.charge(Steps.command)
+        if let name { changing.insert(name) }
+        let done = { [self] (result: ApplyResult?) in
+            if let name { changing.remove(name) }
+            guard context.isOpen else { return answer(.failure(.notLeading)) }
+            if case .refused(let error) = result { answer(.failure(.broker(error))) } else { answer(.success(())) }
+        }
+        commits.add(.command(command, done))
+    }
+
+    /// Proposes a command before the pending entry, and ignores its result. Returns false if the leader refuses it.
+    func proposeAtOnce(_ command: Command) -> Bool {
+        if case .appended = context.leader.propose(command, waiter: self, ticket: Self.untrackedTicket) { return true }
+        return false
+    }
+
+    // MARK: The pending entry
+
+    /// Makes sure that `bytes` more fit into the pending entry. Call it before changes that must be in one entry.
+    func ensureCapacity(for bytes: Int) {
+        if pending.byteCount + bytes > context.settings.maximumEntryBytes { sealEntry() }
+    }
+
+    /// Adds a copy of a message. `time` is asked only for the first message of an entry; the others share it.
+    func append(_ publication: Publication, headers: [RecordHeader], to queue: LeaderQueue, time: () -> Int64) {
+        let timestamp = pending.timestamp ?? time()
+        pending.append(publication, headers: headers, timestamp: timestamp, to: queue)
+        queue.uncommitted.add(bytes: publication.message.body.count)
+    }
+
+    /// Adds a batch for a partition of an ordinary topic.
+    func append(_ batch: ByteSlice, to key: PartitionKey) { pending.append(batch, to: key) }
+
+    /// Removes messages from their queue for good.
+    func settle(_ offsets: Range<Int64>, in queue: LeaderQueue) {
+        queue.alarm.onRemoved(offsets)
+        queue.messages.onSettled(offsets)
+        guard queue.owner != nil else { return pending.settle(offsets, in: queue) }
+        context.charge(offsets.count)
+        registry.exclusive.remove(offsets, from: queue)
+    }
+
+    func settle(_ offset: Int64, in queue: LeaderQueue) { settle(offset..<offset + 1, in: queue) }
+
+    /// Settles ready offsets that have no message.
+    func skip(_ offsets: Range<Int64>, in queue: LeaderQueue) {
+        queue.messages.take(gap: offsets)
+        queue.assigned.offsets.remove(offsets)
+        settle(offsets, in: queue)
+    }
+
+    /// Settles a message of a queue in the log, on condition that one of the topics `targets` takes its copy. If none
+    /// does, the message is dead-lettered again for `reason`, or is ready again if `reason` is nil.
+    func settle(
+        moved message: ReadyMessages.Summary, in queue: LeaderQueue, to targets: [UInt32], _ reason: DeadLetterReason?
+    ) {
+        pending.move(message, of: queue, to: targets, reason)
+    }
+
+    func add(_ mark: QueueState.Marks, to queue: LeaderQueue) {
+        guard !queue.marks.contains(mark) else { return }
+        queue.marks.insert(mark)
+        if queue.owner == nil { pending.add(mark, to: queue) }
+    }
+
+    /// Raises `QueueState.deliveredLimit` before deliveries reach it.
+    func raiseDeliveredLimit(of queue: LeaderQueue) {
+        guard queue.owner == nil, let limit = queue.messages.raiseDeliveredLimit(now: context.now) else { return }
+        pending.setDeliveredLimit(limit, of: queue)
+    }
+
+    func save(_ index: PriorityIndex, of queue: LeaderQueue) {
+        ensureCapacity(for: index.byteCount)
+        pending.save(index, of: queue)
+    }
+
+    private func sealEntry() {
+        if pending.isEmpty { return }
+        let (batches, steps) = pending.finish()
+        commits.add(.update(pending, batches, steps))
+        pending = PendingQueueUpdate()
+    }
+
+    // MARK: Proposing and committing
+
+    /// Proposes all sealed entries. The pending one goes too, unless it has only acknowledgements and can wait for
+    /// more. With `flushes`, it goes in any case.
+    func proposeEntries(flushes: Bool = false) {
+        if flushes || pending.isUrgent || commits.isIdle || commits.awaitsPendingEntry { sealEntry() }
+        let leader = context.leader
+        while context.isOpen, !commits.unproposed.isEmpty, leader.acceptsProposals {
+            switch commits.takeUnproposed() {
+            case .update(let update, let batches, let steps):
+                let result = leader.updateQueues(batches, steps, waiter: self)
+                guard case .appended = result else { fatalError("QueueLog: \(result) in term \(leader.term)") }
+                for part in update.parts where part.queue.hasPriorities { rememberPriority(of: part) }
+            case .command(let command, _):
+                let outcome = leader.propose(command, waiter: self, ticket: 0)
+                guard case .appended = outcome else { fatalError("QueueLog: \(outcome) for \(command)") }
+            }
+        }
+        guard context.isOpen, let barrier = commits.beginBarrier(forDeliveries: scheduler.needsReadBarrier) else {
+            return
+        }
+        leader.readBarrier { [self] in if context.isOpen { commits.endBarrier(barrier, hasSucceeded: $0) } }
+    }
+
+    /// Saves the scanner from reading the messages of a part that was just proposed, if they have one priority.
+    private func rememberPriority(of part: PendingQueueUpdate.Part) {
+        guard let priority = part.priority, let end = part.queue.key.flatMap(context.proposedEndOffset) else { return }
+        part.queue.priorityScan.remember(priority, of: part.added, endingAt: end)
+    }
+
+    func onCommitOutcome(ticket: UInt64, _ outcome: CommitOutcome) {
+        guard context.isOpen, ticket != Self.untrackedTicket, case .applied(let result) = outcome,
+            case .update(let update, _, _) = commits.onApplied(result)
+        else { return }
+        for part in update.parts {
+            let queue = part.queue
+            queue.uncommitted = queue.uncommitted - part.added
+            let left = queue.expiringAtOnce - part.added
+            queue.expiringAtOnce = left.count > 0 ? left : MessageCount()
+            if !part.moved.isEmpty { finishMoves(of: part) }
+        }
+    }
+
+    /// A message whose targets were deleted meanwhile is not settled. It returns to where it was before the move.
+    private func finishMoves(of part: PendingQueueUpdate.Part) {
+        guard let settled = context.broker.queue(ofTopic: part.step.queue)?.settled,
+            let start = context.broker.partition(PartitionKey(queue: part.step.queue))?.logStartOffset
+        else { return }
+        for (message, reason) in part.moved {
+            if message.offset < start || settled.contains(message.offset) {
+                part.queue.messages.onSettled(message.offset..<message.offset + 1)
+            } else if let reason {
+                part.queue.backlog(for: reason).append(message.offset, bytes: Int(message.size), reason)
+            } else {
+                part.queue.messages.requeue(message)
+            }
+        }
+    }
+
+    /// Answers the clients whose entries are committed, as far as the budget allows.
+    func answerClients() {
+        while context.isOpen, !context.isBudgetSpent, let answer = commits.takeAnswer() {
+            context.charge(Steps.message)
+            answer()
+        }
+    }
+
+    /// Whether a majority has confirmed this leader since the last call.
+    func takeConfirmation() -> Bool { commits.takeConfirmation() }
+
+    func tick() { commits.allowBarrier() }
+
+    /// Forgets all entries. Returns the clients that wait for them; `CommitOrder.end` answers these.
+    func close() -> CommitOrder {
+        defer { (pending, commits) = (PendingQueueUpdate(), CommitOrder()) }
+        return commits
+    }
+
+    /// Describes the first broken invariant of a queue's entries; nil if all hold.
+    func checkInvariants(of queue: LeaderQueue) -> String? {
+        guard queue.pendingPart == pending.parts.firstIndex(where: { $0.queue === queue }) else {
+            return "has the wrong index of its part in the pending entry"
+        }
+        var left = queue.uncommitted
+        for update in [pending] + commits.updates {
+            for part in update.parts where part.queue === queue { left = left - part.added }
+        }
+        return left == MessageCount() ? nil : "counts \(left.count) uncommitted messages that no entry has"
+    }
+}

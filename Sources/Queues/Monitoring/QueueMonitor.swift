@@ -1,0 +1,77 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+
+/// The monitor's state for one queue.
+struct AlarmState {
+    fileprivate(set) var current: QueueAlarm?
+    /// Offset of a message that consumers keep returning.
+    fileprivate var failingOffset: Int64?
+
+    mutating func onFailing(_ offset: Int64) { failingOffset = failingOffset ?? offset }
+
+    /// Called for messages that will not be delivered again.
+    mutating func onRemoved(_ offsets: Range<Int64>) {
+        if let offset = failingOffset, offsets.contains(offset) { failingOffset = nil }
+    }
+}
+
+/// Counts dropped messages, keeps the alarms, and reports both to the operator's log.
+final class QueueMonitor {
+    private let context: QueueContext
+    /// Counters of the queues that were deleted in this term, and of messages that have reached no queue.
+    private(set) var otherCounters = QueueCounters()
+    /// Dropped messages of all queues and exchanges in this term.
+    private(set) var drops: [DropReason: UInt64] = [:]
+    /// Queues that have an alarm.
+    private(set) var alarmed: [QueueID: LeaderQueue] = [:]
+    private var notices = QueueNotices()
+
+    init(_ context: QueueContext) { self.context = context }
+
+    /// Counts messages that are gone without an acknowledgement.
+    func countDrop(_ reason: DropReason, in queue: LeaderQueue, count: Int64 = 1) {
+        guard count > 0 else { return }
+        // A spool replaces its progress messages and empties its outboxes as a matter of course. Nothing is lost there.
+        let isRoutine = context.settings.isSpool || reason == .maximumLength && queue.settings.maximumLength == 1
+        if isRoutine, queue.name.name.hasPrefix("holdfast.spool.") { return }
+        // The counters of a deleted queue are in `otherCounters` already.
+        if queue.isDeleted { otherCounters.add(count, reason) } else { queue.traffic.counters.add(count, reason) }
+        drops[reason, default: 0] += UInt64(count)
+        notices.add(.dropped(reason), of: queue.name, count: count)
+    }
+
+    func countDrop(_ reason: DropReason, at exchange: QueueName) {
+        otherCounters.add(1, reason)
+        drops[reason, default: 0] += 1
+        notices.add(.dropped(reason), of: exchange, count: 1)
+    }
+
+    func onDiverted(from queue: LeaderQueue, to fallback: LeaderQueue, _ reason: UnroutedReason) {
+        notices.add(.diverted(to: fallback.name.name, reason), of: queue.name, count: 1)
+    }
+
+    func onDeleted(_ queue: LeaderQueue) {
+        alarmed[queue.id] = nil
+        otherCounters += queue.traffic.counters
+    }
+
+    /// Raises or ends the alarm of a queue.
+    func updateAlarm(of queue: LeaderQueue) {
+        guard queue.alarm.current != nil || queue.alarm.failingOffset != nil || !queue.backlogs.isEmpty else { return }
+        let now = context.now
+        let reason = queue.backlogs.lazy.compactMap { $0.alarmReason(now: now) }.first
+        let alarm = reason.map(QueueAlarm.deadLettersWait) ?? queue.alarm.failingOffset.map(QueueAlarm.failingMessage)
+        guard alarm != queue.alarm.current else { return }
+        queue.alarm.current = alarm
+        alarmed[queue.id] = alarm == nil ? nil : queue
+        if let alarm { notices.add(.alarm(alarm), of: queue.name, count: 1) }
+    }
+
+    /// Reports the notices that are due. If `now` is nil, all are due.
+    func reportNotices(now: Instant?) {
+        for notice in notices.take(now: now) { context.environment.onNotice?(notice) }
+    }
+
+    func close() { alarmed = [:] }
+}

@@ -1,0 +1,83 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
+
+/// Finds the queues for a message, with the rights and limits that apply to it. It stores nothing.
+final class MessageRouter {
+    private let context: QueueContext
+    private let registry: QueueRegistry
+
+    init(_ context: QueueContext, _ registry: QueueRegistry) { (self.context, self.registry) = (context, registry) }
+
+    /// Routes a message that a client publishes.
+    func route(_ given: RoutableMessage, host: ByteString, by publisher: (any Publisher)?) throws(QueueError)
+        -> Publication
+    {
+        let name = QueueName(host: host, name: given.message.exchange)
+        let exchange = name.name.isEmpty ? nil : try registry.existing(exchange: name)
+        if exchange?.isInternal == true { throw .internalExchange(name) }
+        let keys = given.allKeys
+        let found = targets(of: exchange, keys: keys, headers: given.headers, host: host) {
+            publisher?.mayWrite(to: $0) ?? true
+        }
+        guard let found else { throw .tooCostlyToRoute(maximumQueues: context.settings.maximumQueuesPerMessage) }
+        var publication = Publication(given.message, given.attributes, key: given.recordKey, to: found.queues)
+        publication.history = history(of: publisher, keys, hidden: given.hiddenKeys, host: host, for: found.queues)
+        let limit = context.settings.maximumQueueEntryBytes
+        if publication.byteCount > limit { throw .copiesTooLarge(bytes: publication.byteCount, limit: limit) }
+        return publication
+    }
+
+    /// Encodes what the dead letters of a message need to know. Returns nil if they need nothing.
+    private func history(
+        of publisher: (any Publisher)?, _ keys: [ByteString], hidden: [ByteString], host: ByteString,
+        for targets: [QueueID]
+    ) -> ByteSlice? {
+        guard publisher != nil || targets.count > 1 || !hidden.isEmpty else { return nil }
+        let copies = targets.count { registry.queue($0)?.settings.deadLetterExchange != nil }
+        guard copies > 0 else { return nil }
+        var history = MessageHistory()
+        (history.copies, history.hiddenKeys) = (UInt32(copies), hidden)
+        if let publisher {
+            context.charge(Steps.request * keys.count)
+            history.payer = publisher.payer ?? ""
+            history.keysAreDenied = !keys.allSatisfy { publisher.mayWrite(to: QueueName(host: host, name: $0)) }
+        }
+        return history == MessageHistory() ? nil : history.encode()
+    }
+
+    /// Queues that `exchange` leads to. Nil stands for the default exchange. The result is nil if that is too costly.
+    ///
+    /// The default exchange leads to every queue. So it needs the right to write to the queue: for the sender, which
+    /// `isAllowed` checks, and for the owner of each exchange that has it as its alternate exchange. `isDenied` tells
+    /// whether a queue was left out for that reason.
+    func targets(
+        of exchange: ExchangeDeclaration?, keys: [ByteString], headers: FieldTable?, host: ByteString,
+        isAllowed: (QueueName) -> Bool
+    ) -> (queues: [QueueID], isDenied: Bool)? {
+        let found = exchange.map {
+            registry.router.route(from: $0, keys: keys, headers: headers, context.broker.routing)
+        }
+        var (queues, steps, isDenied) = (found?.queues ?? [], found?.steps ?? 0, false)
+        defer { context.charge(steps) }
+        if found?.isOverBudget == true { return nil }
+        let owners = found.map { $0.ownersUsingDefault.isEmpty ? [] : Set($0.ownersUsingDefault).sorted() }
+        if owners?.isEmpty != true {
+            for key in keys {
+                steps += Steps.message + Steps.request * (owners?.count ?? 0)
+                if steps > context.settings.maximumRoutingSteps { return nil }
+                let name = QueueName(host: host, name: key)
+                guard let id = registry.queue(named: name)?.id, !isBeingDeleted(id) else { continue }
+                let mayWrite = isAllowed(name) && owners?.contains { context.mayWrite($0, to: name) } ?? true
+                if mayWrite { queues.append(id) } else { isDenied = true }
+            }
+            queues.sortUniquely()
+        }
+        return queues.count > context.settings.maximumQueuesPerMessage ? nil : (queues, isDenied)
+    }
+
+    func isBeingDeleted(_ id: QueueID) -> Bool {
+        !registry.router.deleting.isEmpty && registry.router.deleting.contains(id)
+    }
+}

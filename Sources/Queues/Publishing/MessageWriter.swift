@@ -1,0 +1,145 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
+
+/// Adds messages to queues and topics, and knows whether a queue is full.
+final class MessageWriter {
+    private let context: QueueContext
+    private let scheduler: QueueScheduler
+    private let registry: QueueRegistry
+    private let log: QueueLog
+    private let scanner: QueueScanner
+    /// Last `arrivalTime` that the clocks of a majority have confirmed, and when they did.
+    private var knownTime: (milliseconds: Int64, at: Instant)
+
+    init(
+        _ context: QueueContext, _ scheduler: QueueScheduler, _ registry: QueueRegistry, _ log: QueueLog,
+        _ scanner: QueueScanner, time: Int64
+    ) {
+        (self.context, self.scheduler, self.registry) = (context, scheduler, registry)
+        (self.log, self.scanner) = (log, scanner)
+        knownTime = (time, context.now)
+    }
+
+    /// Timestamp for new messages: the latest time that no majority of the clocks contradicts. So slow clocks on a
+    /// minority cannot make messages expire early. Without new readings, the last result is carried forward.
+    var arrivalTime: Int64 {
+        let now = context.now
+        if let time = context.replica.clusterClock.plausibleMilliseconds?.upperBound { knownTime = (time, now) }
+        return knownTime.milliseconds + (now - knownTime.at).wholeMilliseconds
+    }
+
+    // MARK: Capacity
+
+    func hasCapacity(in queue: LeaderQueue, for message: QueueMessage) -> Bool {
+        hasCapacity(in: queue, for: 1, bytes: message.body.count, memory: message.memoryBytes)
+    }
+
+    /// Whether a queue takes `count` more messages, with `bytes` in their bodies and `memory` bytes in all.
+    func hasCapacity(in queue: LeaderQueue, for count: Int, bytes: Int, memory: Int) -> Bool {
+        if let client = queue.owner {
+            let (user, limit) = (queue.declaration.owner, context.settings.exclusiveQueueBytes)
+            if memory > registry.exclusive.availableBytes(for: client, of: user, limit: limit) { return false }
+        }
+        guard queue.settings.overflow != .dropHead, queue.settings.hasLengthLimit else { return true }
+        context.charge(Steps.queue)
+        registry.refresh(queue)
+        scanner.scanSizes(of: queue)
+        var more = queue.uncommitted - queue.expiringAtOnce
+        (more.count, more.bytes) = (more.count + Int64(count) + queue.unstable, more.bytes + Int64(bytes))
+        // Dead letters that cannot leave count, too. Otherwise the limit would not bound the queue.
+        var stuck = MessageCount()
+        if queue.settings.isAtLeastOnce, let backlog = queue.backlogs.first(where: \.isForLimits) {
+            stuck = MessageCount(count: backlog.count, bytes: backlog.bytes)
+        }
+        if !queue.exceedsLimit(adding: more.count + stuck.count, bytes: more.bytes + stuck.bytes) { return true }
+        // Messages that consumers are waiting for do not count. Their sizes are taken to be the average.
+        let (ready, all) = (queue.messages.ready.count, queue.messages.ready.count + more.count)
+        let awaited = max(queue.credit(upTo: all, context), min(queue.assigned.offsets.count, all))
+        if awaited == all { return true }
+        more.bytes -= (queue.messages.measured.bytes + more.bytes) / all * awaited
+        more.count = all - awaited - ready
+        return !queue.exceedsLimit(adding: more.count + stuck.count, bytes: more.bytes + stuck.bytes)
+    }
+
+    // MARK: Storing
+
+    /// Adds a message to all its queues, whatever their limits are.
+    func store(_ publication: Publication) {
+        var headers: [RecordHeader] = []
+        for case let queue? in publication.queues.map(registry.queue) { store(publication, &headers, in: queue) }
+    }
+
+    /// Adds one copy of a message. `headers` are those of its record: the first copy makes them for all others.
+    func store(_ publication: Publication, _ headers: inout [RecordHeader], in queue: LeaderQueue) {
+        queue.traffic.onPublished(now: context.now)
+        let newPart = queue.pendingPart == nil ? 2 * Steps.queue : 0
+        context.charge(Steps.message + Steps.copying(publication.size) + newPart)
+        if publication.lifetime != nil { log.add(.hasExpiry, to: queue) }
+        if publication.lifetime == 0 || queue.settings.messageLifetime == 0,
+            queue.messages.ready.count + queue.uncommitted.count == queue.expiringAtOnce.count
+        {
+            queue.expiringAtOnce.add(bytes: publication.message.body.count)
+        }
+        guard queue.owner == nil else { return storeInMemory(publication, in: queue) }
+        if headers.isEmpty {
+            headers = [RecordHeader(name: QueueMessage.envelopeHeader, value: publication.message.envelope)]
+            if let history = publication.history {
+                headers.append(RecordHeader(name: QueueMessage.historyHeader, value: history))
+            }
+        }
+        log.append(publication, headers: headers, to: queue) { arrivalTime }
+    }
+
+    private func storeInMemory(_ publication: Publication, in queue: LeaderQueue) {
+        var message = publication.message
+        // Slices of a receive buffer would keep all of it in memory.
+        (message.properties, message.body) = (message.properties.detached(), message.body.detached())
+        let stored = StoredMessage(
+            offset: queue.messages.end, timestamp: arrivalTime, lifetime: publication.lifetime,
+            priority: publication.priority, message: message, history: publication.history)
+        registry.exclusive.append(stored, to: queue)
+        queue.messages.extend(to: stored.offset + 1)
+        queue.assignArrivals(from: stored.offset, context)
+        scheduler.markDue(queue)
+    }
+
+    // MARK: Moving
+
+    /// Stores the copies of a message in queues, and settles the original in the same entry. `reason` is nil for a
+    /// redrive.
+    func move(_ stored: StoredMessage, of queue: LeaderQueue, as publication: Publication, _ reason: DeadLetterReason?)
+    {
+        log.ensureCapacity(for: publication.byteCount)
+        store(publication)
+        let targets = publication.queues.compactMap { UInt32(exactly: $0) }
+        // An exclusive queue has its copy already, and is not in the log.
+        guard queue.owner == nil, !targets.isEmpty, targets.count == publication.queues.count else {
+            return log.settle(stored.offset, in: queue)
+        }
+        log.settle(moved: queue.summary(of: stored), in: queue, to: targets, reason)
+    }
+
+    /// Appends a record to a partition of an ordinary topic, and settles a message in the same entry. Throws, and
+    /// changes nothing, if the topic would refuse the record from a producer.
+    func move(
+        _ message: ReadyMessages.Summary, of queue: LeaderQueue, to key: PartitionKey, as record: TopicRecord
+    ) throws(QueueError) {
+        // The entry settles the message if the topic exists. No topic loses a partition, so this check stays true.
+        guard context.broker.partition(key) != nil else { throw .broker(.unknownPartition) }
+        let topic = context.broker.settings(ofTopic: key.topic)
+        if topic.isQueue { throw .targetIsQueue }
+        if topic.compacts, record.key == nil { throw .missingRecordKey }
+        if context.areWritesBlocked { throw .lowDisk }
+        var builder = RecordBatchBuilder(attributes: RecordBatch.logAppendTimeBit)
+        builder.append(key: record.key, value: record.value, headers: record.headers, timestamp: arrivalTime)
+        let (batch, limit) = (builder.finish(), min(topic.maximumMessageBytes, context.settings.maximumQueueEntryBytes))
+        context.charge(Steps.message + Steps.queue + Steps.copying(batch.count))
+        if batch.count > limit { throw .broker(.messageTooLarge(size: batch.count, limit: limit)) }
+        log.ensureCapacity(for: batch.count)
+        log.append(batch, to: key)
+        guard queue.owner == nil else { return log.settle(message.offset, in: queue) }
+        log.settle(moved: message, in: queue, to: [key.topic], nil)
+    }
+}

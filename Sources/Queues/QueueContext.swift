@@ -1,0 +1,43 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+
+/// Settings, time, the broker's state and the work budget: all that every part of a `QueueManager` needs.
+final class QueueContext {
+    /// Time after which work that could not be done is retried, in milliseconds.
+    static let retryMilliseconds = 100
+
+    unowned let replica: Replica
+    let leader: Leader
+    let environment: QueueEnvironment
+    let settings: NodeSettings
+    let clock: any Clock
+    /// False once leadership has ended. Requests are then refused, and other calls do nothing.
+    private(set) var isOpen = true
+    var budget: WorkBudget
+
+    init(_ replica: Replica, _ leader: Leader, _ environment: QueueEnvironment) {
+        self.replica = replica
+        (self.leader, self.environment) = (leader, environment)
+        (settings, clock) = (replica.settings, environment.clock)
+        budget = WorkBudget(limit: settings.stepsPerTurn)
+    }
+
+    var now: Instant { clock.now }
+    var broker: Broker { replica.broker }
+    /// Whether the leader refuses new messages because disks are low on space.
+    var areWritesBlocked: Bool { replica.diskSpace.isIntakeStopped }
+    var isBudgetSpent: Bool { budget.isSpent }
+
+    func charge(_ steps: Int) { budget.charge(steps) }
+    func close() { isOpen = false }
+
+    /// Offset for the partition's next record, after all proposed ones; nil if there is no such partition.
+    func proposedEndOffset(of key: PartitionKey) -> Int64? { leader.admission.endOffset(of: key, broker) }
+
+    /// Whether the access rules let `user` write to a queue. The operator, whose name is empty, may write to all.
+    func mayWrite(_ user: ByteString, to name: QueueName) -> Bool {
+        user.isEmpty || environment.policy?.mayWrite(user, to: name) ?? true
+    }
+}

@@ -1,0 +1,52 @@
+import HoldfastBroker
+import HoldfastBytes
+
+/// Checks that the counts of the parts agree with their collections, and that each message is in one place.
+extension QueueManager {
+    /// Describes the first broken invariant; nil if all hold. Call it between two turns of the event loop. It changes
+    /// nothing. With `onlyRecent`, it looks into a queue only if the last turn has served it.
+    package func checkInvariants(onlyRecent: Bool = false) -> String? {
+        guard isOpen else { return nil }
+        if let broken = scheduler.checkInvariants() ?? reader.checkInvariants(registry.loaded.values) { return broken }
+        if let broken = registry.exclusive.checkInvariants() { return broken }
+        // The order of a dictionary differs between processes, so the queue with the smallest id is reported.
+        var first: (queue: LeaderQueue, broken: String)?
+        for queue in registry.loaded.values where !onlyRecent || queue.schedule.servedInTurn + 1 >= context.budget.turn
+        {
+            guard queue.id < first?.queue.id ?? .max,
+                let broken = checkCounts(of: queue) ?? checkOffsets(of: queue) ?? log.checkInvariants(of: queue)
+            else { continue }
+            first = (queue, broken)
+        }
+        return first.map { "\(QueueResource.queue($0.queue.name)) \($0.broken)" }
+    }
+
+    private func checkCounts(of queue: LeaderQueue) -> String? {
+        let unacked = queue.unacked.count
+        // Clients may hold further messages, from a get or from a subscription that has ended.
+        let known = queue.consumers.all.reduce(queue.unacked.pendingRequeues.count) { $0 + $1.unacked }
+        if known > unacked { return "counts \(unacked) unacked messages, but its clients have \(known)" }
+        for backlog in queue.backlogs where backlog.offsets.reduce(0, { $0 + Int64($1.count) }) != backlog.count {
+            return "counts \(backlog.count) dead letters in the backlog \(backlog.offsets)"
+        }
+        let unsettled = queue.messages.ready.count + Int64(unacked) + queue.pendingDeadLetters
+        guard queue.owner != nil, unsettled != queue.memory.count else { return nil }
+        return "has \(queue.memory.count) messages in memory, but \(unsettled) are unsettled"
+    }
+
+    private func checkOffsets(of queue: LeaderQueue) -> String? {
+        let ready = queue.messages.ready
+        guard let last = ready.last else { return nil }
+        if last >= queue.messages.end { return "has the ready offset \(last), but ends at \(queue.messages.end)" }
+        for backlog in queue.backlogs {
+            for range in backlog.offsets where ready.count(in: range) > 0 {
+                return "has a message in \(range) that is both ready and a dead letter"
+            }
+        }
+        guard let settled = queue.key.flatMap({ context.broker.queue(ofTopic: $0.topic) })?.settled else { return nil }
+        for range in settled.ranges where ready.count(in: range) > 0 {
+            return "has a message in \(range) that is both ready and settled"
+        }
+        return nil
+    }
+}

@@ -1,0 +1,219 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
+
+/// Number of messages, and the size of their bodies in bytes.
+struct MessageCount: Equatable {
+    var count: Int64 = 0
+    var bytes: Int64 = 0
+
+    mutating func add(bytes size: Int) { (count, bytes) = (count + 1, bytes + Int64(size)) }
+
+    static func - (left: Self, right: Self) -> Self {
+        Self(count: left.count - right.count, bytes: left.bytes - right.bytes)
+    }
+}
+
+/// Everything that only the leader knows of one queue. It is made when the queue is first needed in a term.
+///
+/// The parts of the `QueueManager` keep their state for this queue in `cache`, `memory`, `priorityScan`, `expiry`,
+/// `alarm` and `schedule`. The fields of these types are private to their parts.
+final class LeaderQueue {
+    /// First id of the queues that are not in the log.
+    static let firstExclusiveID: QueueID = 1 << 32
+
+    let id: QueueID
+    let declaration: QueueDeclaration
+    let settings: QueueSettings
+    /// Connection to which the queue is exclusive; nil for a queue in the log.
+    let owner: QueueClient?
+    /// User whose rights and quota count for the dead letters: the last one who has declared the queue.
+    var user: ByteString
+    /// `QueueState.marks`, including those that are not applied yet.
+    var marks: QueueState.Marks = []
+    var isDeleted = false
+
+    var messages: ReadyMessages
+    var assigned = AssignedMessages()
+    var unacked = UnackedMessages()
+    /// Messages that will become dead letters; see `backlog(for:)`.
+    var backlogs: [DeadLetterBacklog] = []
+    /// Published messages that are not applied yet.
+    var uncommitted = MessageCount()
+    /// Messages with a time to live of 0 at the head of the queue. They expire before a length limit applies.
+    var expiringAtOnce = MessageCount()
+    /// Number of messages that an open Kafka transaction holds back: its own, and all later ones.
+    var unstable: Int64 = 0
+
+    var consumers: ConsumerRing
+    var waiters = QueueWaiters()
+    var traffic = QueueTraffic()
+    /// Index of this queue's part in the `PendingQueueUpdate`; nil if it has none.
+    var pendingPart: Int?
+    /// Time of the last use (`x-expires`), and time until which the queue is not deleted.
+    var usage: (lastAt: Instant, keptUntil: Instant)
+
+    var cache = ReadCache()
+    var memory = InMemoryMessages()
+    var priorityScan = PriorityScan()
+    var expiry = ExpiryState()
+    var alarm = AlarmState()
+    var schedule = ScheduleState()
+
+    init(
+        id: QueueID, _ declaration: QueueDeclaration, owner: QueueClient?, _ messages: ReadyMessages,
+        priorities: PriorityIndex? = nil, now: Instant
+    ) {
+        self.id = id
+        self.declaration = declaration
+        self.owner = owner
+        self.messages = messages
+        settings = QueueSettings(declaration.arguments)
+        consumers = ConsumerRing(hasSingleActive: settings.hasSingleActiveConsumer, yieldsToPriority: settings.isQuorum)
+        usage = (now, .zero)
+        user = declaration.owner
+        if hasPriorities { self.messages.usePriorities(saved: priorities) }
+    }
+
+    var name: QueueName { declaration.name }
+    /// Partition with the messages; nil for an exclusive queue.
+    var key: PartitionKey? { owner == nil ? PartitionKey(queue: UInt32(id)) : nil }
+    var counts: QueueCounts { QueueCounts(ready: Int(messages.ready.count), consumers: consumers.count) }
+    var hasPriorities: Bool { settings.maximumPriority > 0 }
+    var mayExpire: Bool { settings.messageLifetime != nil || marks.contains(.hasExpiry) }
+
+    /// Number of messages that wait to become dead letters.
+    var pendingDeadLetters: Int64 { backlogs.reduce(0) { $0 + $1.count } }
+
+    func backlog(for reason: DeadLetterReason) -> DeadLetterBacklog {
+        if let found = backlogs.first(where: { $0.isForLimits == reason.isLimit }) { return found }
+        backlogs.append(DeadLetterBacklog(isForLimits: reason.isLimit))
+        return backlogs[backlogs.count - 1]
+    }
+
+    /// Whether a dead letter without another target goes to `dlq.<queue>`. That queue is durable, so it would outlive
+    /// a temporary queue. A temporary queue in the log uses it only for messages that no client has agreed to lose.
+    func usesFallbackQueue(for reason: DeadLetterReason) -> Bool {
+        guard owner == nil else { return false }
+        guard declaration.isAutoDelete || settings.unusedLifetime != nil else { return true }
+        return reason == .undeliverable || settings.isAtLeastOnce || reason == .deliveryLimit && settings.isQuorum
+    }
+
+    /// Whether the queue can have work without any client: messages may expire, be dropped or have priorities, or the
+    /// queue may be deleted.
+    var hasBackgroundWork: Bool {
+        mayExpire || settings.hasLengthLimit || settings.unusedLifetime != nil || declaration.isAutoDelete
+            || hasPriorities
+    }
+
+    /// Whether the ready messages and `count` more, with `bytes` in their bodies, exceed a length limit.
+    func exceedsLimit(adding count: Int64 = 0, bytes: Int64 = 0) -> Bool {
+        messages.ready.count + count > settings.maximumLength ?? .max
+            || messages.measured.bytes + bytes > settings.maximumBytes ?? .max
+    }
+
+    /// Whether the oldest ready message must go because of a length limit.
+    var isOverflowing: Bool { settings.hasLengthLimit && settings.overflow == .dropHead && exceedsLimit() }
+
+    /// Number of messages that the consumers are waiting for, but at most `wanted`. It is 0 if the consumers are
+    /// behind: some ready message is not assigned to them. The last `arrived` ready messages do not count for that.
+    func credit(upTo wanted: Int64, ignoring arrived: Int64 = 0, _ context: QueueContext) -> Int64 {
+        guard consumers.count > 0, messages.ready.count - arrived <= assigned.offsets.count else { return 0 }
+        var steps = 0
+        defer { context.charge(steps) }
+        return consumers.credit(upTo: wanted, steps: &steps)
+    }
+
+    /// Assigns the messages that have just become ready, from `start` on, to consumers that are waiting for them. So
+    /// the time of the commit counts neither against a time to live nor against a length limit.
+    func assignArrivals(from start: Int64, _ context: QueueContext) {
+        let arrived = messages.end - start
+        guard arrived > 0, mayExpire || settings.hasLengthLimit else { return }
+        let (ready, before) = (messages.ready.count, assigned.offsets.count)
+        if settings.hasLengthLimit { assigned.deliveriesBeforeLimit = credit(upTo: ready, ignoring: ready, context) }
+        let count = credit(upTo: before + arrived, ignoring: arrived, context) - before
+        guard count > 0 else { return }
+        if before == 0 { assigned.deadline = context.now + AssignedMessages.timeout }
+        assigned.offsets.insert(start..<start + count)
+    }
+
+    /// Whether a request or an operation has let consumers go first for long enough.
+    func hasOverdueClient(now: @autoclosure () -> Instant) -> Bool {
+        func isOver(_ timeout: QueueWaiters.Timeout) -> Bool {
+            traffic.counters.delivered >= timeout.deliveries || now() >= timeout.deadline
+        }
+        if case .get(_, let timeout, _) = waiters.requests.first, isOver(timeout) { return true }
+        return waiters.operations.first.map { isOver($0.timeout) } ?? false
+    }
+
+    /// Answers all waiting clients with an error.
+    func failWaiters(_ error: QueueError) {
+        for request in waiters.requests.takeAll() { request.fail(error) }
+        for operation in waiters.operations.takeAll() { operation.run(error) }
+        let cascades = waiters.cascades
+        cascades.end()
+        waiters.cascades = []
+    }
+
+    func summary(of stored: StoredMessage) -> ReadyMessages.Summary {
+        ReadyMessages.Summary(
+            offset: stored.offset, size: Int32(clamping: stored.message.body.count),
+            priority: settings.priority(of: stored.priority))
+    }
+}
+
+/// Ready messages that consumers were waiting for when they arrived. They neither expire nor count for a length limit.
+struct AssignedMessages {
+    /// Time for which the messages wait for a consumer whose socket is full.
+    static let timeout = Duration.seconds(1)
+
+    var offsets = OffsetRanges()
+    /// Time when the assignment ends, if no consumer can take a message then.
+    var deadline = Instant.zero
+    /// Number of deliveries that go before a length limit, because consumers had credit when the last message arrived.
+    var deliveriesBeforeLimit: Int64 = 0
+}
+
+/// Messages of one queue that are delivered and not settled.
+struct UnackedMessages {
+    var count = 0
+    /// Returned messages for which a turn had no budget left. They are part of `count` until they are ready again.
+    var pendingRequeues = Deque<(receipt: Receipt, disposition: Disposition)>()
+}
+
+/// Clients that wait for one queue.
+struct QueueWaiters {
+    /// Limit for the time in which a request lets waiting consumers go first. A busy queue must still answer it.
+    struct Timeout {
+        /// The wait ends when `QueueCounters.delivered` reaches this value, or at `deadline`.
+        let deliveries: UInt64
+        let deadline: Instant
+    }
+
+    /// A request that waits for the first ready message.
+    enum Request {
+        case get(ConsumerOptions, Timeout, QueueAnswer<(delivery: Delivery, ready: Int)?>)
+        case redrive(Redrive)
+
+        func fail(_ error: QueueError) {
+            switch self {
+            case .get(_, _, let answer): answer(.failure(error))
+            case .redrive(let redrive): redrive.answer(.failure(error))
+            }
+        }
+    }
+
+    /// A request, such as a purge, that waits until consumers and limits have taken their messages.
+    struct Operation {
+        let timeout: Timeout
+        /// Carries the operation out, or answers it with the error.
+        let run: (QueueError?) -> Void
+    }
+
+    var requests = Deque<Request>()
+    var operations = Deque<Operation>()
+    /// Clients that wait until the queue is deleted as unused.
+    var cascades: [Cascade] = []
+
+    var isEmpty: Bool { requests.isEmpty && operations.isEmpty && cascades.isEmpty }
+}

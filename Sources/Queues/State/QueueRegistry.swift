@@ -1,0 +1,169 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+
+/// Finds queues by name or id. It loads a `LeaderQueue` when it is first needed, and keeps it up to date with the log.
+final class QueueRegistry {
+    /// Time that consumers have to return after a change of leader, before their queues are deleted as unused.
+    private static let gracePeriod = Duration.seconds(60)
+
+    private let context: QueueContext
+    private let scheduler: QueueScheduler
+    private let monitor: QueueMonitor
+    private let reader: MessageReader
+    /// Topics with a smaller number were created before this term.
+    private let inheritedBelow: UInt32
+    private let startedAt: Instant
+
+    /// Queues that are in use in this term, including the exclusive ones.
+    private(set) var loaded: [QueueID: LeaderQueue] = [:]
+    private var queueOfName: [QueueName: LeaderQueue] = [:]
+    /// Queue that was last found by its name. Most messages go where the last one went.
+    private var recent: LeaderQueue?
+    /// Topics that this leader has not looked at yet. Some may be queues with background work.
+    private var unexamined: ArraySlice<UInt32>
+    /// Topics that applied entries have changed since the last turn.
+    private var changedTopics: [UInt32] = []
+    var exclusive = ExclusiveQueues()
+    var router: Router
+
+    init(_ context: QueueContext, _ scheduler: QueueScheduler, _ monitor: QueueMonitor, _ reader: MessageReader) {
+        (self.context, self.scheduler, self.monitor, self.reader) = (context, scheduler, monitor, reader)
+        inheritedBelow = context.broker.directoryStamp.numbers
+        startedAt = context.now
+        router = Router(maximumSteps: context.settings.maximumRoutingSteps)
+        unexamined = context.broker.queueCount > 0 ? context.broker.topicNumbers[...] : []
+    }
+
+    var hasUnexaminedTopics: Bool { !unexamined.isEmpty }
+
+    // MARK: Finding
+
+    func queue(named name: QueueName) -> LeaderQueue? {
+        if let recent, recent.name == name { return recent }
+        recent = queueOfName[name] ?? context.broker.topicNumber(named: name.topicName).flatMap { queue(QueueID($0)) }
+        return recent
+    }
+
+    /// Returns nil if the queue is deleted, or if the id is the number of an ordinary topic.
+    func queue(_ id: QueueID) -> LeaderQueue? {
+        if let recent, recent.id == id { return recent }
+        if let known = loaded[id] { return known }
+        guard context.isOpen, let made = UInt32(exactly: id).flatMap(restored) else { return nil }
+        context.charge(Steps.queue + Steps.decoding(bytes: made.declaration.argumentBytes))
+        add(made)
+        return made
+    }
+
+    /// Returns the queue, with all that is applied. Throws if it is missing, or exclusive to another client.
+    func existing(queue name: QueueName, for client: QueueClient) throws(QueueError) -> LeaderQueue {
+        guard let queue = queue(named: name) else { throw .notFound(.queue(name)) }
+        if let owner = queue.owner, owner != client, client != 0 { throw .locked(queue.name) }
+        refresh(queue)
+        return queue
+    }
+
+    func existing(exchange name: QueueName) throws(QueueError) -> ExchangeDeclaration {
+        if name.name.isEmpty { throw .defaultExchange }
+        guard let exchange = context.broker.routing[name] else { throw .notFound(.exchange(name)) }
+        return exchange
+    }
+
+    /// Makes the leader's view of a queue that it has not used yet. The registry does not keep the result.
+    func restored(_ number: UInt32) -> LeaderQueue? {
+        guard let state = context.broker.queue(ofTopic: number),
+            let partition = context.broker.partition(PartitionKey(queue: number))
+        else { return nil }
+        let messages = ReadyMessages(state, partition, term: context.replica.term)
+        let queue = LeaderQueue(
+            id: QueueID(number), state.declaration, owner: nil, messages, priorities: state.priorities,
+            now: context.now)
+        queue.marks = state.marks
+        if number < inheritedBelow { queue.usage.keptUntil = startedAt + Self.gracePeriod }
+        return queue
+    }
+
+    // MARK: Changing
+
+    func add(_ queue: LeaderQueue) {
+        loaded[queue.id] = queue
+        (queueOfName[queue.name], recent) = (queue, nil)
+        if queue.hasBackgroundWork { scheduler.markDue(queue) }
+    }
+
+    /// Forgets a deleted queue, and tells its clients.
+    func remove(_ queue: LeaderQueue) {
+        guard !queue.isDeleted else { return }
+        let waiting = queue.owner == nil ? queue.pendingDeadLetters : 0
+        let unsettled = queue.messages.ready.count + Int64(queue.unacked.count) + queue.unstable
+        monitor.countDrop(.deleted, in: queue, count: unsettled + waiting)
+        queue.isDeleted = true
+        (loaded[queue.id], recent) = (nil, nil)
+        router.deleting.remove(queue.id)
+        if queueOfName[queue.name] === queue { queueOfName[queue.name] = nil }
+        reader.onDeleted(queue)
+        monitor.onDeleted(queue)
+        let consumers = queue.consumers.all
+        context.charge(Steps.queue + Steps.message * consumers.count)
+        queue.consumers = ConsumerRing(hasSingleActive: false)
+        for consumer in consumers { consumer.onQueueDeleted() }
+        queue.failWaiters(.notFound(.queue(queue.name)))
+    }
+
+    /// Brings a queue up to date with the applied entries.
+    func refresh(_ queue: LeaderQueue) {
+        guard let key = queue.key, let state = context.broker.queue(ofTopic: key.topic),
+            let partition = context.broker.partition(key)
+        else { return }
+        let end = queue.messages.end
+        let deleted = queue.messages.update(state, partition)
+        queue.unstable = max(partition.endOffset - queue.messages.end, 0)
+        monitor.countDrop(.purged, in: queue, count: deleted)
+        if deleted > 0 { queue.assigned.offsets = OffsetRanges() }
+        queue.alarm.onRemoved(Int64.min..<partition.logStartOffset)
+        queue.assignArrivals(from: end, context)
+    }
+
+    // MARK: Events
+
+    func onApplied(_ changes: BrokerChanges) {
+        if !loaded.isEmpty { changedTopics += changes.changedTopics }
+    }
+
+    /// Makes the queues due that applied entries have changed, and removes the deleted ones.
+    func processChanges() {
+        if changedTopics.isEmpty { return }
+        let numbers = changedTopics
+        changedTopics = []
+        for number in numbers {
+            guard let queue = loaded[QueueID(number)] else { continue }
+            if context.broker.hasTopic(number) { scheduler.markDue(queue) } else { remove(queue) }
+        }
+    }
+
+    /// Looks at further topics of earlier terms, for about `steps`. Loads the queues that have background work.
+    func examineTopics(steps: Int) {
+        var steps = steps
+        while steps > 0, let number = unexamined.popFirst() {
+            let queue = loaded[QueueID(number)] == nil ? restored(number) : nil
+            let cost = queue.map { Steps.queue + Steps.decoding(bytes: $0.declaration.argumentBytes) } ?? 1
+            context.charge(cost)
+            steps -= cost
+            if let queue, queue.hasBackgroundWork { add(queue) }
+        }
+        if unexamined.isEmpty { unexamined = [] }
+    }
+
+    /// Forgets all queues. Returns those for which clients wait, in the order of their ids.
+    func close() -> [LeaderQueue] {
+        var awaited: [LeaderQueue] = []
+        for queue in loaded.values {
+            if !queue.waiters.isEmpty { awaited.append(queue) }
+            queue.consumers = ConsumerRing(hasSingleActive: false)
+        }
+        for (_, queue) in exclusive.byName { monitor.countDrop(.deleted, in: queue, count: Int64(queue.memory.count)) }
+        (loaded, queueOfName, recent, unexamined) = ([:], [:], nil, [])
+        (exclusive, router) = (ExclusiveQueues(), Router(maximumSteps: 0))
+        return awaited.sorted { $0.id < $1.id }
+    }
+}
