@@ -15,7 +15,7 @@ package final class GatewayHub {
     private var links: [ObjectIdentifier: ClientLink] = [:]
     private(set) var openedLinks: UInt64 = 0
     private var limits = ClientLimits()
-    /// Size of the answers that clients have not read yet, in bytes. Requests that wait for an answer count, too.
+    /// Size of the responses that clients have not read yet, in bytes. Requests that wait for a response count, too.
     package internal(set) var unreadBytes = 0
     let waiting = LinkQueues()
     /// Links whose clients have not logged in yet, also those that other nodes relay.
@@ -25,27 +25,27 @@ package final class GatewayHub {
     /// Time since which this node has known no leader; nil while it knows one.
     private var leaderlessSince: Instant?
     /// Requests that wait for a leader.
-    var parked: [any LeaderRequest] = []
+    var awaitingLeader: [any LeaderRequest] = []
     /// Requests that wait until a majority has confirmed that this node leads.
-    var confirming: [any LeaderRequest] = []
+    var awaitingBarrier: [any LeaderRequest] = []
 
     /// Clock that keeps running while a request is handled, for the quota on request time. The node's
     /// own clock stands still during a turn of the event loop. If nil, that quota has no effect.
     package var stopwatch: (() -> Instant)?
     /// Makes the event loop take another turn soon, for work that no event would start. If nil, the next tick does it.
     package var requestTurn: (() -> Void)?
-    /// Set only by a spool that acknowledges records when the cluster has them.
+    /// Acknowledgements that a spool holds back until the cluster has the records; nil on all other nodes.
     package var hold: AcknowledgementHold?
     package private(set) lazy var acknowledgements = Acknowledgements(self)
     package private(set) lazy var longPolls = LongPolls(self)
     private(set) lazy var relay = Relay(self)
     private(set) lazy var quotas = ClientQuotas(self)
     /// Queue of password comparisons. Each takes milliseconds on purpose, so that guessing is slow.
-    let passwords = ClientTurns()
+    let passwords = FairQueue()
     /// Queue of the work for `ClientLink.hold(_:during:_:)`. Several jobs keep the thread busy during a long turn.
-    let examinations = ClientTurns(jobsAtOnce: 4)
-    /// Size of the frames that wait for `examinations`, in bytes. The server reads no large frames while it is high.
-    package internal(set) var examinedBytes = 0
+    let frameJobs = FairQueue(concurrency: 4)
+    /// Size of the frames that wait for `frameJobs`, in bytes. The server reads no large frames while it is high.
+    package internal(set) var offloadedBytes = 0
 
     package init(node: Node, settings: GatewaySettings) {
         self.node = node
@@ -60,8 +60,8 @@ package final class GatewayHub {
     package var broker: Broker { node.replica.broker }
     package var now: Instant { node.clock.now }
     package var connectionCount: Int { links.count }
-    /// Bytes that `unreadBytes` may still grow by; negative above the limit. Gateways keep answers small if it is low.
-    package var roomForAnswers: Int { settings.maximumUnreadBytes - unreadBytes }
+    /// Bytes that `unreadBytes` may still grow by; negative above the limit. Responses stay small if it is low.
+    package var responseBudget: Int { settings.maximumUnreadBytes - unreadBytes }
 
     /// Links of this node's own clients for which `isWanted` is true, oldest first.
     package func clients(where isWanted: (ClientLink) -> Bool) -> [ClientLink] {
@@ -91,7 +91,7 @@ package final class GatewayHub {
         return link
     }
 
-    /// Most connections that wait for their login. Above it, the host with the most loses its oldest one.
+    /// Maximum number of connections that wait for their login. Above it, the host with the most loses its oldest one.
     package var maximumWaitingLogins: Int {
         get { awaitingLogin.limit }
         set { awaitingLogin.limit = max(newValue, 1) }
@@ -99,9 +99,9 @@ package final class GatewayHub {
 
     func awaitLogin(of link: ClientLink, _ login: Login) {
         link.login = login
-        guard let loser = awaitingLogin.add(link, id: link.number, host: link.client.host) else { return }
+        guard let evicted = awaitingLogin.add(link, id: link.number, host: link.client.host) else { return }
         metrics.closedBeforeLogin += 1
-        loser.abort(reason: "more than \(maximumWaitingLogins) connections have not logged in")
+        evicted.abort(reason: "more than \(maximumWaitingLogins) connections have not logged in")
     }
 
     func open(
@@ -114,12 +114,12 @@ package final class GatewayHub {
         return link
     }
 
-    /// To be called when the connection is gone.
+    /// Ends a link. The server calls this when the connection is gone.
     package func close(_ link: ClientLink) {
         link.end()
         links.removeValue(forKey: ObjectIdentifier(link))
-        parked.removeAll { $0.link === link }
-        confirming.removeAll { $0.link === link }
+        awaitingLeader.removeAll { $0.link === link }
+        awaitingBarrier.removeAll { $0.link === link }
         waiting.remove(link)
         awaitingLogin.remove(link.number)
     }
@@ -132,8 +132,8 @@ package final class GatewayHub {
         longPolls.abandon()
         awaitingLogin = HostShares(limit: maximumWaitingLogins)
         acknowledgements.abandon()
-        parked = []
-        confirming = []
+        awaitingLeader = []
+        awaitingBarrier = []
         relay.abandon()
         for gateway in gateways { gateway.abandon() }
         gateways = []
@@ -142,11 +142,11 @@ package final class GatewayHub {
 
     // MARK: Events
 
-    /// To be called when entries were applied. `endTurn` passes the changes on to the gateways.
+    /// Collects the changes of applied entries. `endTurn` passes them on to the gateways.
     package func onApplied(_ changes: BrokerChanges) { self.changes.merge(changes) }
 
     package func onRoleChange() {
-        noteLeader()
+        updateLeaderlessSince()
         relay.onRoleChange()
         longPolls.onRoleChange()
         for gateway in gateways { gateway.onRoleChange() }
@@ -154,7 +154,7 @@ package final class GatewayHub {
     }
 
     package func tick() {
-        noteLeader()
+        updateLeaderlessSince()
         let now = now
         acknowledgements.expireCommands(now: now)
         refuseUnconfirmed(now: now)
@@ -163,8 +163,8 @@ package final class GatewayHub {
         acknowledgements.expireWrites(now: now)
         relay.tick(now: now)
         waiting.unmute(now: now)
-        quotas.forgetIdle(now: now)
-        dismissStrangers(now: now)
+        quotas.removeIdle(now: now)
+        expireLogins(now: now)
         limits.tick(self, now: now)
     }
 
@@ -182,7 +182,7 @@ package final class GatewayHub {
         for gateway in gateways { gateway.endTurn() }
         relay.endTurn()
         if waiting.hasHeld, !replica.isHandingOver, !isElecting { waiting.releaseHeld() }
-        retryParked()
+        retryAwaitingLeader()
         if waiting.hasCongested, !replica.isCongested { waiting.resumeCongested() }
         repeat {
             while waiting.hasDirty || relay.isDue {
@@ -194,7 +194,7 @@ package final class GatewayHub {
         } while waiting.hasDirty
     }
 
-    private func noteLeader() {
+    private func updateLeaderlessSince() {
         if replica.leaderID != nil {
             leaderlessSince = nil
         } else if leaderlessSince == nil {
@@ -206,10 +206,10 @@ package final class GatewayHub {
     package var isElecting: Bool {
         guard replica.leaderID == nil else { return false }
         guard let since = leaderlessSince else { return true }
-        return now - since < .milliseconds(settings.leaderPatienceMilliseconds)
+        return now - since < .milliseconds(settings.leaderWaitMilliseconds)
     }
 
-    private func dismissStrangers(now: Instant) {
+    private func expireLogins(now: Instant) {
         for link in awaitingLogin.items(where: { $0.isOpen && $0.login?.deadline ?? .distantFuture <= now }) {
             if let login = link.login { link.close(reason: login.reason) }
         }
@@ -217,7 +217,7 @@ package final class GatewayHub {
 
     // MARK: Commands
 
-    /// `completion` gets one outcome per command, in order. Without `deadline`, `defaultDeadline` applies.
+    /// Proposes commands on the leader. `completion` gets one outcome per command, in order.
     package func propose(
         _ commands: [Command], deadline: Instant? = nil, completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {

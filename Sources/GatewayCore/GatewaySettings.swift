@@ -1,18 +1,18 @@
 /// Settings that hold for the clients of all protocols.
 package struct GatewaySettings: Sendable {
     package var access = AccessSettings()
-    /// If a client's requests or responses take more bytes than this in memory, no more requests are read from it.
+    /// Maximum size of a client's requests or responses in memory, in bytes. Above it, the link stops reading.
     package var maximumQueuedBytes = 32 << 20
     /// `maximumQueuedBytes` for a client that has not logged in yet.
     package var maximumBytesBeforeLogin = 64 << 10
-    /// Limit for the answers that all clients together have not read yet, in bytes. See `ClientLimits`.
+    /// Maximum size of the responses that all clients together have not read yet, in bytes. See `ClientLimits`.
     package var maximumUnreadBytes = 256 << 20
     /// Time after which a connection without a first request is closed.
     package var firstRequestMilliseconds = 10_000
     /// Time after which a silent connection is closed. Kafka: `connections.max.idle.ms`.
     package var idleMilliseconds = 600_000
     /// Time that a request waits for a leader before it gets a retriable error.
-    package var leaderPatienceMilliseconds = 1000
+    package var leaderWaitMilliseconds = 1000
     /// Time limit for a request that sets none.
     package var commandTimeoutMilliseconds = 10_000
 
@@ -23,7 +23,7 @@ package struct GatewaySettings: Sendable {
 package struct GatewayMetrics: Sendable {
     package internal(set) var forwardedRequests: UInt64 = 0
     package internal(set) var refusedLogins: UInt64 = 0
-    /// Connections that were closed because they were silent, and because of their unread answers.
+    /// Connections that were closed because they were silent, and because of their unread responses.
     package internal(set) var closedSilent: UInt64 = 0
     package internal(set) var closedUnread: UInt64 = 0
     /// Connections that were closed because too many waited for their login.

@@ -39,7 +39,7 @@ extension KafkaErrorCode {
         case .concurrentTransactions: self = .concurrentTransactions
         case .transactionTooLarge, .tooManyTransactions: self = .policyViolation
         case .invalidProducerEpoch: self = .invalidProducerEpoch
-        // Clients never get this error: `ProduceGaps` replaces it with a retriable one or `outOfOrderSequenceNumber`.
+        // Clients never get this error: `SequenceGaps` replaces it with a retriable one or `outOfOrderSequenceNumber`.
         case .outOfOrderSequence(expected: nil): self = .unknownProducerId
         case .outOfOrderSequence: self = .outOfOrderSequenceNumber
         case .duplicateSequence: self = .duplicateSequenceNumber

@@ -16,7 +16,7 @@ package final class KafkaGateway: Gateway {
     private(set) lazy var transactions = TransactionCoordinator(gateway: self)
     private lazy var offsetsPublisher = OffsetsPublisher(gateway: self)
     /// Lookups of records by timestamp. They run one at a time, because each may decompress much data.
-    let lookups = ClientTurns()
+    let lookups = FairQueue()
 
     /// Decides whether a client that names this rack may fetch from the topic with this number. A spool sets it.
     package var mayFetch: ((_ topic: UInt32, _ rack: String) -> Bool)?
@@ -44,19 +44,19 @@ package final class KafkaGateway: Gateway {
 
     package func makeSession(_ link: ClientLink) -> any ClientSession { KafkaSession(self, link) }
 
-    func forget(_ session: KafkaSession) { transfers.removeAll { $0.call.session === session } }
+    func remove(_ session: KafkaSession) { transfers.removeAll { $0.call.session === session } }
 
     package func abandon() { transfers = [] }
 
     package func onRoleChange() {
-        settleTransfers()
-        coordinator.followLeadership()
+        checkTransfers()
+        coordinator.syncWithLeadership()
     }
 
     package func tick() {
         let now = hub.now
-        traffic.forgetDeleted(in: broker)
-        settleTransfers()
+        traffic.removeDeleted(in: broker)
+        checkTransfers()
         coordinator.tick()
         offsetsPublisher.tick(now: now)
     }
@@ -66,16 +66,16 @@ package final class KafkaGateway: Gateway {
     }
 
     package func hasMembers(inGroup name: String) -> Bool {
-        coordinator.refusal == nil && coordinator.findEither(name)?.hasMembers == true
+        coordinator.refusal == nil && coordinator.findAny(name)?.hasMembers == true
     }
 
-    package func onGroupDeleted(_ name: String) { coordinator.wasDeleted(name) }
+    package func onGroupDeleted(_ name: String) { coordinator.onDeleted(name) }
 
     // MARK: Leadership transfers
 
     func add(_ transfer: LeaderTransferWait) { transfers.append(transfer) }
 
-    private func settleTransfers() {
+    private func checkTransfers() {
         guard !transfers.isEmpty else { return }
         let waiting = transfers
         transfers = []

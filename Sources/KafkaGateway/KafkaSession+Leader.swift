@@ -4,7 +4,7 @@ import HoldfastGatewayCore
 import HoldfastKafkaWire
 
 extension KafkaSession {
-    /// Longest timeout that a request may set; a longer one is shortened to this.
+    /// Maximum timeout that a request may set. A longer one is shortened to this.
     private static let maximumTimeoutMilliseconds = 120_000
 
     /// Assumed size of a response that is built only after a wait, in bytes. It counts towards the connection's memory
@@ -13,7 +13,7 @@ extension KafkaSession {
 
     /// Lets the leader execute a request: this node or another one. `timeoutMs`: timeout in the request; nil if it has
     /// none. `expecting`: approximate size of the response, in bytes. `execute` and `refusal`: see `LeaderCall`.
-    func lead(
+    func runOnLeader(
         _ header: KafkaRequestHeader, frame: ByteSlice, timeoutMs: Int32?, expecting bytes: Int = 0,
         execute: @escaping (LeaderCall) -> Void, refusal: @escaping (LeaderCall) -> Void
     ) {
@@ -24,7 +24,7 @@ extension KafkaSession {
         gateway.hub.dispatch(LeaderCall(
             session: self, header: header, frame: frame, ticket: reserve(holding: frame.count + bytes),
             deadline: now + .milliseconds(timeout),
-            leaderDeadline: now + .milliseconds(min(settings.leaderPatienceMilliseconds, timeout)),
+            leaderDeadline: now + .milliseconds(min(settings.leaderWaitMilliseconds, timeout)),
             execute: execute, refusal: refusal))
     }
 
@@ -33,9 +33,9 @@ extension KafkaSession {
     func answerFromLeader(
         _ header: KafkaRequestHeader, frame: ByteSlice, _ answer: @escaping (KafkaSession) -> some KafkaResponseBody
     ) {
-        let tell = { (call: LeaderCall) in call.answer(answer(call.session)) }
-        lead(
-            header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes, execute: tell, refusal: tell)
+        let reply = { (call: LeaderCall) in call.answer(answer(call.session)) }
+        runOnLeader(
+            header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes, execute: reply, refusal: reply)
     }
 
     /// `completion` gets the outcomes of the commands no later than the deadline of `call`.

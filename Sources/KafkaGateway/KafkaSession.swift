@@ -13,7 +13,7 @@ package final class KafkaSession: ClientSession {
     let writes: WriteTracker
     /// Topic of the latest produce request. To compare its name is cheaper than a lookup.
     var topicCache: (name: ByteSlice, number: UInt32)?
-    var gaps = ProduceGaps()
+    var gaps = SequenceGaps()
     /// Checked records of the next produce request; nil if it needs no check, or if the check has not ended.
     var recordCheck: RecordCheck?
     let watches = WatchSet()
@@ -37,7 +37,7 @@ package final class KafkaSession: ClientSession {
     package func onEnd() {
         writes.close()
         link.hub.longPolls.cancel(watches)
-        gateway.forget(self)
+        gateway.remove(self)
     }
 
     package func receive(_ frame: ByteSlice) {
@@ -60,7 +60,7 @@ package final class KafkaSession: ClientSession {
             let ticket = responses.nextTicket
             let key = request.header.apiKey
             handle(request, frame: frame)
-            if key == .produce { recordCheck = nil } else { noteChanges(key, ticket) }
+            if key == .produce { recordCheck = nil } else { recordChanges(key, ticket) }
             link.endQuotas()
         } catch {
             gateway.metrics.requests += 1
@@ -69,7 +69,7 @@ package final class KafkaSession: ClientSession {
     }
 
     /// Notes which state an unanswered request may still change. `ResponseQueue` itself counts Produce requests.
-    private func noteChanges(_ key: ApiKey, _ ticket: ResponseQueue.Ticket) {
+    private func recordChanges(_ key: ApiKey, _ ticket: ResponseQueue.Ticket) {
         if key.changes.isEmpty || responses.isAnswered(ticket) { return }
         changes.add(key.changes, ticket)
     }
@@ -92,7 +92,7 @@ package final class KafkaSession: ClientSession {
         if link.isForwarded, !Self.forwardable.contains(header.apiKey), link.client.listener != .admin {
             return link.close(reason: "\(header.apiKey) is not a request to be forwarded")
         }
-        guard mayAsk(header.apiKey) else { return link.close(reason: "\(header.apiKey) before the login") }
+        guard isAllowed(header.apiKey) else { return link.close(reason: "\(header.apiKey) before the login") }
         switch request.body {
         case .produce(let body): produce(header, body, frame: frame)
         case .fetch(let body): fetch(header, body, frame: frame)
@@ -207,7 +207,7 @@ package final class KafkaSession: ClientSession {
 
     package func sendReady() {
         guard !responses.isEmpty else { return }
-        var output = PieceCollector()
+        var output = OutputBuffer()
         responses.takeSendable(into: &output, mayAcknowledge)
         if !output.isEmpty { link.send(output.finish()) }
     }

@@ -15,7 +15,7 @@ final class LeaderCall: LeaderRequest {
     /// Time at which the wait for a leader ends.
     let leaderDeadline: Instant
     /// Error for the client if the request is refused: either no leader has executed it, or its result is unknown.
-    private(set) var reason = Refusal.notController
+    private(set) var reason = ApiError.notController
     private let execute: (LeaderCall) -> Void
     private let refusal: (LeaderCall) -> Void
 
@@ -39,7 +39,7 @@ final class LeaderCall: LeaderRequest {
 
     func run() { execute(self) }
 
-    func refuse(_ reason: LeaderRefusal) {
+    func refuse(_ reason: LeaderUnavailableReason) {
         self.reason = reason == .unanswered ? .unanswered : .notController
         refusal(self)
     }

@@ -67,8 +67,8 @@ struct PendingChanges {
 
     /// Parts of the state that unanswered requests, including Produce requests in `responses`, may still change.
     mutating func parts(_ responses: ResponseQueue) -> StateParts {
-        if changes.isEmpty { return responses.gatedCount > 0 ? .records : [] }
+        if changes.isEmpty { return responses.produceCount > 0 ? .records : [] }
         changes.removeAll { responses.isAnswered($0.ticket) }
-        return changes.reduce(responses.gatedCount > 0 ? .records : []) { $0.union($1.parts) }
+        return changes.reduce(responses.produceCount > 0 ? .records : []) { $0.union($1.parts) }
     }
 }

@@ -12,7 +12,7 @@ package struct Traffic: Sendable {
 
 /// `Traffic` of Kafka clients, for each topic and for all together. Only the event loop uses it.
 package final class TopicTraffic {
-    /// Includes deleted topics.
+    /// Sum over all topics, including deleted ones.
     package private(set) var total = Traffic()
     private var topics: [UInt32: Traffic] = [:]
 
@@ -45,7 +45,7 @@ package final class TopicTraffic {
     }
 
     /// Drops the counters of deleted topics when they are the majority.
-    func forgetDeleted(in broker: Broker) {
+    func removeDeleted(in broker: Broker) {
         if topics.count > 2 * broker.topicCount { topics = topics.filter { broker.hasTopic($0.key) } }
     }
 }

@@ -26,7 +26,7 @@ final class ClientListeners {
         (self.loop, self.files, self.hub, self.logger) = (loop, files, kafka.hub, logger)
         memory = ReceiveMemory(loop: loop, limit: configuration.arrivingRequestBytes)
         memory.isHeldBack = { [hub, limit = configuration.arrivingRequestBytes] in
-            hub.replica.isCongested || hub.examinedBytes > limit
+            hub.replica.isCongested || hub.offloadedBytes > limit
         }
         maximumConnections = Self.connectionLimit(configuration, logger)
         kafka.hub.maximumWaitingLogins = maximumConnections / 2

@@ -106,6 +106,6 @@ private final class NoteRequest: LeaderRequest {
 
     var link: ClientLink { session.link }
     func run() { body() }
-    func refuse(_ reason: LeaderRefusal) { session.answer("\(reason)") }
+    func refuse(_ reason: LeaderUnavailableReason) { session.answer("\(reason)") }
     func answer(relayed reply: ByteSlice) { session.answer("relayed " + reply.text.filter { $0 != "\n" }) }
 }

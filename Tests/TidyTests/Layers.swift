@@ -31,8 +31,7 @@ enum Layers {
         "RocketMQWire": ["Bytes", "Records"],
         "GatewayCore": ["Bytes", "Ports", "Records", "Digests", "Compression", "Broker", "Node", "Queues"],
         "KafkaGateway": [
-            "KafkaWire", "GatewayCore", "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Compression",
-            "Broker", "Node", "Queues",
+            "KafkaWire", "GatewayCore", "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node",
         ],
         "AMQPGateway": ["AMQPWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node", "Queues"],
         "RocketMQGateway": ["RocketMQWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node", "Queues"],

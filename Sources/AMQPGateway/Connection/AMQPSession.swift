@@ -107,7 +107,7 @@ final class AMQPSession: ClientSession {
     /// Whether consumers may get more. They get less if the clients of this node together have much to read: the hub
     /// would otherwise close slow consumers.
     var acceptsDeliveries: Bool {
-        let isMemoryLow = link.hub.roomForAnswers < link.hub.settings.maximumUnreadBytes / 2
+        let isMemoryLow = link.hub.responseBudget < link.hub.settings.maximumUnreadBytes / 2
         return unsentBytes < (isMemoryLow ? 16 << 10 : 1 << 20) && !link.isMuted && link.isOpen
             && heldBytes < gateway.settings.maximumHeldBytesPerConnection / 4 * 3
     }

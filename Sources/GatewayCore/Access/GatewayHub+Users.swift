@@ -19,13 +19,13 @@ extension GatewayHub {
         of name: String, _ chosen: ScramMechanism?
     ) -> (mechanism: ScramMechanism, credential: ScramCredential) {
         let users = broker.users
-        let choice = noise("model", name).uint64(at: 0)
+        let choice = keyedHash("model", name).uint64(at: 0)
         let other = users.entries.isEmpty ? nil : users.entries[Int(choice % UInt64(users.entries.count))]
         let mechanism = chosen ?? users.firstMechanism(of: name)
             ?? other.flatMap { users.firstMechanism(of: $0.name) } ?? .sha256
         let model = other.map { users.credential(of: $0.name, mechanism) ?? $0.credential } ?? .decoy
         // The decoy is also made for a known user, so that both answers take the same time.
-        var salt = Array(noise(mechanism.name, name).array.prefix(model.salt.count))
+        var salt = Array(keyedHash(mechanism.name, name).array.prefix(model.salt.count))
         if model.salt.slice(0, salt.count).array.allSatisfy(Self.saltLetters.contains) {
             salt = salt.map { Self.saltLetters[Int($0) % Self.saltLetters.count] }
         }
@@ -35,8 +35,8 @@ extension GatewayHub {
         return (mechanism, users.credential(of: name, mechanism) ?? decoy)
     }
 
-    /// 64 bytes that only the nodes of this cluster can compute.
-    private func noise(_ purpose: String, _ name: String) -> ByteSlice {
+    /// Hash of 64 bytes that only the nodes of this cluster can compute.
+    private func keyedHash(_ purpose: String, _ name: String) -> ByteSlice {
         Digest.sha512.authenticate(ByteSlice(utf8: "\(purpose),\(name)"), key: settings.access.decoySecret)
     }
 

@@ -52,7 +52,7 @@ package enum LoginMechanism {
     }
 }
 
-package enum LoginAnswer {
+package enum LoginResult {
     /// The login goes on: the client has to answer this message.
     case challenge(ByteSlice)
     /// Last message to the client: with SCRAM, a proof that the server knows the password, too; with PLAIN, empty.
@@ -60,7 +60,7 @@ package enum LoginAnswer {
     /// The name or the password is wrong. The connection ends soon.
     case refused
     /// The message came before a mechanism was chosen, while a password is compared, or after the login has ended.
-    case outOfTurn
+    case illegalState
 }
 
 extension ClientLink {
@@ -73,9 +73,9 @@ extension ClientLink {
     }
 
     /// Handles a login message. `answer` is called at once, or later if another thread has to compare a password.
-    package func authenticate(_ message: ByteSlice, _ answer: @escaping (LoginAnswer) -> Void) {
+    package func authenticate(_ message: ByteSlice, _ answer: @escaping (LoginResult) -> Void) {
         switch login?.step {
-        case nil, .awaitsChoice, .isComparing, .isRefused, .isRevoked: answer(.outOfTurn)
+        case nil, .awaitsChoice, .isComparing, .isRefused, .isRevoked: answer(.illegalState)
         case .awaitsMessage(.plain): logIn(Self.plainCredentials(message), answer)
         case .awaitsMessage(.scram(let mechanism)):
             let exchange = ScramExchange(mechanism, firstMessage: message, ownNonce: hub.newNonce()) {
@@ -83,12 +83,12 @@ extension ClientLink {
             }
             guard let exchange else { return refuseLogin(answer) }
             login?.step = .awaitsProof(exchange)
-            answer(.challenge(exchange.firstAnswer))
+            answer(.challenge(exchange.serverFirst))
         case .awaitsProof(let exchange):
             guard let proof = exchange.finish(message),
                 isCurrent(exchange.credential, of: exchange.user, exchange.mechanism)
             else { return refuseLogin(answer) }
-            become(exchange.user, by: (exchange.mechanism, exchange.credential))
+            setUser(exchange.user, by: (exchange.mechanism, exchange.credential))
             answer(.accepted(proof))
         }
     }
@@ -107,20 +107,20 @@ extension ClientLink {
             refuseLogin { _ in }
             return false
         }
-        become(client.user, by: nil)
+        setUser(client.user, by: nil)
         return true
     }
 
     /// Another thread compares the password with the user's SCRAM credential. Nil `credentials` are refused.
-    package func logIn(_ credentials: (name: String, password: ByteSlice)?, _ answer: @escaping (LoginAnswer) -> Void) {
+    package func logIn(_ credentials: (name: String, password: ByteSlice)?, _ answer: @escaping (LoginResult) -> Void) {
         guard let (name, password) = credentials else { return refuseLogin(answer) }
         let (mechanism, credential) = hub.credential(of: name, nil)
         login?.step = .isComparing
         hub.passwords.add(self, user: name) { [self] done in
-            replica.compute({ credential.recognizes(password, mechanism) }) { [self] isRecognized in
+            replica.compute({ credential.matches(password, mechanism) }) { [self] isMatch in
                 if !isClosed {
-                    if isRecognized, isCurrent(credential, of: name, mechanism) {
-                        become(name, by: (mechanism, credential))
+                    if isMatch, isCurrent(credential, of: name, mechanism) {
+                        setUser(name, by: (mechanism, credential))
                         answer(.accepted(.empty))
                     } else {
                         refuseLogin(answer)
@@ -136,7 +136,7 @@ extension ClientLink {
         hub.broker.users.credential(of: user, mechanism) == credential
     }
 
-    private func refuseLogin(_ answer: (LoginAnswer) -> Void) {
+    private func refuseLogin(_ answer: (LoginResult) -> Void) {
         hub.metrics.refusedLogins += 1
         login?.step = .isRefused
         login?.deadline = hub.now + Login.refusalDelay

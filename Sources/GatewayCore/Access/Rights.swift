@@ -2,21 +2,21 @@ import HoldfastBroker
 
 /// Decides what one client may do, by the access rules that this node has applied, like Kafka's authorizer (KIP-11).
 package final class Rights {
-    private struct Question: Hashable {
+    private struct Query: Hashable {
         let operation: AclOperation
         let type: AclResourceType
         let name: String
         let isAboutDenial: Bool
     }
 
-    /// Maximum number of cached answers in `known`.
-    private static let maximumKnown = 10_000
+    /// Maximum number of cached answers in `cache`.
+    private static let maximumCached = 10_000
 
     private unowned let hub: GatewayHub
     package let client: ClientIdentity
     package let areUnlimited: Bool
-    private var known: [Question: Bool] = [:]
-    /// Log index of the last rule change when `known` was filled. After a newer change, `known` is emptied.
+    private var cache: [Query: Bool] = [:]
+    /// Log index of the last rule change when `cache` was filled. After a newer change, `cache` is emptied.
     private var changedAt: UInt64 = 0
 
     init(_ hub: GatewayHub, of client: ClientIdentity) {
@@ -24,12 +24,12 @@ package final class Rights {
         self.client = client
         let settings = hub.settings.access
         areUnlimited = !settings.isEnforced || client.listener == .admin
-            || settings.superUsers.contains(client.principal) && !client.isAnonymousOutsider
+            || settings.superUsers.contains(client.principal) && !client.isAnonymousOnSecuredPort
     }
 
     package func allow(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
         if areUnlimited { return true }
-        return answer(Question(operation: operation, type: type, name: name, isAboutDenial: false)) {
+        return decide(Query(operation: operation, type: type, name: name, isAboutDenial: false)) {
             hub.allows($0.verdict(operation, by: client.principal, at: client.host))
         }
     }
@@ -37,25 +37,25 @@ package final class Rights {
     /// Whether a rule denies the operation. That is more than the lack of a rule that allows it.
     private func deny(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
         if areUnlimited { return false }
-        return answer(Question(operation: operation, type: type, name: name, isAboutDenial: true)) {
+        return decide(Query(operation: operation, type: type, name: name, isAboutDenial: true)) {
             $0.denies(operation, by: client.principal, at: client.host)
         }
     }
 
-    private func answer(_ question: Question, _ judge: (AclTable.Rules) -> Bool) -> Bool {
+    private func decide(_ query: Query, _ evaluate: (AclTable.Rules) -> Bool) -> Bool {
         // The rules for `dlq.<queue>` also depend on the queues that exist, so these answers are not cached.
         // Long names are not cached either: they would fill the memory.
-        if question.name.utf8.count > 256 || question.type == .topic && hub.broker.mayBeDeadLetterQueue(question.name) {
-            return judge(hub.broker.rules(for: question.type, question.name))
+        if query.name.utf8.count > 256 || query.type == .topic && hub.broker.mayBeDeadLetterQueue(query.name) {
+            return evaluate(hub.broker.rules(for: query.type, query.name))
         }
         let table = hub.broker.acls
-        if table.changedAt != changedAt || known.count >= Self.maximumKnown {
-            known = [:]
+        if table.changedAt != changedAt || cache.count >= Self.maximumCached {
+            cache = [:]
             changedAt = table.changedAt
         }
-        if let answer = known[question] { return answer }
-        let answer = judge(hub.broker.rules(for: question.type, question.name))
-        known[question] = answer
+        if let answer = cache[query] { return answer }
+        let answer = evaluate(hub.broker.rules(for: query.type, query.name))
+        cache[query] = answer
         return answer
     }
 

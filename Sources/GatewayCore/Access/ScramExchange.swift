@@ -7,7 +7,7 @@ struct ScramExchange {
     let mechanism: ScramMechanism
     let credential: ScramCredential
     /// The client's first message without the part about channel binding. Client and server both sign it.
-    private let opening: String
+    private let clientFirstBare: String
     /// The server's first answer. Client and server both sign it.
     private let challenge: String
     private let nonce: String
@@ -15,7 +15,7 @@ struct ScramExchange {
     private let binding: String
     let user: String
 
-    var firstAnswer: ByteSlice { ByteSlice(utf8: challenge) }
+    var serverFirst: ByteSlice { ByteSlice(utf8: challenge) }
 
     /// Nil if the client's first message is malformed or asks for channel binding.
     /// - Parameter ownNonce: characters that were never used before and cannot be guessed.
@@ -36,7 +36,7 @@ struct ScramExchange {
         credential = find(name)
         user = name
         binding = "\(parts[0]),\(parts[1]),"
-        opening = String(parts[2])
+        clientFirstBare = String(parts[2])
         nonce = clientNonce + ownNonce
         challenge = "r=\(nonce),s=\(Base64.encode(credential.salt)),i=\(credential.iterations)"
     }
@@ -50,7 +50,7 @@ struct ScramExchange {
         guard fields["r"] == nonce, fields["c"] == Base64.encode(ByteSlice(utf8: binding)),
             let proof = fields["p"].flatMap(Base64.decode)
         else { return nil }
-        let signed = ByteSlice(utf8: "\(opening),\(challenge),\(message[..<end])")
+        let signed = ByteSlice(utf8: "\(clientFirstBare),\(challenge),\(message[..<end])")
         let digest = mechanism.digest
         let signature = digest.authenticate(signed, key: credential.storedKey)
         guard proof.count == signature.count else { return nil }
@@ -107,7 +107,7 @@ extension ScramCredential {
     }
 
     /// Whether `password` belongs to this credential. Takes milliseconds, so the event loop must not call it.
-    package func recognizes(_ password: ByteSlice, _ mechanism: ScramMechanism) -> Bool {
+    package func matches(_ password: ByteSlice, _ mechanism: ScramMechanism) -> Bool {
         let salted = mechanism.digest.pbkdf2(password, salt: salt, iterations: iterations)
         let other = ScramCredential(mechanism, salt: salt, iterations: iterations, saltedPassword: salted)
         return other.storedKey.isEqualInConstantTime(to: storedKey)

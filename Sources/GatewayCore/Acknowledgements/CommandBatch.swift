@@ -15,7 +15,7 @@ package final class CommandBatch: CommitWaiter {
     /// Time when the wait for outcomes ends.
     let deadline: Instant
     private var outcomes: [Outcome?]
-    private var missing: Int
+    private var pendingCount: Int
     private var completion: (([Outcome]) -> Void)?
 
     /// `completion` is called once, with the outcomes in the order of the commands.
@@ -23,7 +23,7 @@ package final class CommandBatch: CommitWaiter {
         self.deadline = deadline
         self.completion = completion
         outcomes = Array(repeating: nil, count: count)
-        missing = count
+        pendingCount = count
     }
 
     var isComplete: Bool { completion == nil }
@@ -31,26 +31,26 @@ package final class CommandBatch: CommitWaiter {
     func propose(_ commands: [Command], to replica: Replica) {
         if commands.isEmpty { return finish() }
         for (position, command) in commands.enumerated() {
-            note(position, replica.leader?.propose(command, waiter: self, ticket: UInt64(position)))
+            onProposed(position, replica.leader?.propose(command, waiter: self, ticket: UInt64(position)))
         }
     }
 
     func propose(_ end: TransactionEnd, to replica: Replica) {
-        note(0, replica.leader?.endTransaction(end, waiter: self, ticket: 0))
+        onProposed(0, replica.leader?.endTransaction(end, waiter: self, ticket: 0))
     }
 
-    private func note(_ position: Int, _ outcome: AppendResult?) {
+    private func onProposed(_ position: Int, _ outcome: AppendResult?) {
         switch outcome {
         case .appended: break
-        case .notLeading, nil: settle(position, .notLeading)
-        case .refused(let error): settle(position, .applied(.refused(error)))
+        case .notLeading, nil: complete(position, .notLeading)
+        case .refused(let error): complete(position, .applied(.refused(error)))
         }
     }
 
     package func onCommitOutcome(ticket: UInt64, _ outcome: CommitOutcome) {
         switch outcome {
-        case .applied(let result): settle(Int(ticket), .applied(result))
-        case .unknown: settle(Int(ticket), .notLeading)
+        case .applied(let result): complete(Int(ticket), .applied(result))
+        case .unknown: complete(Int(ticket), .notLeading)
         }
     }
 
@@ -60,11 +60,11 @@ package final class CommandBatch: CommitWaiter {
         finish()
     }
 
-    private func settle(_ position: Int, _ outcome: Outcome) {
+    private func complete(_ position: Int, _ outcome: Outcome) {
         guard !isComplete, outcomes[position] == nil else { return }
         outcomes[position] = outcome
-        missing -= 1
-        if missing == 0 { finish() }
+        pendingCount -= 1
+        if pendingCount == 0 { finish() }
     }
 
     private func finish() {

@@ -13,13 +13,14 @@ package struct ClientListener: Hashable, Sendable {
         self.needsLogin = needsLogin
     }
 
-    /// Stands for the admin port, whose requests are checked before they reach a gateway. No access rule limits them.
+    /// Listener for the admin port, whose requests are checked before they reach a gateway. No access rule limits them.
     package static let admin = ClientListener(name: "admin")
 
     /// Whether the listener uses neither TLS nor login. Only administrators should use it, behind a firewall.
     package var isPlain: Bool { !usesTLS && !needsLogin }
 }
 
+/// User, host and listener of a client. Access rules and quotas depend on them.
 package struct ClientIdentity: Equatable, Sendable {
     /// Name of the client in the form that access rules use: "User:NAME".
     package internal(set) var principal: String
@@ -35,7 +36,7 @@ package struct ClientIdentity: Equatable, Sendable {
     package var isAnonymous: Bool { principal == Self.anonymous }
 
     /// Whether the client is anonymous on a port with TLS or login. Such a client is never a super user.
-    var isAnonymousOutsider: Bool { isAnonymous && !listener.isPlain }
+    var isAnonymousOnSecuredPort: Bool { isAnonymous && !listener.isPlain }
 
     /// Name without the prefix "User:". Quotas are set for this name.
     package var user: String { String(principal.dropFirst(Self.userPrefix.count)) }

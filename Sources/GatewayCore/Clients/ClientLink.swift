@@ -8,9 +8,9 @@ import HoldfastPorts
 package final class ClientLink {
     package let hub: GatewayHub
     package let channel: ForwardChannel
-    /// Order in which the links of the hub were opened.
+    /// Sequence number of the link. The hub numbers its links in the order in which it opens them.
     let number: UInt64
-    /// Whether the link serves a single request that another node has passed on.
+    /// Whether the link serves a single request that another node has forwarded.
     package let isForwarded: Bool
     package private(set) var client: ClientIdentity
     package private(set) var rights: Rights
@@ -22,12 +22,12 @@ package final class ClientLink {
     package private(set) var isClosed = false
     var activity: ClientActivity
     package var summary: ClientSummary
-    /// Size of the answers that the session and the connection hold, in bytes, when they were last counted.
+    /// Size of the responses that the session and the connection hold, in bytes, when they were last counted.
     private(set) var unreadBytes = 0
 
     /// Whether the link stops reading while the log is congested. A session that holds back its own writes clears this.
     package var pausesWhenCongested = true
-    /// Whether the limits on silence are lifted, because the protocol has its own way to find dead clients.
+    /// Whether the idle timeout is off, because the protocol has its own way to find dead clients.
     package var mayBeSilent = false
     /// Whether the session has more to send when the connection has sent everything. `onSent` is then called.
     package var awaitsDrain = false
@@ -45,7 +45,7 @@ package final class ClientLink {
     /// Frames that wait until a leader is known, or until earlier requests of this client are answered.
     private var held: [ByteSlice] = []
     /// Size of the frame that waits for work on another thread, in bytes; 0 if none does.
-    private var examinedBytes = 0 { didSet { hub.examinedBytes += examinedBytes - oldValue } }
+    private var offloadedBytes = 0 { didSet { hub.offloadedBytes += offloadedBytes - oldValue } }
 
     init(
         _ hub: GatewayHub, _ channel: ForwardChannel, _ connection: any ClientConnection, _ client: ClientIdentity,
@@ -71,7 +71,7 @@ package final class ClientLink {
     func begin(_ session: any ClientSession) { self.session = session }
 
     /// Called when the client has proven that it is `user`.
-    func become(_ user: String, by credential: (ScramMechanism, ScramCredential)?) {
+    func setUser(_ user: String, by credential: (ScramMechanism, ScramCredential)?) {
         self.credential = credential
         login = nil
         hub.awaitingLogin.remove(number)
@@ -84,7 +84,7 @@ package final class ClientLink {
     func end() {
         isClosed = true
         held = []
-        examinedBytes = 0
+        offloadedBytes = 0
         connection = nil
         session?.onEnd()
         session = nil
@@ -99,7 +99,7 @@ package final class ClientLink {
         connection?.close(reason: reason)
     }
 
-    /// Closes the connection through no fault of the client, which should connect again.
+    /// Closes the connection for a reason on the node's side. The client should connect again.
     func dismiss(reason: String) {
         if isOpen { session?.onDismissed(reason: reason) }
         close(reason: reason)
@@ -122,7 +122,7 @@ package final class ClientLink {
     package func receive(_ frame: ByteSlice) {
         guard isOpen else { return }
         activity.isRecent = true
-        activity.hasAsked = true
+        activity.hasSentRequest = true
         summary.receivedBytes += frame.count
         if replica.lacksState { return close(reason: "this node does not have the cluster's state yet") }
         if !held.isEmpty { return hold(frame) }
@@ -149,11 +149,11 @@ package final class ClientLink {
         _ frame: ByteSlice, during work: @escaping @Sendable () -> Value, _ keep: @escaping (Value) -> Void
     ) {
         hold(frame)
-        examinedBytes = frame.count
-        hub.examinations.add(self) { [self] done in
+        offloadedBytes = frame.count
+        hub.frameJobs.add(self) { [self] done in
             replica.compute(work) { [weak self] result in
                 done()
-                self?.examinedBytes = 0
+                self?.offloadedBytes = 0
                 keep(result)
                 self?.release()
             }
@@ -204,21 +204,21 @@ package final class ClientLink {
         guard let backlog = session?.backlog, let queued = connection?.queuedBytes else { return false }
         count(unread: backlog.bytes + queued)
         var limit = login == nil ? hub.settings.maximumQueuedBytes : hub.settings.maximumBytesBeforeLogin
-        if hub.roomForAnswers < 0 { limit = min(limit, ClientLimits.smallBytes) }
+        if hub.responseBudget < 0 { limit = min(limit, ClientLimits.guaranteedBytes) }
         return backlog.isFull || max(backlog.bytes, queued) > limit
     }
 
     private func count(unread bytes: Int) {
         hub.unreadBytes += bytes - unreadBytes
         unreadBytes = bytes
-        if bytes <= ClientLimits.smallBytes { activity.behindSince = nil }
+        if bytes <= ClientLimits.guaranteedBytes { activity.behindSince = nil }
     }
 
     /// Updates `activity`. A client that reads slowly, or that waits for this node, is not silent.
     func observe(now: Instant) {
         let before = unreadBytes
         recount()
-        if unreadBytes > ClientLimits.smallBytes, activity.behindSince == nil { activity.behindSince = now }
+        if unreadBytes > ClientLimits.guaranteedBytes, activity.behindSince == nil { activity.behindSince = now }
         if activity.isRecent || unreadBytes != before || waitsForNode || mayBeSilent { activity.lastSeen = now }
         activity.isRecent = false
     }

@@ -34,7 +34,7 @@ struct ForwardedRequest {
     }
 }
 
-/// Replaces the client's connection when another node has passed a request on. The response goes back to that node.
+/// Replaces the client's connection when another node has forwarded a request. The response goes back to that node.
 private final class ForwardedConnection: ClientConnection {
     private var answer: ((ByteSlice) -> Void)?
     var onAnswered: (() -> Void)?
@@ -71,7 +71,7 @@ private final class ForwardedConnection: ClientConnection {
 }
 
 extension GatewayHub {
-    /// Answers a request that another node has passed on, in a session for this request alone.
+    /// Answers a request that another node has forwarded, in a session for this request alone.
     func answerForwarded(_ request: ByteSlice, by gateway: any Gateway, _ answer: @escaping (ByteSlice) -> Void) {
         let forwarded: ForwardedRequest
         do throws(DecodeError) {

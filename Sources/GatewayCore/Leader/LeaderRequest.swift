@@ -1,75 +1,76 @@
 import HoldfastBytes
 import HoldfastNode
 
-/// A client's request that only the leader can carry out.
+/// A client's request that only the leader can execute.
 package protocol LeaderRequest: AnyObject {
     var link: ClientLink { get }
-    /// The frame as the client sent it, to be passed on to another node.
+    /// The frame as the client sent it, to be forwarded to another node.
     var frame: ByteSlice { get }
     var deadline: Instant { get }
     /// Time when the wait for a leader ends.
     var leaderDeadline: Instant { get }
 
-    /// Carries the request out. Called only after a majority has confirmed that this node leads.
+    /// Executes the request. Called only after a majority has confirmed that this node leads.
     func run()
-    func refuse(_ reason: LeaderRefusal)
+    func refuse(_ reason: LeaderUnavailableReason)
     /// Answers the client with the leader's response. If it is empty, the client's connection must be closed instead.
     func answer(relayed reply: ByteSlice)
 }
 
-package enum LeaderRefusal {
-    /// No leader takes requests now. The request was not carried out.
+/// Reason why a `LeaderRequest` gets no response from the leader.
+package enum LeaderUnavailableReason {
+    /// No leader takes requests now. The request was not executed.
     case noLeader
-    /// The request was passed on, and no answer came. The leader may have carried it out.
+    /// The request was forwarded, and no answer came. The leader may have executed it.
     case unanswered
 }
 
 extension GatewayHub {
     /// Extra time after the request's deadline, so that the leader's own timeout error can still arrive.
-    private static let relayTime = Duration.milliseconds(500)
+    private static let forwardingMargin = Duration.milliseconds(500)
 
-    /// Carries the request out if this node leads; otherwise passes it on to the leader. If there is no leader, the
-    /// request waits for one until `leaderDeadline`. A request is passed on only once: otherwise, two nodes that take
+    /// Executes the request if this node leads; otherwise forwards it to the leader. If there is no leader, the
+    /// request waits for one until `leaderDeadline`. A request is forwarded only once: otherwise, two nodes that take
     /// each other for the leader would send it back and forth.
     package func dispatch(_ request: any LeaderRequest) {
         if request.link.isClosed { return }
         if replica.leader != nil { return confirm(request) }
         if replica.isLeader || replica.leaderID == nil {
-            if now < request.leaderDeadline { return parked.append(request) }
+            if now < request.leaderDeadline { return awaitingLeader.append(request) }
             return request.refuse(.noLeader)
         }
         if request.link.isForwarded { return request.refuse(.noLeader) }
         metrics.forwardedRequests += 1
         let forwarded = ForwardedRequest(client: request.link.client, frame: request.frame)
-        let isPassedOn = node.forwardToLeader(
-            forwarded.bytes, on: request.link.channel, deadline: request.deadline + Self.relayTime
+        let isSent = node.forwardToLeader(
+            forwarded.bytes, on: request.link.channel, deadline: request.deadline + Self.forwardingMargin
         ) { reply in
             if let reply { request.answer(relayed: reply) } else { request.refuse(.unanswered) }
         }
-        if !isPassedOn { request.refuse(.noLeader) }
+        if !isSent { request.refuse(.noLeader) }
     }
 
-    /// Carries the request out after a majority has confirmed that this node leads. Otherwise a deposed leader could
+    /// Executes the request after a majority has confirmed that this node leads. Otherwise a deposed leader could
     /// answer from an old state, for example that a topic does not exist, although its successor has created it.
     private func confirm(_ request: any LeaderRequest) {
-        confirming.append(request)
+        awaitingBarrier.append(request)
         replica.readBarrier { [unowned self] isCurrent in
-            guard let position = confirming.firstIndex(where: { $0 === request }) else { return }
-            confirming.remove(at: position)
+            guard let position = awaitingBarrier.firstIndex(where: { $0 === request }) else { return }
+            awaitingBarrier.remove(at: position)
             if isCurrent, replica.leader != nil { return request.run() }
-            if now < request.leaderDeadline { parked.append(request) } else { request.refuse(.noLeader) }
+            if now < request.leaderDeadline { awaitingLeader.append(request) } else { request.refuse(.noLeader) }
         }
     }
 
-    func retryParked() {
-        guard !parked.isEmpty else { return }
-        let requests = parked
-        parked = []
+    func retryAwaitingLeader() {
+        guard !awaitingLeader.isEmpty else { return }
+        let requests = awaitingLeader
+        awaitingLeader = []
         for request in requests { dispatch(request) }
     }
 
     func refuseUnconfirmed(now: Instant) {
-        for request in confirming where request.deadline <= now { request.refuse(.noLeader) }
-        confirming.removeAll { $0.deadline <= now }
+        for request in awaitingBarrier where request.deadline <= now { request.refuse(.noLeader) }
+        awaitingBarrier.removeAll { $0.deadline <= now }
     }
 }

@@ -3,29 +3,29 @@ import HoldfastBytes
 import HoldfastCompression
 import HoldfastRecords
 
-/// Looks into the records of a produce request. Records for a compacted topic must have keys, records for a queue must
-/// be fit to become messages, and timestamps must be within the topic's limits.
+/// Checks the records of one request. Records for a compacted topic must have keys, records for a queue must
+/// be valid messages, and timestamps must be within the topic's limits.
 /// Only small, uncompressed requests may be inspected on the event loop. All clients share one thread for the others,
 /// so the amount per request is limited.
 struct RecordInspector {
-    /// Largest decompressed size of a batch, in bytes.
-    private static let maximumBatch = 16 << 20
+    /// Maximum decompressed size of a batch, in bytes.
+    private static let maximumBatchBytes = 16 << 20
     /// Maximum decompressed size of all batches in one request, in bytes.
-    private static let maximumRequest = 64 << 20
+    private static let maximumRequestBytes = 64 << 20
 
     /// Decompressed bytes that are still allowed for this request.
-    private var left = Self.maximumRequest
+    private var remainingBytes = Self.maximumRequestBytes
 
     /// Maximum number of records that an error names.
-    private static let maximumNamed = 1_000
+    private static let maximumReported = 1_000
     /// Range that contains the present time, in milliseconds since 1970.
     private let now: ClosedRange<Int64>
 
     init(now: ClosedRange<Int64>) { self.now = now }
 
-    /// Error if records are unreadable or unfit. Batches above `rules.maximumBytes` are left to `admit`.
-    mutating func error(in field: ByteSlice, _ rules: RecordRules) -> BrokerError? {
-        var rest = field
+    /// Error if records are unreadable or invalid. Batches above `rules.maximumBytes` are left to `admit`.
+    mutating func error(in batches: ByteSlice, _ rules: RecordRules) -> BrokerError? {
+        var rest = batches
         do {
             while !rest.isEmpty {
                 let header = try RecordBatch.validateFirst(rest)
@@ -38,7 +38,7 @@ struct RecordInspector {
             return .invalidBatch(error)
         } catch CompressionError.tooLarge(let limit) {
             // If earlier batches have used up the request's limit, `entryFull` makes the client try again.
-            return limit < Self.maximumBatch ? .entryFull : .messageTooLarge(size: limit + 1, limit: limit)
+            return limit < Self.maximumBatchBytes ? .entryFull : .messageTooLarge(size: limit + 1, limit: limit)
         } catch {
             return .unreadableRecords
         }
@@ -50,8 +50,8 @@ struct RecordInspector {
         let isQueue = rules.maximumBody != nil
         var records = RecordIterator(header: header, body: try body(of: batch, header), skipsHeaders: !isQueue)
         if isQueue { records.maximumHeaderBytes = QueueMessage.maximumHeaderBytes }
-        var (unkeyed, untimely): ([Int32], [Int32]) = ([], [])
-        var firstUntimely: Int64?
+        var (withoutKey, badTimestamps): ([Int32], [Int32]) = ([], [])
+        var firstBadTimestamp: Int64?
         var position: Int32 = 0
         while let record = try records.next() {
             defer { position += 1 }
@@ -61,23 +61,29 @@ struct RecordInspector {
             if let size = record.value?.count, let limit = rules.maximumBody, size > limit {
                 return .messageTooLarge(size: size, limit: limit)
             }
-            if rules.needsKeys, record.key == nil, unkeyed.count < Self.maximumNamed { unkeyed.append(position) }
-            if rules.timestamps?.refusal(of: record.timestamp, at: now) != nil, untimely.count < Self.maximumNamed {
-                firstUntimely = firstUntimely ?? record.timestamp
-                untimely.append(position)
+            if rules.needsKeys, record.key == nil, withoutKey.count < Self.maximumReported {
+                withoutKey.append(position)
+            }
+            if rules.timestamps?.refusal(of: record.timestamp, at: now) != nil,
+                badTimestamps.count < Self.maximumReported
+            {
+                firstBadTimestamp = firstBadTimestamp ?? record.timestamp
+                badTimestamps.append(position)
             }
         }
-        if let firstUntimely { return rules.timestamps?.refusal(of: firstUntimely, at: now, positions: untimely) }
-        return unkeyed.isEmpty ? nil : .keyMissing(at: unkeyed)
+        if let firstBadTimestamp {
+            return rules.timestamps?.refusal(of: firstBadTimestamp, at: now, positions: badTimestamps)
+        }
+        return withoutKey.isEmpty ? nil : .keyMissing(at: withoutKey)
     }
 
     private mutating func body(of batch: ByteSlice, _ header: RecordBatchHeader) throws -> ByteSlice {
         guard header.codec != CompressionCodec.none else { return try Compression.records(of: batch, header) }
-        let limit = min(Self.maximumBatch, left)
+        let limit = min(Self.maximumBatchBytes, remainingBytes)
         // Charge the full limit first: a failed decompression costs time, too.
-        left -= limit
+        remainingBytes -= limit
         let body = try Compression.records(of: batch, header, limit: limit)
-        left += limit - body.count
+        remainingBytes += limit - body.count
         return body
     }
 }

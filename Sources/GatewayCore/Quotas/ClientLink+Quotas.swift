@@ -53,14 +53,14 @@ extension ClientLink {
         return max(throttle(bucket.charge(Double(bytes), now: hub.now)), chargeTime())
     }
 
-    /// Longest wait because of the quota on request time, in milliseconds; the same as in Kafka.
-    private static let longestTimeWait: Int32 = 1000
+    /// Maximum wait because of the quota on request time, in milliseconds; the same as in Kafka.
+    private static let maximumTimeThrottle: Int32 = 1000
 
     private func chargeTime() -> Int32 {
         guard let bucket = usage.request, let start = usage.chargedUntil, let time = hub.stopwatch?() else { return 0 }
         usage.chargedUntil = time
         let used = (time - start).fractional(.nanoseconds)
-        return throttle(min(bucket.charge(used, now: hub.now), Self.longestTimeWait))
+        return throttle(min(bucket.charge(used, now: hub.now), Self.maximumTimeThrottle))
     }
 
     private func throttle(_ milliseconds: Int32) -> Int32 {

@@ -3,7 +3,7 @@ import HoldfastBytes
 
 /// Counts the bytes and the request time that each client uses. Quotas are per node, as in Kafka (KIP-13, KIP-124).
 final class ClientQuotas {
-    /// If there are more buckets, idle ones are removed. Clients with ever new ids would otherwise fill the memory.
+    /// Number of buckets above which idle ones are removed. Clients that keep changing their ids would fill the memory.
     private static let maximumBuckets = 10_000
 
     /// Clients that share one quota. `user` or `client` is nil if the quota does not depend on it.
@@ -51,7 +51,7 @@ final class ClientQuotas {
         kind == .requestPercentage ? value * (Duration.seconds(1) / 100).fractional(.nanoseconds) : value
     }
 
-    func forgetIdle(now: Instant) {
+    func removeIdle(now: Instant) {
         guard buckets.count > Self.maximumBuckets else { return }
         buckets = buckets.filter { !$0.value.isIdle(at: now) }
     }

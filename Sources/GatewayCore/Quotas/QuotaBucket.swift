@@ -9,19 +9,19 @@ final class QuotaBucket {
 
     /// Allowed amount per second: bytes, or nanoseconds of the event loop's time.
     let perSecond: Double
-    /// The client must wait until this time, in monotonic nanoseconds. In the past if it has used less than it may.
-    /// It is no `Instant`, because a byte can cost a fraction of a nanosecond.
-    private var paidUntil = -Double.infinity
+    /// Time until which the client must wait, in monotonic nanoseconds; in the past if it is below its quota.
+    /// The type is not `Instant`, because a byte can cost a fraction of a nanosecond.
+    private var throttledUntil = -Double.infinity
 
     init(perSecond: Double) { self.perSecond = perSecond }
 
     /// Adds a used amount. Returns the milliseconds that the client must wait to keep the rate; 0 if it need not wait.
     func charge(_ amount: Double, now: Instant) -> Int32 {
         let time = now.sinceStart.fractional(.nanoseconds)
-        paidUntil = max(paidUntil, time - Self.window) + amount / perSecond * Self.second
-        let wait = ((paidUntil - time) / Self.millisecond).rounded(.up)
+        throttledUntil = max(throttledUntil, time - Self.window) + amount / perSecond * Self.second
+        let wait = ((throttledUntil - time) / Self.millisecond).rounded(.up)
         return wait > 0 ? Int32(exactly: min(wait, Double(Int32.max))) ?? .max : 0
     }
 
-    func isIdle(at now: Instant) -> Bool { paidUntil <= now.sinceStart.fractional(.nanoseconds) - Self.window }
+    func isIdle(at now: Instant) -> Bool { throttledUntil <= now.sinceStart.fractional(.nanoseconds) - Self.window }
 }

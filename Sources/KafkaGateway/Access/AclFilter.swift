@@ -3,21 +3,21 @@ import HoldfastGatewayCore
 import HoldfastKafkaWire
 
 extension AclBinding {
-    init(_ acl: KafkaAcl) throws(Refusal) {
+    init(_ acl: KafkaAcl) throws(ApiError) {
         let type = AclResourceType(rawValue: UInt8(clamping: acl.resourceType))
         let operation = AclOperation(rawValue: UInt8(clamping: acl.operation))
         let pattern = AclPattern(rawValue: acl.patternType)
         guard let type, let operation, pattern == .literal || pattern == .prefixed,
             acl.permissionType == AclPermission.deny || acl.permissionType == AclPermission.allow
-        else { throw Refusal(.invalidRequest, "unknown resource type, pattern type, operation or permission") }
+        else { throw ApiError(.invalidRequest, "unknown resource type, pattern type, operation or permission") }
         if acl.resourceName.isEmpty || acl.host.isEmpty {
-            throw Refusal(.invalidRequest, "an ACL needs a resource name and a host; '*' stands for all")
+            throw ApiError(.invalidRequest, "an ACL needs a resource name and a host; '*' stands for all")
         }
         if type == .cluster, acl.resourceName != AclResource.clusterName {
-            throw Refusal(.invalidRequest, "a resource of type cluster must be named \(AclResource.clusterName)")
+            throw ApiError(.invalidRequest, "a resource of type cluster must be named \(AclResource.clusterName)")
         }
         guard acl.principal.hasPrefix(ClientIdentity.principal(of: "")) else {
-            throw Refusal(.invalidRequest, "principal '\(acl.principal)' does not have the form User:NAME")
+            throw ApiError(.invalidRequest, "principal '\(acl.principal)' does not have the form User:NAME")
         }
         self.init(
             resource: AclResource(type: type, name: acl.resourceName, isPrefix: pattern == .prefixed),
@@ -64,14 +64,14 @@ struct AclFilter {
     private let filter: KafkaAclFilter
     private let pattern: AclPattern
 
-    init(_ filter: KafkaAclFilter) throws(Refusal) {
+    init(_ filter: KafkaAclFilter) throws(ApiError) {
         let hasType = filter.resourceType == Self.any
             || AclResourceType(rawValue: UInt8(clamping: filter.resourceType)) != nil
         let hasOperation = filter.operation == Self.any
             || AclOperation(rawValue: UInt8(clamping: filter.operation)) != nil
         guard let pattern = AclPattern(rawValue: filter.patternType), hasType, hasOperation,
             (Self.any...AclPermission.allow).contains(filter.permissionType)
-        else { throw Refusal(.invalidRequest, "unknown resource type, pattern type, operation or permission") }
+        else { throw ApiError(.invalidRequest, "unknown resource type, pattern type, operation or permission") }
         self.filter = filter
         self.pattern = pattern
     }

@@ -5,15 +5,15 @@ import HoldfastKafkaWire
 
 /// ACL requests (KIP-140). As in Kafka, they are refused unless the cluster enforces ACLs.
 extension KafkaSession {
-    private var refusalOfAcls: Refusal? {
+    private var refusalOfAcls: ApiError? {
         gateway.hub.settings.access.isEnforced
-            ? nil : Refusal(.securityDisabled, "ACLs are not enforced: start the nodes with authorization=true")
+            ? nil : ApiError(.securityDisabled, "ACLs are not enforced: start the nodes with authorization=true")
     }
 
     func describeAcls(_ request: DescribeAclsRequest) -> DescribeAclsResponse {
         let filter: AclFilter
-        do throws(Refusal) {
-            if let refusal = refusalOfAcls ?? rights.refusal(.describe).map(Refusal.init(unauthorized:)) {
+        do throws(ApiError) {
+            if let refusal = refusalOfAcls ?? rights.refusal(.describe).map(ApiError.init(unauthorized:)) {
                 throw refusal
             }
             filter = try AclFilter(request.filter)
@@ -29,21 +29,21 @@ extension KafkaSession {
 
     /// CreateAcls (key 30): adds all valid ACLs of the request in one log entry.
     func createAcls(_ header: KafkaRequestHeader, _ request: CreateAclsRequest, frame: ByteSlice) {
-        func answer(_ call: LeaderCall, _ refusals: [Refusal?]) {
+        func answer(_ call: LeaderCall, _ refusals: [ApiError?]) {
             call.answer(CreateAclsResponse(results: refusals.map {
                 .init(errorCode: $0?.code ?? .none, errorMessage: $0?.message)
             }))
         }
-        lead(
+        runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [self] call in
-                var room = gateway.hub.settings.access.maximumAcls - gateway.broker.acls.count
+                var remaining = gateway.hub.settings.access.maximumAcls - gateway.broker.acls.count
                 var bindings: [AclBinding] = []
-                let refusals = request.creations.map { acl -> Refusal? in
+                let refusals = request.creations.map { acl -> ApiError? in
                     if let refusal = refusalOfChanging { return refusal }
-                    if room <= 0 { return Refusal(.policyViolation, "the maximum number of ACLs is reached") }
-                    do throws(Refusal) { bindings.append(try AclBinding(acl)) } catch { return error }
-                    room -= 1
+                    if remaining <= 0 { return ApiError(.policyViolation, "the maximum number of ACLs is reached") }
+                    do throws(ApiError) { bindings.append(try AclBinding(acl)) } catch { return error }
+                    remaining -= 1
                     return nil
                 }
                 change(bindings, AccessCommand.add, for: call) { failure in
@@ -55,7 +55,7 @@ extension KafkaSession {
 
     /// DeleteAcls (key 31): removes all ACLs that match a filter of the request, in one log entry.
     func deleteAcls(_ header: KafkaRequestHeader, _ request: DeleteAclsRequest, frame: ByteSlice) {
-        func answer(_ call: LeaderCall, _ results: [Result<[AclBinding], Refusal>]) {
+        func answer(_ call: LeaderCall, _ results: [Result<[AclBinding], ApiError>]) {
             call.answer(DeleteAclsResponse(filterResults: results.map { result in
                 switch result {
                 case .success(let found): .init(matchingAcls: found.map { .init(acl: $0.kafkaAcl) })
@@ -64,19 +64,19 @@ extension KafkaSession {
                 }
             }))
         }
-        lead(
+        runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [self] call in
                 let all = gateway.broker.acls.bindings
                 // Limit for the matches of all filters: many filters that match every ACL would make the response huge.
-                var room = 2 * gateway.hub.settings.access.maximumAcls
+                var remaining = 2 * gateway.hub.settings.access.maximumAcls
                 let found = request.filters.map { asked in
-                    Result { () throws(Refusal) in
+                    Result { () throws(ApiError) in
                         if let refusal = refusalOfChanging { throw refusal }
-                        if room <= 0 { throw Refusal(.policyViolation, "the filters before this match too many") }
+                        if remaining <= 0 { throw ApiError(.policyViolation, "the filters before this match too many") }
                         let filter = try AclFilter(asked)
                         let matching = all.filter(filter.accepts)
-                        room -= max(matching.count, 1)
+                        remaining -= max(matching.count, 1)
                         return matching
                     }
                 }
@@ -90,17 +90,17 @@ extension KafkaSession {
             refusal: { call in answer(call, request.filters.map { _ in .failure(call.reason) }) })
     }
 
-    private var refusalOfChanging: Refusal? {
-        refusalOfAcls ?? rights.refusal(.alter).map(Refusal.init(unauthorized:))
+    private var refusalOfChanging: ApiError? {
+        refusalOfAcls ?? rights.refusal(.alter).map(ApiError.init(unauthorized:))
     }
 
     /// Proposes one command for all of `bindings`. `completion` receives nil on success.
     private func change(
         _ bindings: [AclBinding], _ command: ([AclBinding]) -> AccessCommand, for call: LeaderCall,
-        completion: @escaping (Refusal?) -> Void
+        completion: @escaping (ApiError?) -> Void
     ) {
         propose(bindings.isEmpty ? [] : [.access(command(bindings))], for: call) { outcomes in
-            completion(outcomes.first.flatMap { Refusal($0) })
+            completion(outcomes.first.flatMap { ApiError($0) })
         }
     }
 }

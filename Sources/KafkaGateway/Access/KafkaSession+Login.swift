@@ -6,7 +6,7 @@ import HoldfastKafkaWire
 extension KafkaSession {
     private static let allowedBeforeLogin: Set<ApiKey> = [.apiVersions, .saslHandshake, .saslAuthenticate]
 
-    func mayAsk(_ key: ApiKey) -> Bool { !link.mustLogIn || Self.allowedBeforeLogin.contains(key) }
+    func isAllowed(_ key: ApiKey) -> Bool { !link.mustLogIn || Self.allowedBeforeLogin.contains(key) }
 
     func saslHandshake(_ header: KafkaRequestHeader, _ request: SaslHandshakeRequest) {
         // In version 0, SASL messages follow without request headers. No recent client uses it, so it is refused.
@@ -33,11 +33,11 @@ extension KafkaSession {
                 fill(ticket, header, SaslAuthenticateResponse(
                     errorCode: .saslAuthenticationFailed, errorMessage: "user name or password is wrong",
                     authBytes: .empty, sessionLifetimeMs: 0))
-            case .outOfTurn:
-                let words = "no SASL mechanism is chosen, or the login is over"
+            case .illegalState:
+                let message = "no SASL mechanism is chosen, or the login is over"
                 fill(ticket, header, SaslAuthenticateResponse(
-                    errorCode: .illegalSaslState, errorMessage: words, authBytes: .empty, sessionLifetimeMs: 0))
-                link.close(reason: words)
+                    errorCode: .illegalSaslState, errorMessage: message, authBytes: .empty, sessionLifetimeMs: 0))
+                link.close(reason: message)
             }
         }
     }

@@ -33,19 +33,19 @@ extension KafkaSession {
 
     /// AlterUserScramCredentials (key 51). If one change to a user is invalid, none of that user's changes is made.
     func alterUsers(_ header: KafkaRequestHeader, _ request: AlterUserScramCredentialsRequest, frame: ByteSlice) {
-        func answer(_ call: LeaderCall, _ results: [(user: String, refusal: Refusal?)]) {
+        func answer(_ call: LeaderCall, _ results: [(user: String, refusal: ApiError?)]) {
             call.answer(AlterUserScramCredentialsResponse(results: results.map {
                 .init(user: $0.user, errorCode: $0.refusal?.code ?? .none, errorMessage: $0.refusal?.message)
             }))
         }
         let changes = UserChange.grouped(request)
         if rights.allow(.alter, .cluster, AclResource.clusterName) { link.hasChangedUsers = true }
-        lead(
+        runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [self] call in
-                let unauthorized = rights.refusal(.alter).map(Refusal.init(unauthorized:))
+                let unauthorized = rights.refusal(.alter).map(ApiError.init(unauthorized:))
                 let plans = changes.map { change in
-                    Result { () throws(Refusal) in
+                    Result { () throws(ApiError) in
                         if let unauthorized { throw unauthorized }
                         return try change.commands(gateway.broker.users, gateway.hub.settings.access)
                     }
@@ -62,7 +62,7 @@ extension KafkaSession {
                         }
                         let own = outcomes.prefix(commands.count)
                         outcomes = outcomes.dropFirst(commands.count)
-                        return (change.user, own.lazy.compactMap { Refusal($0) }.first)
+                        return (change.user, own.lazy.compactMap { ApiError($0) }.first)
                     })
                 }
             },
@@ -83,32 +83,32 @@ private struct UserChange {
 
     static func grouped(_ request: AlterUserScramCredentialsRequest) -> [UserChange] {
         var changes: [UserChange] = []
-        var places: [String: Int] = [:]
-        func place(_ user: String) -> Int {
-            if let place = places[user] { return place }
-            places[user] = changes.count
+        var indexes: [String: Int] = [:]
+        func index(_ user: String) -> Int {
+            if let index = indexes[user] { return index }
+            indexes[user] = changes.count
             changes.append(UserChange(user: user))
             return changes.count - 1
         }
-        for deletion in request.deletions { changes[place(deletion.name)].deletions.append(deletion) }
-        for upsertion in request.upsertions { changes[place(upsertion.name)].upsertions.append(upsertion) }
+        for deletion in request.deletions { changes[index(deletion.name)].deletions.append(deletion) }
+        for upsertion in request.upsertions { changes[index(upsertion.name)].upsertions.append(upsertion) }
         return changes
     }
 
-    func commands(_ users: ScramUsers, _ settings: AccessSettings) throws(Refusal) -> [Command] {
-        if user.isEmpty { throw Refusal(.unacceptableCredential, "a user's name must not be empty") }
+    func commands(_ users: ScramUsers, _ settings: AccessSettings) throws(ApiError) -> [Command] {
+        if user.isEmpty { throw ApiError(.unacceptableCredential, "a user's name must not be empty") }
         let mechanisms = deletions.map(\.mechanism) + upsertions.map(\.mechanism)
         if Set(mechanisms).count != mechanisms.count {
-            throw Refusal(.duplicateResource, "the request changes the same SCRAM mechanism of this user twice")
+            throw ApiError(.duplicateResource, "the request changes the same SCRAM mechanism of this user twice")
         }
         if users.entries.count + upsertions.count > 2 * settings.maximumUsers {
-            throw Refusal(.policyViolation, "the maximum of \(2 * settings.maximumUsers) credentials is reached")
+            throw ApiError(.policyViolation, "the maximum of \(2 * settings.maximumUsers) credentials is reached")
         }
         var commands: [Command] = []
         for deletion in deletions {
             let mechanism = try Self.mechanism(deletion.mechanism)
             guard users.credential(of: user, mechanism) != nil else {
-                throw Refusal(.resourceNotFound, "the user has no credential for \(mechanism.name)")
+                throw ApiError(.resourceNotFound, "the user has no credential for \(mechanism.name)")
             }
             commands.append(.access(.setCredential(user: user, mechanism, nil)))
         }
@@ -116,7 +116,7 @@ private struct UserChange {
             let mechanism = try Self.mechanism(upsertion.mechanism)
             guard Self.iterations.contains(upsertion.iterations) else {
                 let range = "\(Self.iterations.lowerBound) to \(Self.iterations.upperBound)"
-                throw Refusal(.unacceptableCredential, "iterations must be \(range), not \(upsertion.iterations)")
+                throw ApiError(.unacceptableCredential, "iterations must be \(range), not \(upsertion.iterations)")
             }
             commands.append(.access(.setCredential(
                 user: user, mechanism,
@@ -127,9 +127,9 @@ private struct UserChange {
         return commands
     }
 
-    private static func mechanism(_ number: Int8) throws(Refusal) -> ScramMechanism {
+    private static func mechanism(_ number: Int8) throws(ApiError) -> ScramMechanism {
         guard let mechanism = ScramMechanism(rawValue: UInt8(clamping: number)) else {
-            throw Refusal(.unsupportedSaslMechanism, "unknown SCRAM mechanism \(number)")
+            throw ApiError(.unsupportedSaslMechanism, "unknown SCRAM mechanism \(number)")
         }
         return mechanism
     }

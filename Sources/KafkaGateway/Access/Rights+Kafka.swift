@@ -28,18 +28,18 @@ extension Rights {
     }
 
     /// Error if the client may not create the topic. The right can be for this topic or for the whole cluster.
-    func refusalOfCreating(_ topic: String) -> KafkaErrorCode? {
+    func creationRefusal(_ topic: String) -> KafkaErrorCode? {
         if allow(.create, .cluster, AclResource.clusterName) { return nil }
         return refusal(.create, .topic, topic)
     }
 
-    /// Which of these are allowed: create, alter, describe, cluster action, describe/alter configs, idempotent write.
+    /// Allowed operations among: create, alter, describe, cluster action, describe/alter configs, idempotent write.
     var clusterOperations: Int32 { operations(of: 0x1fa0, .cluster, AclResource.clusterName) }
 
-    /// Which of these are allowed: read, write, create, delete, alter, describe, describe configs, alter configs.
+    /// Allowed operations among: read, write, create, delete, alter, describe, describe configs, alter configs.
     func topicOperations(_ name: String) -> Int32 { operations(of: 0x0df8, .topic, name) }
 
-    /// Which of these are allowed: read, delete, describe.
+    /// Allowed operations among: read, delete, describe.
     func groupOperations(_ name: String) -> Int32 { operations(of: 0x148, .group, name) }
 
     /// Returns `mask` without the operations that are not allowed. Bit N stands for Kafka's operation N (KIP-430).
@@ -52,6 +52,6 @@ extension Rights {
     }
 }
 
-extension Refusal {
+extension ApiError {
     init(unauthorized code: KafkaErrorCode) { self.init(code, "the ACLs do not allow this to the client") }
 }

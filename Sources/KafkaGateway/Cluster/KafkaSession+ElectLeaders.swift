@@ -8,12 +8,12 @@ extension KafkaSession {
     /// One node leads all partitions, so a single transfer of leadership serves the whole request.
     func electLeaders(_ header: KafkaRequestHeader, _ request: ElectLeadersRequest, frame: ByteSlice) {
         if let refusal = rights.refusal(.alter) {
-            return respond(header, LeaderElection.failing(request, Refusal(unauthorized: refusal)))
+            return respond(header, LeaderElection.failing(request, ApiError(unauthorized: refusal)))
         }
         guard let type = LeaderElection.Kind(rawValue: request.electionType) else {
-            return respond(header, LeaderElection.failing(request, Refusal(.invalidRequest, "type must be 0 or 1")))
+            return respond(header, LeaderElection.failing(request, ApiError(.invalidRequest, "type must be 0 or 1")))
         }
-        lead(
+        runOnLeader(
             header, frame: frame, timeoutMs: request.timeoutMs,
             execute: { [self] call in
                 let election = LeaderElection(request, gateway)
@@ -24,18 +24,18 @@ extension KafkaSession {
     }
 
     /// Transfers leadership to the preferred leader: the voter with the lowest id. `completion` gets nil on success.
-    private func elect(_ type: LeaderElection.Kind, for call: LeaderCall, completion: @escaping (Refusal?) -> Void) {
+    private func elect(_ type: LeaderElection.Kind, for call: LeaderCall, completion: @escaping (ApiError?) -> Void) {
         guard type == .preferred else {
-            let words = "unclean elections do not exist: a node that lacks acknowledged records is never elected"
-            return completion(Refusal(.electionNotNeeded, words))
+            let message = "unclean elections do not exist: a node that lacks acknowledged records is never elected"
+            return completion(ApiError(.electionNotNeeded, message))
         }
         guard let preferred = gateway.voters.first, preferred != gateway.node.identity.node else {
-            return completion(Refusal(.electionNotNeeded, "the preferred leader leads already"))
+            return completion(ApiError(.electionNotNeeded, "the preferred leader leads already"))
         }
         guard gateway.canTakeOver(preferred), replica.beginTransfer(to: preferred) else {
-            let words = "node \(preferred) cannot take over now: it is disconnected, behind or low on disk space, "
+            let message = "node \(preferred) cannot take over now: it is disconnected, behind or low on disk space, "
                 + "or another transfer is in progress"
-            return completion(Refusal(.preferredLeaderNotAvailable, words))
+            return completion(ApiError(.preferredLeaderNotAvailable, message))
         }
         gateway.add(LeaderTransferWait(call: call, target: preferred, completion: completion))
     }
@@ -51,7 +51,7 @@ private struct LeaderElection {
 
     private struct Topic {
         let name: String
-        let partitions: [(number: Int32, refusal: Refusal?)]
+        let partitions: [(number: Int32, refusal: ApiError?)]
     }
 
     private let topics: [Topic]
@@ -81,7 +81,7 @@ private struct LeaderElection {
     var namesPartitions: Bool { topics.contains { $0.partitions.contains { $0.refusal == nil } } }
 
     /// `outcome`: error for all partitions that exist; nil if the election succeeded.
-    func response(_ outcome: Refusal?) -> ElectLeadersResponse {
+    func response(_ outcome: ApiError?) -> ElectLeadersResponse {
         if isForAll, outcome?.code == .electionNotNeeded { return ElectLeadersResponse(replicaElectionResults: []) }
         return ElectLeadersResponse(replicaElectionResults: topics.map { topic in
             .init(name: topic.name, partitions: topic.partitions.map { number, refusal in
@@ -90,7 +90,7 @@ private struct LeaderElection {
         })
     }
 
-    static func failing(_ request: ElectLeadersRequest, _ refusal: Refusal) -> ElectLeadersResponse {
+    static func failing(_ request: ElectLeadersRequest, _ refusal: ApiError) -> ElectLeadersResponse {
         ElectLeadersResponse(
             errorCode: refusal.code,
             replicaElectionResults: (request.topicPartitions ?? []).map { topic in
@@ -100,7 +100,7 @@ private struct LeaderElection {
 }
 
 extension ElectLeadersResponse.Partition {
-    fileprivate init(_ number: Int32, _ refusal: Refusal?) {
+    fileprivate init(_ number: Int32, _ refusal: ApiError?) {
         self.init(partitionId: number, errorCode: refusal?.code ?? .none, errorMessage: refusal?.message)
     }
 }

@@ -8,23 +8,23 @@ extension KafkaSession {
     /// This node answers if the request names only topics that it knows. Otherwise the leader answers: a node that has
     /// just started may not know all topics yet. The leader also creates missing topics, if that is allowed.
     func metadata(_ header: KafkaRequestHeader, _ request: MetadataRequest, frame: ByteSlice) {
-        if isToLookElsewhere() { return link.close(reason: "no leader known here; the other nodes may know one") }
+        if shouldRedirect() { return link.close(reason: "no leader known here; the other nodes may know one") }
         let (missing, refused) = topicsToCreate(request)
         let describer = MetadataDescriber(for: self, version: header.apiVersion, request: request)
         // Without a leader, answer with what this node knows. Clients soon ask again.
-        guard mayMissSomething(request), replica.leaderID != nil else {
-            return respond(header, describer.response(errors: refused, isCertain: false))
+        guard mayBeStale(request), replica.leaderID != nil else {
+            return respond(header, describer.response(errors: refused, isAuthoritative: false))
         }
-        lead(
+        runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [unowned self] call in
-                if missing.isEmpty { return call.answer(describer.response(errors: refused, isCertain: true)) }
+                if missing.isEmpty { return call.answer(describer.response(errors: refused, isAuthoritative: true)) }
                 gateway.beforeCreating(missing) { call.session.createMissing(missing, refused, for: call, describer) }
             },
-            refusal: { $0.answer(describer.response(errors: refused, isCertain: false)) })
+            refusal: { $0.answer(describer.response(errors: refused, isAuthoritative: false)) })
     }
 
-    private func mayMissSomething(_ request: MetadataRequest) -> Bool {
+    private func mayBeStale(_ request: MetadataRequest) -> Bool {
         // No list means all topics. Any node may lack some, even a leader that does not know yet that it was replaced.
         guard let topics = request.topics else { return true }
         return topics.contains { topic in
@@ -50,7 +50,7 @@ extension KafkaSession {
 
     /// Whether to close the connection, so that the client asks another node: this one may be cut off from the leader.
     /// The first response without a leader is still sent, because it names the other nodes.
-    private func isToLookElsewhere() -> Bool {
+    private func shouldRedirect() -> Bool {
         guard !link.isForwarded, replica.leaderID == nil else {
             hasReportedNoLeader = false
             return false
@@ -77,7 +77,7 @@ extension KafkaSession {
                 case .notLeading, .timedOut: refused[name] = .leaderNotAvailable
                 }
             }
-            call.answer(describer.response(errors: refused, isCertain: true))
+            call.answer(describer.response(errors: refused, isAuthoritative: true))
         }
     }
 
@@ -96,7 +96,7 @@ extension KafkaSession {
             guard rights.allow(.describe, .topic, name) else { continue }
             // The leader is about to create this topic itself.
             if name == OffsetsPublisher.topic, gateway.settings.publishesOffsets { continue }
-            if let refusal = InternalTopics.contains(name) ? .invalidTopicException : rights.refusalOfCreating(name) {
+            if let refusal = InternalTopics.contains(name) ? .invalidTopicException : rights.creationRefusal(name) {
                 refused[name] = refusal
                 continue
             }

@@ -13,15 +13,15 @@ extension KafkaSession {
                 allowReplicationFactorChange: request.allowReplicationFactorChange, errorCode: refusal,
                 errorMessage: nil, responses: []))
         }
-        var left = gateway.settings.maximumItemsPerRequest
+        var remaining = gateway.settings.maximumItemsPerRequest
         respond(header, AlterPartitionReassignmentsResponse(
             allowReplicationFactorChange: request.allowReplicationFactorChange, errorMessage: nil,
             responses: request.topics.map { topic in
                 let count = gateway.broker.topic(named: topic.name)?.partitions.count ?? 0
                 return .init(name: topic.name, partitions: topic.partitions.map { partition in
-                    left -= 1
-                    let refusal: Refusal? =
-                        if left < 0 {
+                    remaining -= 1
+                    let refusal: ApiError? =
+                        if remaining < 0 {
                             .tooManyItems
                         } else if !(0..<count).contains(Int(partition.partitionIndex)) {
                             .unknownPartition
@@ -35,9 +35,9 @@ extension KafkaSession {
             }))
     }
 
-    private func refusal(ofPlacing replicas: [Int32]?) -> Refusal? {
+    private func refusal(ofPlacing replicas: [Int32]?) -> ApiError? {
         guard let replicas else {
-            return Refusal(.noReassignmentInProgress, "partitions are never reassigned: every node has all of them")
+            return ApiError(.noReassignmentInProgress, "partitions are never reassigned: every node has all of them")
         }
         return gateway.refusal(ofReplicas: [replicas])
     }
@@ -48,17 +48,17 @@ extension KafkaSession {
     }
 
     func alterReplicaLogDirs(_ header: KafkaRequestHeader, _ request: AlterReplicaLogDirsRequest) {
-        var left = gateway.settings.maximumItemsPerRequest
+        var remaining = gateway.settings.maximumItemsPerRequest
         let refusal = rights.refusal(.alter)
         let topics = request.dirs.flatMap { directory in
             directory.topics.map { topic -> AlterReplicaLogDirsResponse.Topic in
                 let count = gateway.broker.topic(named: topic.name)?.partitions.count ?? 0
                 return .init(name: topic.name, partitions: topic.partitions.map { index in
-                    left -= 1
+                    remaining -= 1
                     let code: KafkaErrorCode =
                         if let refusal {
                             refusal
-                        } else if left < 0 {
+                        } else if remaining < 0 {
                             .policyViolation
                         } else if directory.path != gateway.settings.dataDirectory {
                             .logDirNotFound
@@ -77,25 +77,25 @@ extension KafkaSession {
         if let refusal = rights.refusal(.describe) {
             return respond(header, DescribeQuorumResponse(errorCode: refusal, topics: []))
         }
-        lead(
+        runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [gateway] call in
-                var left = gateway.settings.maximumItemsPerRequest
+                var remaining = gateway.settings.maximumItemsPerRequest
                 let topics = request.topics.map { topic in
                     DescribeQuorumResponse.Topic(name: topic.name, partitions: topic.partitions.map { partition in
-                        left -= 1
-                        if left < 0 { return .failed(partition.partitionIndex, .tooManyItems) }
+                        remaining -= 1
+                        if remaining < 0 { return .failed(partition.partitionIndex, .tooManyItems) }
                         guard topic.name == "__cluster_metadata", partition.partitionIndex == 0 else {
                             return .failed(partition.partitionIndex, .unknownPartition)
                         }
                         return gateway.quorum
                     })
                 }
-                let door = KafkaListener(rawValue: call.link.client.listener.name) ?? .plain
-                let brokers = gateway.brokers(by: door.listener)
+                let security = KafkaListener(rawValue: call.link.client.listener.name) ?? .plain
+                let brokers = gateway.brokers(by: security.listener)
                 call.answer(DescribeQuorumResponse(topics: topics, nodes: brokers.map {
                     .init(nodeId: $0.id, listeners: [
-                        .init(name: door.securityProtocol, host: $0.host, port: UInt16(clamping: $0.port))
+                        .init(name: security.securityProtocol, host: $0.host, port: UInt16(clamping: $0.port))
                     ])
                 }))
             },
@@ -156,7 +156,7 @@ extension KafkaGateway {
 }
 
 extension DescribeQuorumResponse.Partition {
-    fileprivate static func failed(_ index: Int32, _ refusal: Refusal) -> Self {
+    fileprivate static func failed(_ index: Int32, _ refusal: ApiError) -> Self {
         .init(
             partitionIndex: index, errorCode: refusal.code, errorMessage: refusal.message, leaderId: -1,
             leaderEpoch: -1, highWatermark: -1, currentVoters: [], observers: [])

@@ -8,20 +8,20 @@ struct LeaderTransferWait {
     let call: LeaderCall
     let target: NodeID
     /// Called once at the end: with nil if `target` leads, otherwise with the reason why it does not.
-    let completion: (Refusal?) -> Void
+    let completion: (ApiError?) -> Void
 
     /// Result of the transfer; nil while it is in progress.
     func outcome(_ gateway: KafkaGateway) -> Outcome? {
         if gateway.replica.leaderID == target { return .elected }
         if gateway.hub.now >= call.deadline {
-            return .refused(Refusal(.requestTimedOut, "node \(target) does not lead yet; it may still take over"))
+            return .refused(ApiError(.requestTimedOut, "node \(target) does not lead yet; it may still take over"))
         }
         let isOver = gateway.replica.isLeader ? !gateway.replica.hasTransferTarget : gateway.replica.leaderID != nil
-        return isOver ? .refused(Refusal(.preferredLeaderNotAvailable, "node \(target) did not take over")) : nil
+        return isOver ? .refused(ApiError(.preferredLeaderNotAvailable, "node \(target) did not take over")) : nil
     }
 
     enum Outcome {
         case elected
-        case refused(Refusal)
+        case refused(ApiError)
     }
 }

@@ -19,21 +19,21 @@ struct MetadataDescriber {
     private var gateway: KafkaGateway { session.gateway }
     private var rights: Rights { session.rights }
 
-    /// `errors`: for topics that were not created, by name. `isCertain`: false if this node may not know all topics.
-    func response(errors: [String: KafkaErrorCode], isCertain: Bool) -> MetadataResponse {
+    /// `errors` has the topics that were not created. `isAuthoritative` is false if this node may lack topics.
+    func response(errors: [String: KafkaErrorCode], isAuthoritative: Bool) -> MetadataResponse {
         var response = MetadataResponse(
             brokers: gateway.brokers(by: session.link.client.listener).filter(\.isOnline).map {
                 .init(nodeId: $0.id, host: $0.host, port: $0.port, rack: $0.rack)
             },
             clusterId: gateway.node.identity.cluster.description, controllerId: gateway.controllerID,
-            topics: topics(errors, isCertain))
+            topics: topics(errors, isAuthoritative))
         if request.includeClusterAuthorizedOperations {
             response.clusterAuthorizedOperations = rights.clusterOperations
         }
         return response
     }
 
-    private func topics(_ errors: [String: KafkaErrorCode], _ isCertain: Bool) -> [MetadataResponse.Topic] {
+    private func topics(_ errors: [String: KafkaErrorCode], _ isAuthoritative: Bool) -> [MetadataResponse.Topic] {
         let replicas = Replicas(gateway)
         guard let requested = request.topics else { return allTopics(replicas) }
         // Describe each topic once, as Kafka does. A request that repeats a large topic would cost too much.
@@ -43,18 +43,18 @@ struct MetadataDescriber {
         for topic in requested {
             if let name = topic.wantedName {
                 guard named.insert(name).inserted else { continue }
-                let error = errors[name] ?? (isCertain ? .unknownTopicOrPartition : .leaderNotAvailable)
+                let error = errors[name] ?? (isAuthoritative ? .unknownTopicOrPartition : .leaderNotAvailable)
                 topics.append(describe(named: name, error, replicas))
             } else {
                 let id = TopicID(topic.topicId)
                 guard identified.insert(id).inserted else { continue }
-                topics.append(describe(id, isCertain ? .unknownTopicId : .leaderNotAvailable, replicas))
+                topics.append(describe(id, isAuthoritative ? .unknownTopicId : .leaderNotAvailable, replicas))
             }
         }
         return topics
     }
 
-    /// There may be 100,000 topics. So those with the same number of partitions share one list of them.
+    /// Topics with the same number of partitions share one list of partitions, because there may be 100,000 topics.
     private func allTopics(_ replicas: Replicas) -> [MetadataResponse.Topic] {
         let (broker, rights) = (gateway.broker, rights)
         var lists: [Int: [MetadataResponse.Partition]] = [:]
@@ -122,7 +122,7 @@ package struct Replicas {
     package let inSync: [Int32]
     let offline: [Int32]
 
-    /// Every node gives the leader's view. Without a leader, no copy counts as in sync.
+    /// Every node reports the leader's view. Without a leader, no copy counts as in sync.
     package init(_ gateway: KafkaGateway) {
         let voters = gateway.voters
         let status = gateway.replica.membership.voterStatus

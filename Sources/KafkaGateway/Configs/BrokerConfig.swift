@@ -60,7 +60,7 @@ package struct BrokerConfig {
             fixed(
                 "listeners", KafkaListener.text(of: settings.listeners), .list,
                 "Addresses on which this node listens."),
-            fixed("max.connections", "\(settings.maximumConnections)", .int, "Most clients connected at one time."),
+            fixed("max.connections", "\(settings.maximumConnections)", .int, "Maximum number of clients."),
             fixed("node.id", number, .int, "Id of this node in the cluster."),
             fixed(
                 "socket.request.max.bytes", "\(settings.maximumRequestBytes)", .int, "Largest request, in bytes."),
@@ -73,7 +73,7 @@ package struct BrokerConfig {
             fixed(
                 "auto.create.topics.enable", "\(settings.autoCreateTopics)", .boolean,
                 "Whether a Metadata request for a missing topic creates the topic."),
-            fixed("default.replication.factor", replicas(gateway), .int, everywhere, .builtIn),
+            fixed("default.replication.factor", replicas(gateway), .int, replicationDescription, .builtIn),
             fixed("delete.topic.enable", "true", .boolean, "Whether topics can be deleted.", .builtIn),
             fixed("log.dir", settings.dataDirectory, .string, "The node's data directory."),
             fixed("log.dirs", settings.dataDirectory, .string, "The node's data directory."),
@@ -105,7 +105,7 @@ package struct BrokerConfig {
             fixed(
                 "group.max.session.timeout.ms", "\(settings.maximumSessionMilliseconds)", .int,
                 "Longest session timeout that a group member may request, in milliseconds."),
-            fixed("group.max.size", "\(settings.maximumMembers)", .int, "Most members of one group."),
+            fixed("group.max.size", "\(settings.maximumMembers)", .int, "Maximum number of group members."),
             fixed(
                 "group.min.session.timeout.ms", "\(settings.minimumSessionMilliseconds)", .int,
                 "Shortest session timeout that a group member may request, in milliseconds."),
@@ -125,14 +125,15 @@ package struct BrokerConfig {
     private static func transactions(_ gateway: KafkaGateway) -> [BrokerConfig] {
         let settings = gateway.settings.transactions
         return [
-            fixed("offsets.topic.replication.factor", replicas(gateway), .int, everywhere, .builtIn),
+            fixed("offsets.topic.replication.factor", replicas(gateway), .int, replicationDescription, .builtIn),
             fixed(
                 "transaction.max.timeout.ms", "\(settings.maximumTimeoutMilliseconds)", .int,
                 "Longest transaction timeout that a producer may request, in milliseconds."),
             fixed(
                 "transaction.state.log.min.isr", "\(gateway.voters.count / 2 + 1)", .int,
                 "Nodes that must store a transaction's state before it is acknowledged: a majority.", .builtIn),
-            fixed("transaction.state.log.replication.factor", replicas(gateway), .int, everywhere, .builtIn),
+            fixed(
+                "transaction.state.log.replication.factor", replicas(gateway), .int, replicationDescription, .builtIn),
             fixed(
                 "transactional.id.expiration.ms",
                 "\(gateway.node.settings.duties.transactionExpirationMilliseconds)", .int,
@@ -140,7 +141,7 @@ package struct BrokerConfig {
         ]
     }
 
-    private static let everywhere = "Number of voting nodes: each has a copy of every partition."
+    private static let replicationDescription = "Number of voting nodes: each has a copy of every partition."
 
     private static func replicas(_ gateway: KafkaGateway) -> String { "\(gateway.voters.count)" }
 

@@ -37,39 +37,39 @@ struct ConfigAlteration {
         replacesAll = false
     }
 
-    func plan(_ gateway: KafkaGateway) throws(Refusal) -> Command {
+    func plan(_ gateway: KafkaGateway) throws(ApiError) -> Command {
         switch resource.type {
         case ConfigResource.topic: return try planTopic(gateway.hub)
         case ConfigResource.broker: return try planBrokers(gateway)
         case ConfigResource.group: return try planGroup(gateway)
         default:
-            throw Refusal(.invalidRequest, "resource type \(resource.type) is not 2 (topic), 4 (broker) or 32 (group)")
+            throw ApiError(.invalidRequest, "resource type \(resource.type) is not 2 (topic), 4 (broker) or 32 (group)")
         }
     }
 
-    private func planTopic(_ hub: GatewayHub) throws(Refusal) -> Command {
+    private func planTopic(_ hub: GatewayHub) throws(ApiError) -> Command {
         let name = resource.name
-        let topic = try Refusal.translating { () throws(OperationError) in try hub.topics.findConfigurable(name) }
-        let changes = try settled(ConfigCatalog.all, hub.broker.configs.topicDefaults + topic.overrides)
-        return try Refusal.translating { () throws(OperationError) in
+        let topic = try ApiError.translating { () throws(OperationError) in try hub.topics.findConfigurable(name) }
+        let changes = try resolved(ConfigCatalog.all, hub.broker.configs.topicDefaults + topic.overrides)
+        return try ApiError.translating { () throws(OperationError) in
             try hub.topics.planConfigs(of: name, changes, replacesAll: replacesAll)
         }
     }
 
     /// Broker settings apply to all brokers, whichever one the request names, because all have the same partitions.
-    private func planBrokers(_ gateway: KafkaGateway) throws(Refusal) -> Command {
+    private func planBrokers(_ gateway: KafkaGateway) throws(ApiError) -> Command {
         let brokers = gateway.voters.map { "\(gateway.brokerID(of: $0))" }
         guard resource.name.isEmpty || brokers.contains(resource.name) else {
-            throw Refusal(.invalidRequest, "there is no broker '\(resource.name)', only \(brokers)")
+            throw ApiError(.invalidRequest, "there is no broker '\(resource.name)', only \(brokers)")
         }
         let set = Set(changes.filter { $0.operation != Operation.delete.rawValue }.map(\.name))
         if let fixed = BrokerConfig.all(gateway).first(where: { $0.isReadOnly && set.contains($0.name) }) {
             let advice = BrokerConfig.nodeSettings[fixed.name].map { "set '\($0)' in the configuration of each node" }
-            throw Refusal(
+            throw ApiError(
                 .invalidRequest,
                 "'\(fixed.name)' cannot be changed while a node runs; " + (advice ?? "it has no setting in Holdfast"))
         }
-        var changes = try settled(ConfigCatalog.ofBrokers, gateway.broker.configs.brokers)
+        var changes = try resolved(ConfigCatalog.ofBrokers, gateway.broker.configs.brokers)
         // Kafka's tools do not see the hold of a restore, so they must not end it.
         if replacesAll, let hold = gateway.broker.hold {
             changes.append(ConfigChange(name: Broker.holdSetting, value: hold))
@@ -77,69 +77,69 @@ struct ConfigAlteration {
         return .configuration(.set(.brokers, changes: changes, replacesAll: replacesAll))
     }
 
-    private func planGroup(_ gateway: KafkaGateway) throws(Refusal) -> Command {
-        guard !resource.name.isEmpty else { throw Refusal(.invalidRequest, "the name of a group must not be empty") }
+    private func planGroup(_ gateway: KafkaGateway) throws(ApiError) -> Command {
+        guard !resource.name.isEmpty else { throw ApiError(.invalidRequest, "the name of a group must not be empty") }
         let configs = gateway.broker.configs
         let owner = ConfigOwner.group(resource.name)
         guard !configs[owner].isEmpty || configs.groups.count < gateway.settings.groups.maximumConfigured else {
-            throw Refusal(.policyViolation, "\(configs.groups.count) groups have settings, which is the limit")
+            throw ApiError(.policyViolation, "\(configs.groups.count) groups have settings, which is the limit")
         }
-        let changes = try settled(ConfigCatalog.ofGroups, configs[owner])
+        let changes = try resolved(ConfigCatalog.ofGroups, configs[owner])
         let kept = replacesAll ? [] : configs[owner].filter { entry in !changes.contains { $0.name == entry.name } }
         let set = changes.compactMap { change in change.value.map { ConfigEntry(name: change.name, value: $0) } }
         let next = gateway.settings.groups.applying(kept + set)
         guard next.consumerHeartbeatMilliseconds < next.consumerSessionMilliseconds else {
-            let words = "consumer.heartbeat.interval.ms \(next.consumerHeartbeatMilliseconds) must be less than "
+            let message = "consumer.heartbeat.interval.ms \(next.consumerHeartbeatMilliseconds) must be less than "
                 + "consumer.session.timeout.ms \(next.consumerSessionMilliseconds)"
-            throw Refusal(.invalidConfig, words)
+            throw ApiError(.invalidConfig, message)
         }
         return .configuration(.set(owner, changes: changes, replacesAll: replacesAll))
     }
 
     /// `current`: settings in force. If a name occurs twice, the last value counts.
-    private func settled(
+    private func resolved(
         _ definitions: [ConfigDefinition], _ current: [ConfigEntry]
-    ) throws(Refusal) -> [ConfigChange] {
+    ) throws(ApiError) -> [ConfigChange] {
         var named: Set<String> = []
-        var settled: [ConfigChange] = []
+        var resolved: [ConfigChange] = []
         for change in changes {
             guard named.insert(change.name).inserted else {
-                throw Refusal(.invalidRequest, "setting '\(change.name)' is given twice")
+                throw ApiError(.invalidRequest, "setting '\(change.name)' is given twice")
             }
             // As in Kafka, an unknown setting can be deleted. Tools delete all settings that they may have set.
             let isUnknown = definitions.definition(of: change.name) == nil
             if isUnknown, change.operation == Operation.delete.rawValue { continue }
-            settled.append(ConfigChange(name: change.name, value: try Self.value(after: change, definitions, current)))
+            resolved.append(ConfigChange(name: change.name, value: try Self.value(after: change, definitions, current)))
         }
-        return settled
+        return resolved
     }
 
     /// New value of the setting; nil restores the default. Append and subtract start from the list that this node
     /// knows: of two requests that change a list at the same time, one may have no effect.
     private static func value(
         after change: Change, _ definitions: [ConfigDefinition], _ current: [ConfigEntry]
-    ) throws(Refusal) -> String? {
+    ) throws(ApiError) -> String? {
         guard let operation = Operation(rawValue: change.operation) else {
-            throw Refusal(.invalidRequest, "operation \(change.operation) does not exist; use 0 to 3 (KIP-339)")
+            throw ApiError(.invalidRequest, "operation \(change.operation) does not exist; use 0 to 3 (KIP-339)")
         }
         guard let definition = definitions.definition(of: change.name) else {
-            throw Refusal(.unknownConfig(name: change.name))
+            throw ApiError(.unknownConfig(name: change.name))
         }
         if operation == .delete { return nil }
         guard let given = change.value.map(definition.type.normalized) else {
-            throw Refusal(.invalidRequest, "setting '\(change.name)' is given without a value")
+            throw ApiError(.invalidRequest, "setting '\(change.name)' is given without a value")
         }
         var value = given
         if operation != .set {
             guard definition.type == .list else {
-                throw Refusal(.invalidConfig, "'\(change.name)' is not a list; set it to a new value")
+                throw ApiError(.invalidConfig, "'\(change.name)' is not a list; set it to a new value")
             }
-            let words = list(given)
+            let items = list(given)
             let others = list(current.last { $0.name == change.name }?.value ?? definition.defaultValue)
-                .filter { !words.contains($0) }
-            value = (operation == .append ? others + words : others).joined(separator: ",")
+                .filter { !items.contains($0) }
+            value = (operation == .append ? others + items : others).joined(separator: ",")
         }
-        if let error = definitions.refusal(of: change.name, value: value) { throw Refusal(error) }
+        if let error = definitions.refusal(of: change.name, value: value) { throw ApiError(error) }
         return value
     }
 

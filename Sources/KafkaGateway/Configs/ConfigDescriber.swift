@@ -3,6 +3,7 @@ import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
 
+/// Describes the resources of one DescribeConfigs request.
 struct ConfigDescriber {
     let session: KafkaSession
     let request: DescribeConfigsRequest
@@ -12,19 +13,19 @@ struct ConfigDescriber {
     func describe(_ resource: DescribeConfigsRequest.Resource) -> DescribeConfigsResponse.Resource {
         let refusal = session.rights.refusal(
             .describeConfigs, ofConfigs: resource.resourceType, resource.resourceName)
-        if let refusal { return Self.refused(resource, Refusal(unauthorized: refusal)) }
+        if let refusal { return Self.refused(resource, ApiError(unauthorized: refusal)) }
         switch resource.resourceType {
         case ConfigResource.topic: return describeTopic(resource)
         case ConfigResource.broker: return describeBroker(resource)
         case ConfigResource.group: return describeGroup(resource)
         default:
             return Self.refused(
-                resource, Refusal(.invalidRequest, "resource type \(resource.resourceType) has no configuration"))
+                resource, ApiError(.invalidRequest, "resource type \(resource.resourceType) has no configuration"))
         }
     }
 
     static func refused(
-        _ resource: DescribeConfigsRequest.Resource, _ refusal: Refusal
+        _ resource: DescribeConfigsRequest.Resource, _ refusal: ApiError
     ) -> DescribeConfigsResponse.Resource {
         .init(
             errorCode: refusal.code, errorMessage: refusal.message, resourceType: resource.resourceType,
@@ -36,7 +37,7 @@ struct ConfigDescriber {
         do {
             topic = try gateway.hub.topics.findConfigurable(resource.resourceName)
         } catch {
-            return Self.refused(resource, Refusal(error))
+            return Self.refused(resource, ApiError(error))
         }
         let configs = TopicConfig.all(overrides: topic.overrides, brokers: gateway.broker.configs.brokers)
         return described(resource, configs.map { config in
@@ -49,7 +50,7 @@ struct ConfigDescriber {
     private func describeGroup(_ resource: DescribeConfigsRequest.Resource) -> DescribeConfigsResponse.Resource {
         let name = resource.resourceName
         if name.isEmpty {
-            return Self.refused(resource, Refusal(.invalidRequest, "the name of a group must not be empty"))
+            return Self.refused(resource, ApiError(.invalidRequest, "the name of a group must not be empty"))
         }
         let own = gateway.broker.configs[.group(name)]
         let settings = gateway.settings.groups.applying(own)
@@ -92,8 +93,8 @@ struct ConfigDescriber {
         }
         let own = gateway.brokerID(of: gateway.node.identity.node)
         guard resource.resourceName == "\(own)" else {
-            let words = "broker \(own) knows only its own settings; ask broker \(resource.resourceName)"
-            return Self.refused(resource, Refusal(.invalidRequest, words))
+            let message = "broker \(own) knows only its own settings; ask broker \(resource.resourceName)"
+            return Self.refused(resource, ApiError(.invalidRequest, message))
         }
         return described(resource, configs.map(describe))
     }

@@ -18,14 +18,14 @@ extension KafkaSession {
         _ header: KafkaRequestHeader, _ request: ConfigAlterationRequest<Kind>, _ alterations: [ConfigAlteration],
         frame: ByteSlice
     ) {
-        func answer(_ call: LeaderCall, _ results: [(resource: ConfigResource, refusal: Refusal?)]) {
+        func answer(_ call: LeaderCall, _ results: [(resource: ConfigResource, refusal: ApiError?)]) {
             call.answer(ConfigAlterationResponse<Kind>(responses: results.map { resource, refusal in
                 .init(
                     errorCode: refusal?.code ?? .none, errorMessage: refusal?.message, resourceType: resource.type,
                     resourceName: resource.name)
             }))
         }
-        lead(
+        runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [self] call in
                 alter(alterations, validateOnly: request.validateOnly, for: call) { answer(call, $0) }
@@ -35,20 +35,20 @@ extension KafkaSession {
 
     private func alter(
         _ alterations: [ConfigAlteration], validateOnly: Bool, for call: LeaderCall,
-        completion: @escaping ([(ConfigResource, Refusal?)]) -> Void
+        completion: @escaping ([(ConfigResource, ApiError?)]) -> Void
     ) {
         let repeated = Self.repeated(alterations.map(\.resource))
-        let plans = AdminPlans(alterations, limit: gateway.settings.maximumItemsPerRequest) {
-            alteration -> Result<Command, Refusal> in
+        let plans = AdminItems(alterations, limit: gateway.settings.maximumItemsPerRequest) {
+            alteration -> Result<Command, ApiError> in
             let resource = alteration.resource
             if let refusal = rights.refusal(.alterConfigs, ofConfigs: resource.type, resource.name) {
-                return .failure(Refusal(unauthorized: refusal))
+                return .failure(ApiError(unauthorized: refusal))
             }
             if repeated.contains(resource) { return .failure(.repeatedResource) }
-            return Result { () throws(Refusal) in try alteration.plan(gateway) }
+            return Result { () throws(ApiError) in try alteration.plan(gateway) }
         }
-        carryOut(plans.commands { $0 }, validateOnly: validateOnly, for: call) { outcomes in
-            completion(zip(alterations, plans.settled(by: outcomes)).map { alteration, result in
+        proposeOrValidate(plans.commands { $0 }, validateOnly: validateOnly, for: call) { outcomes in
+            completion(zip(alterations, plans.results(from: outcomes)).map { alteration, result in
                 guard case .failure(let refusal) = result else { return (alteration.resource, nil) }
                 return (alteration.resource, refusal)
             })

@@ -9,12 +9,12 @@ import HoldfastRecords
 /// Parts of it that are not in memory are listed in `missing`: load them, then start a new reader with them.
 struct FetchReader {
     /// Part of a partition's index that must be loaded from disk.
-    struct Missing {
+    struct MissingIndex {
         let key: PartitionKey
         let place: SealedPlace
     }
 
-    private struct Found {
+    private struct PartitionResult {
         var error: KafkaErrorCode
         var topic: UInt32 = 0
         var highWatermark: Int64 = -1
@@ -26,18 +26,18 @@ struct FetchReader {
         var ranges: Range<Int>
     }
 
-    /// Size that a response may have even if the node has no room for unread answers, in bytes.
-    private static let assuredBytes = 1 << 20
+    /// Size that a response may have even if `GatewayHub.responseBudget` is used up, in bytes.
+    private static let guaranteedBytes = 1 << 20
 
     private let session: KafkaSession
-    private var found: [Found] = []
+    private var found: [PartitionResult] = []
     /// Log positions of all records found, in the order of the request's partitions.
     private(set) var ranges: [StoredRange] = []
     private(set) var bytes = 0
     private var hasError = false
     /// Whether the response leaves out records that the client can get at once with another fetch.
     private var isCut = false
-    private(set) var missing: [Missing] = []
+    private(set) var missing: [MissingIndex] = []
     /// Element of `ranges` from which only some batches are sent. It must be read to find where each batch ends.
     struct Cut {
         /// `partition` is a position in `found`, `range` is a position in `ranges`.
@@ -83,8 +83,8 @@ struct FetchReader {
     }
 
     private func limit(of request: FetchRequest) -> Int {
-        let room = max(gateway.hub.roomForAnswers / 2, Self.assuredBytes)
-        return min(max(Int(request.maxBytes), 1), gateway.settings.maximumFetchBytes, room)
+        let budget = max(gateway.hub.responseBudget / 2, Self.guaranteedBytes)
+        return min(max(Int(request.maxBytes), 1), gateway.settings.maximumFetchBytes, budget)
     }
 
     /// Locates the records of every partition, in request order, up to the size limits. The first batch of the response
@@ -117,7 +117,7 @@ struct FetchReader {
         unknown: KafkaErrorCode, refusal: KafkaErrorCode?
     ) {
         let first = ranges.count
-        var result = Found(error: .none, ranges: first..<first)
+        var result = PartitionResult(error: .none, ranges: first..<first)
         defer {
             hasError = hasError || result.error.isError
             found.append(result)
@@ -144,7 +144,7 @@ struct FetchReader {
         case .found(let isCut): self.isCut = self.isCut || isCut
         case .atEnd: break
         case .missing(let place) where loaded[key] == nil:
-            missing.append(Missing(key: key, place: place))
+            missing.append(MissingIndex(key: key, place: place))
             expectedBytes += max(remaining, 1)
         // The loaded part of the index was unreadable or not enough. The error makes the client fetch again.
         case .missing: result.error = .kafkaStorageError
@@ -157,7 +157,7 @@ struct FetchReader {
     /// Adds `ranges[first...]` to the partition's result. The first range may be larger than `maximumBytes`.
     private mutating func take(
         _ first: Int, _ partition: FetchRequest.Partition, _ state: PartitionState, maximumBytes: Int,
-        _ result: inout Found
+        _ result: inout PartitionResult
     ) {
         let isTooLarge = ranges[first].length > maximumBytes
         let isFirstData = bytes == 0
@@ -188,7 +188,7 @@ struct FetchReader {
         do {
             let wanted = try RecordBatch.window(of: bytes, from: cut.offset, maximumBytes: .max)
             let kept = try RecordBatch.window(of: wanted, from: cut.offset, maximumBytes: cut.maximumBytes)
-            guard cut.sendsFirst || kept.count <= cut.maximumBytes else { return leaveOut(cut) }
+            guard cut.sendsFirst || kept.count <= cut.maximumBytes else { return omit(cut) }
             let start = try RecordBatch.framedHeader(kept).baseOffset
             self.bytes -= bytes.count - kept.count
             ranges[cut.range].position += bytes.count - wanted.count
@@ -209,15 +209,17 @@ struct FetchReader {
 
     private mutating func fail(_ cut: Cut) {
         found[cut.partition].error = .kafkaStorageError
-        leaveOut(cut)
+        omit(cut)
     }
 
-    private mutating func leaveOut(_ cut: Cut) {
+    private mutating func omit(_ cut: Cut) {
         bytes -= ranges[cut.range].length
         found[cut.partition].ranges = cut.range..<cut.range
     }
 
-    private func checkOffset(_ partition: FetchRequest.Partition, _ state: PartitionState, _ result: inout Found) {
+    private func checkOffset(
+        _ partition: FetchRequest.Partition, _ state: PartitionState, _ result: inout PartitionResult
+    ) {
         if partition.fetchOffset < state.logStartOffset || partition.fetchOffset > state.endOffset {
             result.error = .offsetOutOfRange
         }
@@ -265,7 +267,7 @@ struct FetchReader {
     }
 
     private func describe(
-        _ partition: FetchRequest.Partition, _ result: Found, length: Int
+        _ partition: FetchRequest.Partition, _ result: PartitionResult, length: Int
     ) -> FetchResponse.Partition {
         .init(
             index: partition.index, errorCode: result.error, highWatermark: result.highWatermark,

@@ -107,7 +107,7 @@ extension KafkaSession {
     /// Loads missing parts of the index from disk, then answers. If they are not enough, the client's next fetch loads
     /// more. A loop here might never end, because the log changes meanwhile.
     private func load(
-        _ missing: [FetchReader.Missing], _ ticket: ResponseQueue.Ticket, _ header: KafkaRequestHeader,
+        _ missing: [FetchReader.MissingIndex], _ ticket: ResponseQueue.Ticket, _ header: KafkaRequestHeader,
         _ request: FetchRequest
     ) {
         var loaded: [PartitionKey: PartitionRows?] = [:]

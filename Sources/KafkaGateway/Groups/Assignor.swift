@@ -27,7 +27,7 @@ enum Assignor: String, CaseIterable {
         switch self {
         case .range: Self.assignRanges(topics, members, &targets)
         case .uniform:
-            var load = UniformLoad(topics: topics, members: members)
+            var load = UniformBalancer(topics: topics, members: members)
             load.balance()
             for (topic, owners) in zip(topics, load.owners) {
                 for (partition, owner) in owners.enumerated() where owner >= 0 {

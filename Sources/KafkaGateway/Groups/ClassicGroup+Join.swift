@@ -9,7 +9,7 @@ extension ClassicGroup {
         _ request: JoinGroupRequest, version: Int16, client: GroupClient, now: Instant,
         answer: @escaping (JoinGroupResponse) -> Void
     ) {
-        guard speaks(request) else {
+        guard supports(request) else {
             return answer(.failed(.inconsistentGroupProtocol, memberId: request.memberId))
         }
         let others = byteCount - (member(request.memberId)?.byteCount ?? 0)
@@ -17,13 +17,13 @@ extension ClassicGroup {
             return answer(.failed(.groupMaxSizeReached, memberId: request.memberId))
         }
         if request.memberId.isEmpty {
-            return joinAnew(request, version: version, client: client, now: now, answer: answer)
+            return joinAsNewMember(request, version: version, client: client, now: now, answer: answer)
         }
         if let position = pending.firstIndex(where: { $0.id == request.memberId }) {
             pending.remove(at: position)
             return add(request, id: request.memberId, client: client, now: now, answer: answer)
         }
-        do throws(GroupRefusal) {
+        do throws(GroupError) {
             let member = try identify(request.memberId, instance: request.groupInstanceId)
             rejoin(member, request, now: now, answer: answer)
         } catch {
@@ -32,22 +32,22 @@ extension ClassicGroup {
     }
 
     /// Whether the sender offers a protocol that all other members support.
-    private func speaks(_ request: JoinGroupRequest) -> Bool {
+    private func supports(_ request: JoinGroupRequest) -> Bool {
         guard !request.protocolType.isEmpty, !request.protocols.isEmpty else { return false }
         let others = members.filter { member in
             member.id != request.memberId && (member.instance == nil || member.instance != request.groupInstanceId)
         }
         if others.isEmpty { return true }
         return request.protocolType == protocolType
-            && request.protocols.contains { offered in others.allSatisfy { $0.speaks(offered.name) } }
+            && request.protocols.contains { offered in others.allSatisfy { $0.supports(offered.name) } }
     }
 
-    private func joinAnew(
+    private func joinAsNewMember(
         _ request: JoinGroupRequest, version: Int16, client: GroupClient, now: Instant,
         answer: @escaping (JoinGroupResponse) -> Void
     ) {
-        let returns = request.groupInstanceId.map { member(instance: $0) != nil } ?? false
-        if !returns, members.count + pending.count >= settings.maximumMembers {
+        let isReturning = request.groupInstanceId.map { member(instance: $0) != nil } ?? false
+        if !isReturning, members.count + pending.count >= settings.maximumMembers {
             return answer(.failed(.groupMaxSizeReached, memberId: ""))
         }
         let id = "\(request.groupInstanceId ?? client.id)-\(makeSuffix())"
@@ -58,8 +58,8 @@ extension ClassicGroup {
             return replace(member, by: id, request, version: version, client: client, now: now, answer: answer)
         }
         if version >= 4 {
-            let lapse = Duration.milliseconds(max(request.sessionTimeoutMs, 0))
-            pending.append((id, now + lapse))
+            let timeout = Duration.milliseconds(max(request.sessionTimeoutMs, 0))
+            pending.append((id, now + timeout))
             return answer(.failed(.memberIdRequired, memberId: id))
         }
         add(request, id: id, client: client, now: now, answer: answer)
@@ -74,7 +74,7 @@ extension ClassicGroup {
         members.append(member)
         if leader == nil { leader = id }
         member.awaitJoin(answer)
-        gathering?.hasGrown = true
+        initialDelay?.hasGrown = true
         rebalance(now: now)
     }
 
@@ -95,7 +95,7 @@ extension ClassicGroup {
             return rebalance(now: now)
         }
         let generation = generation
-        store(agreement { $0.assignment }) { [self] isStored in
+        store(generationRecord { $0.assignment }) { [self] isStored in
             // Meanwhile an even newer process may have replaced this one and changed the member's id. This process must
             // not get that id, or both processes would act as the member.
             if member.id != id { return answer(.failed(.fencedInstanceId, memberId: id)) }
@@ -140,44 +140,44 @@ extension ClassicGroup {
             memberId: member.id, members: subscriptions)
     }
 
-    // MARK: Towards the next generation
+    // MARK: Rebalance
 
     /// Starts a rebalance, or continues the current one, after a member has joined, left or changed.
     func rebalance(now: Instant) {
-        if phase == .joining { return completeJoinIfAllAreBack(now: now) }
+        if phase == .joining { return completeJoinIfAllJoined(now: now) }
         storing = nil
-        hasUnstoredEnd = false
+        isEmptyStatePending = false
         for member in members { member.answerSync(.failed(.rebalanceInProgress)) }
         let delay = Duration.milliseconds(settings.initialRebalanceDelayMilliseconds)
         if phase == .empty, delay > .zero {
-            let longest = longestRebalance
-            gathering = Gathering(remaining: longest > delay ? longest - delay : .zero)
+            let longest = maximumRebalanceTimeout
+            initialDelay = InitialDelay(remaining: longest > delay ? longest - delay : .zero)
             joinDeadline = now + min(delay, longest)
         } else {
-            gathering = nil
-            joinDeadline = now + longestRebalance
+            initialDelay = nil
+            joinDeadline = now + maximumRebalanceTimeout
         }
         phase = .joining
-        completeJoinIfAllAreBack(now: now)
+        completeJoinIfAllJoined(now: now)
     }
 
-    func completeJoinIfAllAreBack(now: Instant) {
-        guard gathering == nil, pending.isEmpty, members.allSatisfy({ $0.join != nil }) else { return }
+    func completeJoinIfAllJoined(now: Instant) {
+        guard initialDelay == nil, pending.isEmpty, members.allSatisfy({ $0.join != nil }) else { return }
         beginGeneration(now: now)
     }
 
-    func joinTimeIsUp(now: Instant) {
-        if let gathering, gathering.hasGrown, gathering.remaining > .zero {
-            let delay = min(.milliseconds(settings.initialRebalanceDelayMilliseconds), gathering.remaining)
-            self.gathering = Gathering(remaining: gathering.remaining - delay)
+    func onJoinTimeout(now: Instant) {
+        if let initialDelay, initialDelay.hasGrown, initialDelay.remaining > .zero {
+            let delay = min(.milliseconds(settings.initialRebalanceDelayMilliseconds), initialDelay.remaining)
+            self.initialDelay = InitialDelay(remaining: initialDelay.remaining - delay)
             joinDeadline = now + delay
             return
         }
-        gathering = nil
+        initialDelay = nil
         // Remove the members that have not joined again. Static members stay until their session ends.
         members.removeAll { $0.join == nil && $0.instance == nil }
         if !members.isEmpty, members.allSatisfy({ $0.join == nil }) {
-            joinDeadline = now + longestRebalance
+            joinDeadline = now + maximumRebalanceTimeout
             return
         }
         beginGeneration(now: now)
@@ -191,7 +191,7 @@ extension ClassicGroup {
         if !leads { leader = members.first { $0.join != nil }?.id }
         protocolName = chosenProtocol()
         phase = .assigning
-        syncDeadline = now + longestRebalance
+        syncDeadline = now + maximumRebalanceTimeout
         let present = members
         for member in present { member.beginGeneration(now: now) }
         for member in present { member.answerJoin(currentGeneration(for: member)) }
@@ -201,25 +201,25 @@ extension ClassicGroup {
         phase = .empty
         leader = nil
         protocolName = nil
-        hasUnstoredEnd = true
-        storeEnd()
+        isEmptyStatePending = true
+        storeEmptyGeneration()
     }
 
     /// Stores in the log that the group has no members. `tick` repeats this until it succeeds.
-    func storeEnd() {
+    func storeEmptyGeneration() {
         let ended = generation
         storing = ended
-        store(agreement { $0.assignment }) { [self] isStored in
+        store(generationRecord { $0.assignment }) { [self] isStored in
             guard phase == .empty, storing == ended, generation == ended else { return }
             storing = nil
-            hasUnstoredEnd = !isStored
+            isEmptyStatePending = !isStored
         }
     }
 
     /// Protocol that all members support and most prefer. On a tie, the one that the first member lists first.
     func chosenProtocol() -> String? {
         let offered = members.first?.protocols.map(\.name) ?? []
-        let common = offered.filter { name in members.allSatisfy { $0.speaks(name) } }
+        let common = offered.filter { name in members.allSatisfy { $0.supports(name) } }
         let votes = members.compactMap { member in member.protocols.first { common.contains($0.name) }?.name }
         return common.max { left, right in
             votes.count(where: { $0 == left }) < votes.count(where: { $0 == right })

@@ -6,7 +6,7 @@ import HoldfastKafkaWire
 extension ClassicGroup {
     func sync(_ request: SyncGroupRequest, now: Instant, answer: @escaping (SyncGroupResponse) -> Void) {
         let member: ClassicMember
-        do throws(GroupRefusal) { member = try sender(of: request) } catch { return answer(.failed(error.code)) }
+        do throws(GroupError) { member = try sender(of: request) } catch { return answer(.failed(error.code)) }
         member.touch(now)
         switch phase {
         case .empty: answer(.failed(.unknownMemberId))
@@ -18,12 +18,12 @@ extension ClassicGroup {
         }
     }
 
-    private func sender(of request: SyncGroupRequest) throws(GroupRefusal) -> ClassicMember {
+    private func sender(of request: SyncGroupRequest) throws(GroupError) -> ClassicMember {
         let member = try identify(request.memberId, instance: request.groupInstanceId)
-        if request.generationId != generation { throw GroupRefusal(code: .illegalGeneration) }
+        if request.generationId != generation { throw GroupError(code: .illegalGeneration) }
         let isOfType = request.protocolType.map { $0 == protocolType } ?? true
         let isNamed = request.protocolName.map { $0 == protocolName } ?? true
-        guard isOfType, isNamed else { throw GroupRefusal(code: .inconsistentGroupProtocol) }
+        guard isOfType, isNamed else { throw GroupError(code: .inconsistentGroupProtocol) }
         return member
     }
 
@@ -38,7 +38,7 @@ extension ClassicGroup {
         let ids = Set(members.map(\.id))
         let storedGeneration = generation
         storing = generation
-        store(agreement { given[$0.id] ?? .empty }) { [self] isStored in
+        store(generationRecord { given[$0.id] ?? .empty }) { [self] isStored in
             guard phase == .assigning, storing == storedGeneration, generation == storedGeneration else { return }
             storing = nil
             guard isStored else {
@@ -65,7 +65,7 @@ extension ClassicGroup {
     }
 
     func heartbeat(_ request: HeartbeatRequest, now: Instant) -> KafkaErrorCode {
-        do throws(GroupRefusal) {
+        do throws(GroupError) {
             let member = try identify(request.memberId, instance: request.groupInstanceId)
             if request.generationId != generation { return .illegalGeneration }
             member.touch(now)
@@ -84,7 +84,7 @@ extension ClassicGroup {
         }
         if let position = pending.firstIndex(where: { $0.id == id }) {
             pending.remove(at: position)
-            if phase == .joining { completeJoinIfAllAreBack(now: now) }
+            if phase == .joining { completeJoinIfAllJoined(now: now) }
             return .none
         }
         guard let member = member(id) else { return .unknownMemberId }
@@ -103,7 +103,7 @@ extension ClassicGroup {
     /// Error code for an offset commit. A negative `generation` stands for a client outside of the group.
     func checkCommit(_ id: String, instance: String?, generation: Int32, now: Instant) -> KafkaErrorCode {
         if generation < 0, phase == .empty { return .none }
-        do throws(GroupRefusal) {
+        do throws(GroupError) {
             let member = try identify(id, instance: instance)
             if generation != self.generation { return .illegalGeneration }
             // Refuse the commit, because the new assignment may give the member's partitions to another member.

@@ -6,7 +6,7 @@ import HoldfastKafkaWire
 extension ClassicGroup {
     /// Converts the group to the consumer protocol. Members keep their partitions, and the generation becomes the
     /// epoch. Throws if the group does not use Kafka's formats for consumers, or if an assignment has user data.
-    func upgraded(_ catalog: TopicCatalog) throws(GroupRefusal) -> ConsumerMembership {
+    func upgraded(_ catalog: TopicCatalog) throws(GroupError) -> ConsumerMembership {
         guard protocolType == "consumer" else {
             throw refusal("its protocol type is '\(protocolType)', not 'consumer'")
         }
@@ -15,13 +15,13 @@ extension ClassicGroup {
         return membership
     }
 
-    private func upgraded(_ member: ClassicMember, _ catalog: TopicCatalog) throws(GroupRefusal) -> ConsumerMember {
+    private func upgraded(_ member: ClassicMember, _ catalog: TopicCatalog) throws(GroupError) -> ConsumerMember {
         let assignment: ConsumerProtocolAssignment
         let subscription: ConsumerProtocolSubscription
         do throws(DecodeError) {
-            let spoken = member.protocols.first { $0.name == protocolName } ?? member.protocols.first
+            let selected = member.protocols.first { $0.name == protocolName } ?? member.protocols.first
             assignment = try ConsumerProtocolAssignment(from: member.assignment)
-            subscription = try ConsumerProtocolSubscription(from: spoken?.metadata ?? .empty)
+            subscription = try ConsumerProtocolSubscription(from: selected?.metadata ?? .empty)
         } catch {
             throw refusal("cannot read the subscription or assignment of member \(member.id): \(error)")
         }
@@ -37,14 +37,14 @@ extension ClassicGroup {
             version: subscription.version)
         // Partitions that the member owns now. If it has already joined again in a rebalance, its new subscription
         // lists them; otherwise its assignment does.
-        let isGiven = phase == .stable || (member.join == nil && !member.assignment.isEmpty)
-        upgraded.held = catalog.keys(isGiven ? assignment.partitions : subscription.ownedPartitions)
+        let usesAssignment = phase == .stable || (member.join == nil && !member.assignment.isEmpty)
+        upgraded.held = catalog.keys(usesAssignment ? assignment.partitions : subscription.ownedPartitions)
         upgraded.target = upgraded.held
         return upgraded
     }
 
-    private func refusal(_ reason: String) -> GroupRefusal {
-        GroupRefusal(
+    private func refusal(_ reason: String) -> GroupError {
+        GroupError(
             code: .groupIdNotFound, message: "group \(name) cannot change to the consumer protocol: \(reason)")
     }
 

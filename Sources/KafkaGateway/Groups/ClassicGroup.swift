@@ -42,15 +42,15 @@ final class ClassicGroup {
     /// Time at which a rebalance stops waiting for members to join.
     var joinDeadline = Instant.zero
     /// State of a new group's wait for more members (KIP-134); nil if it does not wait.
-    var gathering: Gathering?
+    var initialDelay: InitialDelay?
     /// Time at which members that have not asked for their assignment are removed.
     var syncDeadline = Instant.zero
     /// Generation that is proposed to the log but not committed yet; nil if there is none.
     var storing: Int32?
     /// Whether the last member has left, but the log does not have this change yet.
-    var hasUnstoredEnd = false
+    var isEmptyStatePending = false
 
-    struct Gathering {
+    struct InitialDelay {
         /// Time by which the wait can still be extended if more members join.
         var remaining: Duration
         /// Whether a member has joined since the wait was last extended.
@@ -78,23 +78,23 @@ final class ClassicGroup {
     func member(instance: String) -> ClassicMember? { members.first { $0.instance == instance } }
 
     /// Whether the group can be removed from memory: it has no members, and the log contains its last generation.
-    var isIdle: Bool { phase == .empty && pending.isEmpty && !hasUnstoredEnd }
+    var isIdle: Bool { phase == .empty && pending.isEmpty && !isEmptyStatePending }
 
     /// Finds the sender of a request: a static member by its instance id, any other by its member id.
-    func identify(_ id: String, instance: String?) throws(GroupRefusal) -> ClassicMember {
+    func identify(_ id: String, instance: String?) throws(GroupError) -> ClassicMember {
         let found = instance.map { member(instance: $0) } ?? member(id)
-        guard let found else { throw GroupRefusal(code: .unknownMemberId) }
-        if found.id != id { throw GroupRefusal(code: .fencedInstanceId) }
+        guard let found else { throw GroupError(code: .unknownMemberId) }
+        if found.id != id { throw GroupError(code: .fencedInstanceId) }
         return found
     }
 
     /// Size of the ids and subscriptions of all members, in bytes.
     var byteCount: Int { members.reduce(0) { $0 + $1.byteCount } }
 
-    var longestRebalance: Duration { members.map(\.rebalanceTimeout).max() ?? .zero }
+    var maximumRebalanceTimeout: Duration { members.map(\.rebalanceTimeout).max() ?? .zero }
 
     /// Current generation in the form that the log stores. `assignment` returns the assignment of a member.
-    func agreement(_ assignment: (ClassicMember) -> ByteSlice) -> GroupGeneration {
+    func generationRecord(_ assignment: (ClassicMember) -> ByteSlice) -> GroupGeneration {
         GroupGeneration(
             group: name, number: generation, protocolType: protocolType, protocolName: protocolName, leader: leader,
             members: members.map { $0.stored(subscribedBy: protocolName, assignment: assignment($0)) })
@@ -103,12 +103,12 @@ final class ClassicGroup {
     func tick(now: Instant) {
         let hadPending = !pending.isEmpty
         pending.removeAll { $0.deadline <= now }
-        for member in members where member.isOverdue(now) { remove(member, now: now) }
+        for member in members where member.isExpired(now) { remove(member, now: now) }
         switch phase {
-        case .joining where joinDeadline <= now: joinTimeIsUp(now: now)
-        case .joining where hadPending && pending.isEmpty: completeJoinIfAllAreBack(now: now)
+        case .joining where joinDeadline <= now: onJoinTimeout(now: now)
+        case .joining where hadPending && pending.isEmpty: completeJoinIfAllJoined(now: now)
         case .assigning where syncDeadline <= now && storing == nil: removeUnsynced(now: now)
-        case .empty where hasUnstoredEnd && storing == nil: storeEnd()
+        case .empty where isEmptyStatePending && storing == nil: storeEmptyGeneration()
         default: break
         }
     }
@@ -120,7 +120,8 @@ final class ClassicGroup {
     }
 }
 
-struct GroupRefusal: Error {
+/// Error of a request from a group member.
+struct GroupError: Error {
     let code: KafkaErrorCode
     var message: String?
 }

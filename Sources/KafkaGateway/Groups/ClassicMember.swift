@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastKafkaWire
 
+/// Member of a `ClassicGroup`, with its session and its waiting requests.
 final class ClassicMember {
     private(set) var id: String
     let instance: String?
@@ -12,7 +13,7 @@ final class ClassicMember {
     /// Protocols that the member supports; it prefers the first.
     private(set) var protocols: [JoinGroupRequest.GroupProtocol]
     var assignment: ByteSlice
-    /// End of the session.
+    /// Time when the member's session expires.
     private(set) var deadline = Instant.zero
     /// Closure that answers the member's waiting JoinGroup request when the next generation begins; nil if none waits.
     private(set) var join: ((JoinGroupResponse) -> Void)?
@@ -52,11 +53,11 @@ final class ClassicMember {
 
     var rebalanceTimeout: Duration { .milliseconds(max(rebalanceMilliseconds, 0)) }
 
-    /// Starts the session timeout anew.
+    /// Restarts the session timeout.
     func touch(_ now: Instant) { deadline = now + .milliseconds(max(sessionMilliseconds, 0)) }
 
     /// Whether the session has expired. It does not expire while a request of the member waits for its answer.
-    func isOverdue(_ now: Instant) -> Bool { deadline <= now && join == nil && sync == nil }
+    func isExpired(_ now: Instant) -> Bool { deadline <= now && join == nil && sync == nil }
 
     func update(_ request: JoinGroupRequest, now: Instant) {
         sessionMilliseconds = request.sessionTimeoutMs
@@ -81,7 +82,7 @@ final class ClassicMember {
         protocols.first { $0.name == protocolName }?.metadata ?? .empty
     }
 
-    func speaks(_ protocolName: String) -> Bool { protocols.contains { $0.name == protocolName } }
+    func supports(_ protocolName: String) -> Bool { protocols.contains { $0.name == protocolName } }
 
     /// Keeps `answer` until the next generation begins. An earlier request of the member that still waits is refused.
     func awaitJoin(_ answer: @escaping (JoinGroupResponse) -> Void) {
@@ -124,7 +125,7 @@ final class ClassicMember {
     /// Size of the member's ids and protocols, in bytes; 0 for a member loaded from the log, until it joins again.
     private(set) var byteCount = 0
 
-    /// Ids count twice, because the member id contains the client id or the instance id.
+    /// Size of a joining member, in bytes. The client id and the instance id count twice: the member id repeats them.
     static func byteCount(of request: JoinGroupRequest, _ client: GroupClient) -> Int {
         let names = 2 * client.id.utf8.count + 2 * (request.groupInstanceId?.utf8.count ?? 0)
         return request.protocols.reduce(names) { $0 + $1.name.utf8.count + $1.metadata.count }

@@ -15,12 +15,12 @@ extension ConsumerProtocolGroup {
         _ request: JoinGroupRequest, version: Int16, client: GroupClient, now: Instant,
         answer: @escaping (JoinGroupResponse) -> Void
     ) {
-        do throws(GroupRefusal) {
+        do throws(GroupError) {
             let subscription = try subscription(of: request)
             let id = request.memberId.isEmpty
                 ? "\(request.groupInstanceId ?? client.id)-\(makeSuffix())" : request.memberId
             let before = try find(request)
-            if before == nil { try checkRoom() }
+            if before == nil { try checkSize() }
             // A new member first gets an id and then joins again with it (KIP-394).
             if request.memberId.isEmpty, request.groupInstanceId == nil, version >= 4 {
                 return answer(.failed(.memberIdRequired, memberId: id))
@@ -31,7 +31,7 @@ extension ConsumerProtocolGroup {
             if member.id != id { member = member.replaced(by: id) }
             member.update(request, subscription, client)
             let owned = catalog.keys(subscription.ownedPartitions)
-            try take(member, before: before, owned: owned, now: now) { after, code in
+            try update(member, before: before, owned: owned, now: now) { after, code in
                 answer(code.isError ? .failed(code, memberId: id) : JoinGroupResponse(
                     generationId: after.epoch, protocolType: request.protocolType,
                     protocolName: request.protocols.first?.name, leader: "", memberId: id, members: []))
@@ -43,44 +43,44 @@ extension ConsumerProtocolGroup {
 
     /// Subscription for the sender's preferred assignor. Throws if the classic members have no assignor in common: the
     /// group needs one when it changes back to the classic protocol.
-    private func subscription(of request: JoinGroupRequest) throws(GroupRefusal) -> ConsumerProtocolSubscription {
+    private func subscription(of request: JoinGroupRequest) throws(GroupError) -> ConsumerProtocolSubscription {
         let others = state.members.filter { other in
             other.id != request.memberId && (other.instance == nil || other.instance != request.groupInstanceId)
         }.compactMap(\.classic)
         guard request.protocolType == "consumer", let first = request.protocols.first,
-            request.protocols.contains(where: { offered in others.allSatisfy { $0.speaks(offered.name) } })
-        else { throw GroupRefusal(code: .inconsistentGroupProtocol) }
+            request.protocols.contains(where: { offered in others.allSatisfy { $0.supports(offered.name) } })
+        else { throw GroupError(code: .inconsistentGroupProtocol) }
         do { return try ConsumerProtocolSubscription(from: first.metadata) } catch {
-            throw GroupRefusal(code: .inconsistentGroupProtocol, message: "\(error)")
+            throw GroupError(code: .inconsistentGroupProtocol, message: "\(error)")
         }
     }
 
     /// Member that joins again, or that the sender replaces; nil if the sender is a new member.
-    private func find(_ request: JoinGroupRequest) throws(GroupRefusal) -> ConsumerMember? {
+    private func find(_ request: JoinGroupRequest) throws(GroupError) -> ConsumerMember? {
         guard let instance = request.groupInstanceId else {
             return state.position(of: request.memberId).map { state[$0] }
         }
         guard let position = state.position(instance: instance) else {
             if request.memberId.isEmpty { return nil }
-            throw GroupRefusal(code: .unknownMemberId)
+            throw GroupError(code: .unknownMemberId)
         }
         let member = state[position]
         if request.memberId == member.id { return member }
-        if !request.memberId.isEmpty { throw GroupRefusal(code: .fencedInstanceId) }
-        if member.isInPlace { throw GroupRefusal(code: .unreleasedInstanceId) }
+        if !request.memberId.isEmpty { throw GroupError(code: .fencedInstanceId) }
+        if member.holdsInstanceID { throw GroupError(code: .unreleasedInstanceId) }
         return member
     }
 
     func sync(_ request: SyncGroupRequest, now: Instant, answer: @escaping (SyncGroupResponse) -> Void) {
-        do throws(GroupRefusal) {
+        do throws(GroupError) {
             let member = try sender(request.memberId, request.groupInstanceId, request.generationId)
             let isOfType = request.protocolType.map { $0 == "consumer" } ?? true
-            let isNamed = request.protocolName.map { member.classic?.speaks($0) ?? false } ?? true
-            guard isOfType, isNamed else { throw GroupRefusal(code: .inconsistentGroupProtocol) }
-            touch(member, now: now, revokesAnew: false)
+            let isNamed = request.protocolName.map { member.classic?.supports($0) ?? false } ?? true
+            guard isOfType, isNamed else { throw GroupError(code: .inconsistentGroupProtocol) }
+            touch(member, now: now, restartsRebalanceTimeout: false)
             // A member with an old epoch must join again, unless this response tells it to give up partitions first.
             if member.epoch < state.epoch, member.revoking.isEmpty {
-                throw GroupRefusal(code: .rebalanceInProgress)
+                throw GroupError(code: .rebalanceInProgress)
             }
             let assignment = ConsumerProtocolAssignment(
                 version: member.classic?.version ?? 0, partitions: catalog.named(member.held))
@@ -93,15 +93,15 @@ extension ConsumerProtocolGroup {
     }
 
     func heartbeat(_ request: HeartbeatRequest, now: Instant) -> KafkaErrorCode {
-        do throws(GroupRefusal) {
+        do throws(GroupError) {
             let member = try sender(request.memberId, request.groupInstanceId, request.generationId)
             if topicsHaveChanged(state) {
                 var next = state
-                retarget(&next)
+                computeTargets(&next)
                 advance(to: next) { _ in }
             }
             let current = classicMember(member.id) ?? member
-            touch(current, now: now, revokesAnew: false)
+            touch(current, now: now, restartsRebalanceTimeout: false)
             return state.awaits(current) ? .rebalanceInProgress : .none
         } catch {
             return error.code
@@ -110,14 +110,14 @@ extension ConsumerProtocolGroup {
 
     private func sender(
         _ id: String, _ instance: String?, _ generation: Int32
-    ) throws(GroupRefusal) -> ConsumerMember {
+    ) throws(GroupError) -> ConsumerMember {
         if let holder = instance.flatMap(state.position(instance:)), state[holder].id != id {
-            throw GroupRefusal(code: .fencedInstanceId)
+            throw GroupError(code: .fencedInstanceId)
         }
         guard let member = classicMember(id), instance == nil || member.instance == instance else {
-            throw GroupRefusal(code: .unknownMemberId)
+            throw GroupError(code: .unknownMemberId)
         }
-        if member.epoch != generation { throw GroupRefusal(code: .illegalGeneration) }
+        if member.epoch != generation { throw GroupError(code: .illegalGeneration) }
         return member
     }
 
@@ -129,7 +129,7 @@ extension ConsumerProtocolGroup {
         var next = state
         remove([state[found].id], from: &next)
         advance(to: next) { _ in }
-        forgetClocks()
+        pruneDeadlines()
         return .none
     }
 }
@@ -155,5 +155,5 @@ extension ConsumerMember {
 }
 
 extension ClassicTraits {
-    func speaks(_ protocolName: String) -> Bool { protocols.contains { $0.name == protocolName } }
+    func supports(_ protocolName: String) -> Bool { protocols.contains { $0.name == protocolName } }
 }

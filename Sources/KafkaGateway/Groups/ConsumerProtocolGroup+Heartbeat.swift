@@ -10,54 +10,54 @@ extension ConsumerProtocolGroup {
         _ request: ConsumerGroupHeartbeatRequest, id: String, client: GroupClient, rights: Rights, now: Instant,
         answer: @escaping (ConsumerGroupHeartbeatResponse) -> Void
     ) {
-        do throws(GroupRefusal) {
+        do throws(GroupError) {
             if request.memberEpoch < 0 { return try leave(request, answer) }
-            try attend(request, id: id, client: client, rights: rights, now: now, answer)
+            try joinOrStay(request, id: id, client: client, rights: rights, now: now, answer)
         } catch {
             answer(.failed(error.code, error.message))
         }
     }
 
-    private func attend(
+    private func joinOrStay(
         _ request: ConsumerGroupHeartbeatRequest, id: String, client: GroupClient, rights: Rights, now: Instant,
         _ answer: @escaping (ConsumerGroupHeartbeatResponse) -> Void
-    ) throws(GroupRefusal) {
+    ) throws(GroupError) {
         let owned = request.memberEpoch == 0 ? [] : request.topicPartitions.map(catalog.keys)
         let known = try find(request, id: id, owned: owned)
-        if known == nil { try checkRoom() }
+        if known == nil { try checkSize() }
         let before = known.map { state[$0] }
         var member = before ?? ConsumerMember(joining: request, id: id, client: client)
         if member.id != id { member = member.replaced(by: id) }
         member.update(request, client)
-        if let pattern = member.pattern, pattern != before?.pattern { try take(pattern) }
-        if member.pattern != nil { note(rights, of: member) }
-        try take(member, before: before, owned: owned, now: now) { [settings, catalog] after, code in
-            let isTold = request.memberEpoch == 0 || request.isFull || after.held != before?.held
+        if let pattern = member.pattern, pattern != before?.pattern { try add(pattern) }
+        if member.pattern != nil { record(rights, of: member) }
+        try update(member, before: before, owned: owned, now: now) { [settings, catalog] after, code in
+            let sendsAssignment = request.memberEpoch == 0 || request.isFull || after.held != before?.held
             let response = ConsumerGroupHeartbeatResponse(
                 memberId: id, memberEpoch: after.epoch,
                 heartbeatIntervalMs: Int32(clamping: settings.consumerHeartbeatMilliseconds),
-                assignment: isTold ? catalog.partitions(after.held) : nil)
+                assignment: sendsAssignment ? catalog.partitions(after.held) : nil)
             answer(code.isError ? .failed(code) : response)
         }
     }
 
-    /// Stores what a member has sent, and moves it one step towards its target assignment.
+    /// Stores a member's subscription, and moves it one step towards its target assignment.
     /// - Parameter before: the member as it was before this request, or the one that it replaces; nil for a new one.
     /// - Parameter owned: partitions that the member says it owns; nil if it does not say.
     /// - Parameter answer: receives the member after the step, and the result of writing it to the log.
-    func take(
+    func update(
         _ member: ConsumerMember, before: ConsumerMember?, owned: [PartitionKey]?, now: Instant,
         answer: @escaping (ConsumerMember, KafkaErrorCode) -> Void
-    ) throws(GroupRefusal) {
+    ) throws(GroupError) {
         var next = state
         if let before, before.id != member.id { next.remove(before.id) }
         if before.map({ $0 != member }) ?? true { next.put(member) }
-        let isOther = before.map { !$0.asksForTheSame(as: member) } ?? true
-        if isOther, next.members.reduce(0, { $0 + $1.byteCount }) > settings.maximumBytes {
-            throw GroupRefusal(code: .groupMaxSizeReached)
+        let hasNewSubscription = before.map { !$0.hasSameSubscription(as: member) } ?? true
+        if hasNewSubscription, next.members.reduce(0, { $0 + $1.byteCount }) > settings.maximumBytes {
+            throw GroupError(code: .groupMaxSizeReached)
         }
         let hasOtherTopics = topicsHaveChanged(next)
-        if isOther || hasOtherTopics { retarget(&next) }
+        if hasNewSubscription || hasOtherTopics { computeTargets(&next) }
         guard let position = next.position(of: member.id) else {
             fatalError("ConsumerProtocolGroup: \(member.id) has just been put into \(name)")
         }
@@ -65,45 +65,45 @@ extension ConsumerProtocolGroup {
         let after = next[position]
         advance(to: next) { answer(after, $0) }
         if state.position(of: member.id) != nil {
-            touch(after, now: now, revokesAnew: after.revoking != before?.revoking)
+            touch(after, now: now, restartsRebalanceTimeout: after.revoking != before?.revoking)
         }
-        if before?.id != member.id { forgetClocks() }
+        if before?.id != member.id { pruneDeadlines() }
     }
 
-    func checkRoom() throws(GroupRefusal) {
-        if state.members.count >= settings.maximumMembers { throw GroupRefusal(code: .groupMaxSizeReached) }
+    func checkSize() throws(GroupError) {
+        if state.members.count >= settings.maximumMembers { throw GroupError(code: .groupMaxSizeReached) }
     }
 
-    private func take(_ pattern: String) throws(GroupRefusal) {
-        do throws(NamePatternError) { try patterns.take(pattern) } catch {
+    private func add(_ pattern: String) throws(GroupError) {
+        do throws(NamePatternError) { try patterns.add(pattern) } catch {
             let message = "cannot use the regular expression '\(pattern)': \(error)"
-            throw GroupRefusal(code: .invalidRegularExpression, message: message)
+            throw GroupError(code: .invalidRegularExpression, message: message)
         }
     }
 
     /// Position of the member that sends the request, or that the sender replaces; nil if the sender is a new member.
     private func find(
         _ request: ConsumerGroupHeartbeatRequest, id: String, owned: [PartitionKey]?
-    ) throws(GroupRefusal) -> Int? {
+    ) throws(GroupError) -> Int? {
         let joins = request.memberEpoch == 0
         guard let instance = request.instanceId else {
             guard let position = state.position(of: id) else {
                 if joins { return nil }
-                throw GroupRefusal(code: .unknownMemberId)
+                throw GroupError(code: .unknownMemberId)
             }
             try checkEpoch(of: state[position], request.memberEpoch, owned)
             return position
         }
         guard let position = state.position(instance: instance) else {
             if joins, state.position(of: id) == nil { return nil }
-            throw GroupRefusal(code: .unknownMemberId)
+            throw GroupError(code: .unknownMemberId)
         }
         if state[position].id == id {
             try checkEpoch(of: state[position], request.memberEpoch, owned)
         } else if !joins {
-            throw GroupRefusal(code: .fencedInstanceId)
-        } else if state[position].isInPlace || state.position(of: id) != nil {
-            throw GroupRefusal(code: .unreleasedInstanceId)
+            throw GroupError(code: .fencedInstanceId)
+        } else if state[position].holdsInstanceID || state.position(of: id) != nil {
+            throw GroupError(code: .unreleasedInstanceId)
         }
         return position
     }
@@ -112,20 +112,20 @@ extension ConsumerProtocolGroup {
     /// missed an answer. But then all partitions that it reports must still be assigned to it.
     private func checkEpoch(
         of member: ConsumerMember, _ epoch: Int32, _ owned: [PartitionKey]?
-    ) throws(GroupRefusal) {
+    ) throws(GroupError) {
         if epoch == 0 || epoch == member.epoch { return }
         let isBehind = epoch < member.epoch && epoch == member.previousEpoch
         guard isBehind, let owned, Set(owned).isSubset(of: member.held) else {
-            throw GroupRefusal(code: .fencedMemberEpoch)
+            throw GroupError(code: .fencedMemberEpoch)
         }
     }
 
     private func leave(
         _ request: ConsumerGroupHeartbeatRequest, _ answer: @escaping (ConsumerGroupHeartbeatResponse) -> Void
-    ) throws(GroupRefusal) {
+    ) throws(GroupError) {
         let found = request.instanceId.map(state.position(instance:)) ?? state.position(of: request.memberId)
-        guard let found else { throw GroupRefusal(code: .unknownMemberId) }
-        if state[found].id != request.memberId { throw GroupRefusal(code: .fencedInstanceId) }
+        guard let found else { throw GroupError(code: .unknownMemberId) }
+        if state[found].id != request.memberId { throw GroupError(code: .fencedInstanceId) }
         var next = state
         if request.memberEpoch == ConsumerMember.awayEpoch, state[found].instance != nil {
             next[found].epoch = ConsumerMember.awayEpoch
@@ -135,7 +135,7 @@ extension ConsumerProtocolGroup {
         }
         let response = ConsumerGroupHeartbeatResponse(memberId: request.memberId, memberEpoch: request.memberEpoch)
         advance(to: next) { answer($0.isError ? .failed($0) : response) }
-        forgetClocks()
+        pruneDeadlines()
     }
 
     /// Error code for a commit or fetch of offsets. A negative epoch stands for a client outside of the group.
@@ -212,7 +212,7 @@ extension ConsumerMember {
 
     /// Whether this static member's process is still in the group, so that no other process may replace it. Classic
     /// members do not report a short absence, so another process may replace them at any time.
-    var isInPlace: Bool { epoch != Self.awayEpoch && classic == nil }
+    var holdsInstanceID: Bool { epoch != Self.awayEpoch && classic == nil }
 
     /// This static member with the id of its new process. It keeps its partitions and begins with epoch 0.
     func replaced(by id: String) -> ConsumerMember {
@@ -237,7 +237,7 @@ extension ConsumerMember {
         if let assignor = request.serverAssignor { self.assignor = assignor }
     }
 
-    fileprivate func asksForTheSame(as other: ConsumerMember) -> Bool {
+    fileprivate func hasSameSubscription(as other: ConsumerMember) -> Bool {
         topics == other.topics && pattern == other.pattern && assignor == other.assignor
     }
 

@@ -24,22 +24,22 @@ final class ConsumerProtocolGroup {
     /// Whether `state` is in the log or proposed. False for a classic group whose migration is not proposed yet.
     private(set) var isStored: Bool
     /// Deadlines of the members, by member id.
-    private var clocks: [String: Clock] = [:]
-    private var steps: [Step] = []
-    private var nextStep: UInt64 = 0
+    private var deadlines: [String: Deadlines] = [:]
+    private var pendingChanges: [PendingChange] = []
+    private var lastChangeNumber: UInt64 = 0
     /// Value of `catalog.stamp` at the last check of the target assignments. It changes with the topics and the ACLs.
-    private var seen: TopicCatalog.Stamp?
+    private var checkedStamp: TopicCatalog.Stamp?
     var patterns: SubscribedPatterns
 
-    private struct Clock {
+    private struct Deadlines {
         /// End of the session.
         var session: Instant
         /// Time by which the member must give up partitions or join again; nil if it need not do either.
-        var patience: Instant?
+        var rebalance: Instant?
     }
 
     /// Change that is proposed but not committed yet, with the answers that wait for it.
-    private struct Step {
+    private struct PendingChange {
         let number: UInt64
         var waiting: [(KafkaErrorCode) -> Void]
     }
@@ -62,16 +62,16 @@ final class ConsumerProtocolGroup {
     }
 
     /// Whether the group can be removed from memory: it has no members, and no change waits to be committed.
-    var isIdle: Bool { state.members.isEmpty && steps.isEmpty }
+    var isIdle: Bool { state.members.isEmpty && pendingChanges.isEmpty }
 
-    // MARK: Steps
+    // MARK: Changes
 
     /// Makes `next` the current state and writes the change to the log. Calls `done` with the result. If `next` changes
     /// nothing, `done` waits for the changes that are still being written.
     func advance(to next: ConsumerMembership, _ done: @escaping (KafkaErrorCode) -> Void) {
         if next == state, isStored {
-            if steps.isEmpty { return done(.none) }
-            return steps[steps.count - 1].waiting.append(done)
+            if pendingChanges.isEmpty { return done(.none) }
+            return pendingChanges[pendingChanges.count - 1].waiting.append(done)
         }
         let before = (state: state, isStored: isStored)
         let change = isStored
@@ -79,33 +79,33 @@ final class ConsumerProtocolGroup {
             : ConsumerMembershipChange(group: name, to: next)
         state = next
         isStored = true
-        nextStep += 1
-        let number = nextStep
-        steps.append(Step(number: number, waiting: [done]))
+        lastChangeNumber += 1
+        let number = lastChangeNumber
+        pendingChanges.append(PendingChange(number: number, waiting: [done]))
         var isProposed = false
         store(change) { [self] code in
             // The change was refused before it was proposed. The log will never have it, so undo it.
             if !isProposed, code.isError {
                 (state, isStored) = before
-                seen = nil
+                checkedStamp = nil
             }
-            guard let position = steps.firstIndex(where: { $0.number == number }) else { return }
-            for waiting in steps.remove(at: position).waiting { waiting(code) }
+            guard let position = pendingChanges.firstIndex(where: { $0.number == number }) else { return }
+            for waiting in pendingChanges.remove(at: position).waiting { waiting(code) }
         }
         isProposed = true
     }
 
     /// Begins a new epoch and computes its target assignment.
-    func retarget(_ next: inout ConsumerMembership) {
+    func computeTargets(_ next: inout ConsumerMembership) {
         next.epoch = max(next.epoch &+ 1, 1)
         let assignor = preferredAssignor(of: next.members)
         next.assignor = assignor.rawValue
-        patterns.keep(next.members)
+        patterns.retain(next.members)
         let targets = assignor.targets(of: next.members, reading: subscriptions(of: next.members), catalog.find)
         for (position, target) in targets.enumerated() where next[position].target != target {
             next[position].target = target
         }
-        seen = catalog.stamp
+        checkedStamp = catalog.stamp
     }
 
     func subscriptions(of members: [ConsumerMember]) -> [[String]] { members.map { patterns.topics(of: $0) } }
@@ -119,21 +119,23 @@ final class ConsumerProtocolGroup {
         } ?? .uniform
     }
 
-    /// Notes the rights of a member with a pattern. They may differ from those with which its target was computed.
+    /// Records the rights of a member with a pattern. They may differ from those with which its target was computed.
     /// A new leader does this for every member, so only this member's topics are looked at.
-    func note(_ rights: Rights, of member: ConsumerMember) {
-        guard patterns.note(rights, of: member.id) else { return }
+    func record(_ rights: Rights, of member: ConsumerMember) {
+        guard patterns.record(rights, of: member.id) else { return }
         let wanted = Set(patterns.topics(of: member).compactMap { catalog.find($0)?.number })
         let covered = Set(state.members.lazy.flatMap(\.target).map(\.topic))
-        if !wanted.isSubset(of: covered) || member.target.contains(where: { !wanted.contains($0.topic) }) { seen = nil }
+        if !wanted.isSubset(of: covered) || member.target.contains(where: { !wanted.contains($0.topic) }) {
+            checkedStamp = nil
+        }
     }
 
     /// Whether subscribed topics were created or deleted, or got partitions, since the targets were computed. For a
     /// member with a pattern, a topic also comes and goes with the right to describe it.
     func topicsHaveChanged(_ next: ConsumerMembership) -> Bool {
         let stamp = catalog.stamp
-        if seen == stamp { return false }
-        seen = stamp
+        if checkedStamp == stamp { return false }
+        checkedStamp = stamp
         var wanted: [UInt32: Int] = [:]
         let subscriptions = subscriptions(of: next.members)
         for (member, names) in zip(next.members, subscriptions) where member.pattern != nil {
@@ -155,35 +157,35 @@ final class ConsumerProtocolGroup {
 
     // MARK: Time
 
-    /// Restarts the session timeout and, with `revokesAnew`, also the time limit for giving up partitions.
-    func touch(_ member: ConsumerMember, now: Instant, revokesAnew: Bool = true) {
+    /// Restarts the session timeout and, with `restartsRebalanceTimeout`, also the time limit for giving up partitions.
+    func touch(_ member: ConsumerMember, now: Instant, restartsRebalanceTimeout: Bool = true) {
         let milliseconds = member.classic.map { Int($0.sessionTimeoutMilliseconds) }
         let session = Duration.milliseconds(max(milliseconds ?? settings.consumerSessionMilliseconds, 0))
-        let patience = Duration.milliseconds(max(member.rebalanceTimeoutMilliseconds, 0))
-        let running = revokesAnew ? nil : clocks[member.id]?.patience
-        clocks[member.id] = Clock(
-            session: now + session, patience: state.awaits(member) ? running ?? now + patience : nil)
+        let rebalance = Duration.milliseconds(max(member.rebalanceTimeoutMilliseconds, 0))
+        let running = restartsRebalanceTimeout ? nil : deadlines[member.id]?.rebalance
+        deadlines[member.id] = Deadlines(
+            session: now + session, rebalance: state.awaits(member) ? running ?? now + rebalance : nil)
     }
 
     func tick(now: Instant) {
         let overdue = state.members.filter { member in
-            guard let clock = clocks[member.id] else { return false }
-            if clock.session <= now { return true }
+            guard let deadline = deadlines[member.id] else { return false }
+            if deadline.session <= now { return true }
             // A static member that is away has no partitions to give up, but may still have a time limit for that.
-            return clock.patience.map { $0 <= now } ?? false && state.awaits(member)
+            return deadline.rebalance.map { $0 <= now } ?? false && state.awaits(member)
         }
         guard !overdue.isEmpty else { return }
         var next = state
         remove(overdue.map(\.id), from: &next)
         advance(to: next) { _ in }
-        forgetClocks()
+        pruneDeadlines()
     }
 
     /// Removes members and reassigns their partitions. If only classic members remain, one of them assigns partitions.
     func remove(_ ids: [String], from next: inout ConsumerMembership) {
         for id in ids { next.remove(id) }
-        if !next.isClassic { retarget(&next) }
+        if !next.isClassic { computeTargets(&next) }
     }
 
-    func forgetClocks() { clocks = clocks.filter { state.position(of: $0.key) != nil } }
+    func pruneDeadlines() { deadlines = deadlines.filter { state.position(of: $0.key) != nil } }
 }

@@ -64,7 +64,7 @@ extension ConsumerProtocolGroup: CoordinatedGroup {
             return .fencedInstanceId
         }
         if let member = classicMember(request.memberId) {
-            touch(member, now: now, revokesAnew: false)
+            touch(member, now: now, restartsRebalanceTimeout: false)
             return code == .staleMemberEpoch ? .illegalGeneration : code
         }
         // Below version 9, OffsetCommit has no field for the member epoch.

@@ -24,37 +24,37 @@ final class GroupCoordinator {
 
     /// Error code if this node cannot coordinate groups now; nil if it can.
     var refusal: KafkaErrorCode? {
-        followLeadership()
+        syncWithLeadership()
         if term != nil { return nil }
         return gateway.replica.isLeader ? .coordinatorLoadInProgress : .notCoordinator
     }
 
     /// Error code for a node's empty list of groups or transactions; nil if this node has the full list. While there is
     /// no leader, the client must ask again: all nodes would list nothing.
-    var codeOfEmptyList: KafkaErrorCode? {
+    var emptyListCode: KafkaErrorCode? {
         guard let refusal else { return nil }
         let hasOtherLeader = refusal == .notCoordinator && gateway.replica.leaderID != nil
         return hasOtherLeader ? KafkaErrorCode.none : .coordinatorLoadInProgress
     }
 
     /// Loads the stored groups if this node has become the leader, and drops all if it no longer is.
-    func followLeadership() {
-        let leads = gateway.replica.leader != nil ? gateway.replica.term : nil
-        if leads == term { return }
+    func syncWithLeadership() {
+        let leadingTerm = gateway.replica.leader != nil ? gateway.replica.term : nil
+        if leadingTerm == term { return }
         let abandoned = groups
         groups = []
         groupOfName = [:]
         consumerGroups = []
         consumerGroupOfName = [:]
-        term = leads
+        term = leadingTerm
         for group in abandoned { group.abandon(.notCoordinator) }
         guard term != nil else { return }
         for stored in gateway.broker.allGroups where stored.memberCount > 0 {
             guard let membership = stored.membership else {
-                take(stored.generation)
+                load(stored.generation)
                 continue
             }
-            if membership.isClassic { rebalance(membership, stored.name) } else { take(membership, stored.name) }
+            if membership.isClassic { rebalance(membership, stored.name) } else { load(membership, stored.name) }
         }
     }
 
@@ -76,7 +76,7 @@ final class GroupCoordinator {
         consumerGroupOfName[group.name] = group
     }
 
-    @discardableResult private func take(_ stored: ConsumerMembership, _ name: String) -> ConsumerProtocolGroup {
+    @discardableResult private func load(_ stored: ConsumerMembership, _ name: String) -> ConsumerProtocolGroup {
         let group = make(stored, name, isStored: true)
         add(group)
         return group
@@ -85,11 +85,11 @@ final class GroupCoordinator {
     /// Changes a group back to the classic protocol, because its last member of the consumer protocol has left. The log
     /// has the old membership until the next generation is stored. A new leader may have to repeat this change.
     private func rebalance(_ membership: ConsumerMembership, _ name: String) {
-        let group = take(GroupGeneration(group: name, number: membership.epoch, protocolType: "consumer"))
+        let group = load(GroupGeneration(group: name, number: membership.epoch, protocolType: "consumer"))
         group.begin(with: membership, catalog: catalog, now: now)
     }
 
-    @discardableResult private func take(_ stored: GroupGeneration) -> ClassicGroup {
+    @discardableResult private func load(_ stored: GroupGeneration) -> ClassicGroup {
         let group = ClassicGroup(
             stored: stored, now: now, settings: settings, makeSuffix: { [unowned self] in makeSuffix() },
             store: { [unowned self] generation, completion in store(generation, completion) })
@@ -99,8 +99,8 @@ final class GroupCoordinator {
     }
 
     private func makeSuffix() -> String {
-        let words = [gateway.node.entropy.next(), gateway.node.entropy.next()]
-        return words.map { String($0, radix: 16) }.joined(separator: "-")
+        let parts = [gateway.node.entropy.next(), gateway.node.entropy.next()]
+        return parts.map { String($0, radix: 16) }.joined(separator: "-")
     }
 
     private func store(_ generation: GroupGeneration, _ completion: @escaping (Bool) -> Void) {
@@ -109,49 +109,49 @@ final class GroupCoordinator {
         }
     }
 
-    // Call the methods below only while `refusal` is nil.
+    // Call the methods below only while this node coordinates groups (`refusal` is nil).
 
     /// Classic group with this name, in memory or in the replicated state.
     func find(_ name: String) -> ClassicGroup? {
         if let group = groupOfName[name] { return group }
         guard consumerGroupOfName[name] == nil, let stored = gateway.broker.group(named: name) else { return nil }
-        return stored.membership == nil ? take(stored.generation) : nil
+        return stored.membership == nil ? load(stored.generation) : nil
     }
 
     func findConsumerGroup(_ name: String) -> ConsumerProtocolGroup? {
         if let group = consumerGroupOfName[name] { return group }
         guard groupOfName[name] == nil else { return nil }
-        return gateway.broker.group(named: name)?.membership.map { take($0, name) }
+        return gateway.broker.group(named: name)?.membership.map { load($0, name) }
     }
 
-    func consumerGroup(_ name: String) throws(GroupRefusal) -> ConsumerProtocolGroup {
+    func consumerGroup(_ name: String) throws(GroupError) -> ConsumerProtocolGroup {
         if let group = findConsumerGroup(name) { return group }
-        throw GroupRefusal(code: .groupIdNotFound, message: "group \(name) is not a group of the consumer protocol")
+        throw GroupError(code: .groupIdNotFound, message: "group \(name) is not a group of the consumer protocol")
     }
 
-    func findEither(_ name: String) -> (any CoordinatedGroup)? { find(name) ?? findConsumerGroup(name) }
+    func findAny(_ name: String) -> (any CoordinatedGroup)? { find(name) ?? findConsumerGroup(name) }
 
     /// Group that a new classic member joins. A group of the consumer protocol without members becomes a classic one.
-    func findOrMake(_ name: String) -> any CoordinatedGroup {
+    func findOrCreate(_ name: String) -> any CoordinatedGroup {
         if let group = find(name) { return group }
-        guard let other = findConsumerGroup(name) else { return take(GroupGeneration(group: name)) }
+        guard let other = findConsumerGroup(name) else { return load(GroupGeneration(group: name)) }
         if other.hasMembers { return other }
         drop(other)
-        return take(GroupGeneration(group: name, number: other.state.epoch))
+        return load(GroupGeneration(group: name, number: other.state.epoch))
     }
 
     /// Group that a new member of the consumer protocol joins. A classic group with members changes its protocol only
-    /// after the new member is accepted: see `settle`.
-    func findOrMakeConsumerGroup(_ name: String) throws(GroupRefusal) -> ConsumerProtocolGroup {
+    /// after the new member is accepted: see `finishMigration`.
+    func findOrCreateConsumerGroup(_ name: String) throws(GroupError) -> ConsumerProtocolGroup {
         if let group = findConsumerGroup(name) { return group }
-        guard let other = find(name) else { return take(ConsumerMembership(epoch: 0), name) }
+        guard let other = find(name) else { return load(ConsumerMembership(epoch: 0), name) }
         if other.hasMembers { return make(try other.upgraded(catalog), name, isStored: false) }
         drop(other)
-        return take(ConsumerMembership(epoch: max(other.generation, 0)), name)
+        return load(ConsumerMembership(epoch: max(other.generation, 0)), name)
     }
 
     /// Completes a change of protocol. Call this after each request that can change the members of `group`.
-    func settle(_ group: any CoordinatedGroup) {
+    func finishMigration(_ group: any CoordinatedGroup) {
         guard let group = group as? ConsumerProtocolGroup else { return }
         if let classic = groupOfName[group.name] {
             // The new member was refused, so the group stays a classic one.
@@ -182,21 +182,21 @@ final class GroupCoordinator {
     /// Names of all groups, in memory and in the replicated state, in no particular order.
     var names: [String] {
         let stored = gateway.broker.allGroups.map(\.name)
-        let here = groups.map(\.name) + consumerGroups.map(\.name)
-        return stored + here.filter { gateway.broker.group(named: $0) == nil }
+        let inMemory = groups.map(\.name) + consumerGroups.map(\.name)
+        return stored + inMemory.filter { gateway.broker.group(named: $0) == nil }
     }
 
-    /// The group in memory; unlike `findEither`, this loads none.
+    /// The group in memory; unlike `findAny`, this loads none.
     func active(_ name: String) -> (any CoordinatedGroup)? { groupOfName[name] ?? consumerGroupOfName[name] }
 
     /// Drops a group that was deleted from the replicated state, unless a new member is joining it.
-    func wasDeleted(_ name: String) {
+    func onDeleted(_ name: String) {
         if let group = groupOfName[name], group.isIdle { drop(group) }
         if let group = consumerGroupOfName[name], group.isIdle { drop(group) }
     }
 
     func tick() {
-        followLeadership()
+        syncWithLeadership()
         guard term != nil else { return }
         let time = now
         for group in groups { group.tick(now: time) }

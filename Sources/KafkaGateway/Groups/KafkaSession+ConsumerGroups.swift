@@ -13,7 +13,7 @@ extension KafkaSession {
             let ticket = reserve(holding: 0)
             return heartbeat(header, request) { [weak self] in self?.fill(ticket, header, $0) }
         }
-        lead(header, frame: frame, timeoutMs: nil) { call in
+        runOnLeader(header, frame: frame, timeoutMs: nil) { call in
             call.session.heartbeat(header, request) { call.answer($0) }
         } refusal: { call in
             call.answer(ConsumerGroupHeartbeatResponse.failed(.notCoordinator))
@@ -30,12 +30,14 @@ extension KafkaSession {
         if !(request.subscribedTopicNames ?? []).allSatisfy({ rights.allow(.describe, .topic, $0) }) {
             return answer(.failed(.topicAuthorizationFailed))
         }
-        if let fault = request.fault(version: header.apiVersion) { return answer(.failed(fault.code, fault.message)) }
+        if let violation = request.violation(version: header.apiVersion) {
+            return answer(.failed(violation.code, violation.message))
+        }
         let coordinator = gateway.coordinator
         let group: ConsumerProtocolGroup
-        do throws(GroupRefusal) {
+        do throws(GroupError) {
             group = try request.memberEpoch == 0
-                ? coordinator.findOrMakeConsumerGroup(request.groupId) : coordinator.consumerGroup(request.groupId)
+                ? coordinator.findOrCreateConsumerGroup(request.groupId) : coordinator.consumerGroup(request.groupId)
         } catch {
             return answer(.failed(error.code, error.message))
         }
@@ -43,14 +45,14 @@ extension KafkaSession {
         let client = GroupClient(id: header.clientId?.text ?? "", host: "/" + link.client.host)
         let now = gateway.hub.now
         group.heartbeat(request, id: id, client: client, rights: rights, now: now, answer: answer)
-        coordinator.settle(group)
+        coordinator.finishMigration(group)
     }
 
     func consumerGroupDescribe(
         _ header: KafkaRequestHeader, _ request: ConsumerGroupDescribeRequest, frame: ByteSlice
     ) {
-        let names = request.groupIds.once { $0 }
-        lead(header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes) { call in
+        let names = request.groupIds.uniqued { $0 }
+        runOnLeader(header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes) { call in
             call.answer(call.session.describe(names, request, version: header.apiVersion))
         } refusal: { call in
             call.answer(ConsumerGroupDescribeResponse(groups: names.map {
@@ -105,7 +107,7 @@ extension ConsumerProtocolGroup {
 
 extension ConsumerGroupHeartbeatRequest {
     /// Error if a field of the request has an invalid value; nil if there is none.
-    fileprivate func fault(version: Int16) -> (code: KafkaErrorCode, message: String)? {
+    fileprivate func violation(version: Int16) -> (code: KafkaErrorCode, message: String)? {
         if groupId.isEmpty { return (.invalidGroupId, "a group id must not be empty") }
         if memberEpoch < -2 { return (.invalidRequest, "member epoch \(memberEpoch) is below -2") }
         if memberId.isEmpty, version >= 1 || memberEpoch != 0 {

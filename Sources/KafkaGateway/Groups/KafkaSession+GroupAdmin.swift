@@ -6,7 +6,7 @@ import HoldfastKafkaWire
 extension KafkaSession {
     /// Clients ask every node and combine the answers. So the leader lists all groups, and the other nodes list none.
     func listGroups(_ header: KafkaRequestHeader, _ request: ListGroupsRequest) {
-        if let code = gateway.coordinator.codeOfEmptyList {
+        if let code = gateway.coordinator.emptyListCode {
             return respond(header, ListGroupsResponse(errorCode: code, groups: []))
         }
         let types = Set(request.typesFilter.map { $0.lowercased() })
@@ -14,7 +14,7 @@ extension KafkaSession {
         let maySeeAll = rights.allow(.describe, .cluster, AclResource.clusterName)
         let groups = gateway.coordinator.names.sorted().compactMap { name -> ListGroupsResponse.Group? in
             guard maySeeAll || rights.allow(.describe, .group, name) else { return nil }
-            guard let group = gateway.coordinator.findEither(name) else { return nil }
+            guard let group = gateway.coordinator.findAny(name) else { return nil }
             guard states.isEmpty || states.contains(group.stateName.lowercased()) else { return nil }
             guard types.isEmpty || types.contains(group.typeName) else { return nil }
             return .init(
@@ -25,8 +25,8 @@ extension KafkaSession {
     }
 
     func describeGroups(_ header: KafkaRequestHeader, _ request: DescribeGroupsRequest, frame: ByteSlice) {
-        let names = request.groups.once { $0 }
-        lead(header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes) { call in
+        let names = request.groups.uniqued { $0 }
+        runOnLeader(header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes) { call in
             call.answer(call.session.describe(names, request, version: header.apiVersion))
         } refusal: { call in
             call.answer(DescribeGroupsResponse(groups: names.map { .failed($0, .notCoordinator, state: "") }))
@@ -52,8 +52,8 @@ extension KafkaSession {
 
     /// DeleteGroups (key 42): deletes groups without members, and all their offsets.
     func deleteGroups(_ header: KafkaRequestHeader, _ request: DeleteGroupsRequest, frame: ByteSlice) {
-        let names = request.groupsNames.once { $0 }
-        lead(header, frame: frame, timeoutMs: nil) { call in
+        let names = request.groupsNames.uniqued { $0 }
+        runOnLeader(header, frame: frame, timeoutMs: nil) { call in
             call.session.delete(names, call)
         } refusal: { call in
             call.answer(DeleteGroupsResponse(results: names.map { .init(groupId: $0, errorCode: .notCoordinator) }))
@@ -66,7 +66,7 @@ extension KafkaSession {
             if number >= limit { return .policyViolation }
             if let refusal = rights.refusal(.delete, .group, name) { return refusal }
             if name.isEmpty { return .invalidGroupId }
-            guard let group = gateway.coordinator.findEither(name) else { return .groupIdNotFound }
+            guard let group = gateway.coordinator.findAny(name) else { return .groupIdNotFound }
             return group.hasMembers ? .nonEmptyGroup : .none
         }
         let deleted = zip(names, codes).filter { $0.1 == .none }.map(\.0)

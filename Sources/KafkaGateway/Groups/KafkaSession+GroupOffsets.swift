@@ -8,7 +8,7 @@ import HoldfastNode
 extension KafkaSession {
     func offsetCommit(_ header: KafkaRequestHeader, _ request: OffsetCommitRequest) {
         // One element for each partition of the request, in its order: the key to commit, or an error code.
-        var places: [(key: PartitionKey?, refusal: KafkaErrorCode)] = []
+        var items: [(key: PartitionKey?, refusal: KafkaErrorCode)] = []
         var offsets: [CommittedOffset] = []
         for topic in request.topics {
             let (number, refused) = find(topic, for: .read)
@@ -18,25 +18,25 @@ extension KafkaSession {
                 let isTooLong = metadata.utf8.count > gateway.settings.groups.maximumMetadataBytes
                 let refusal = refused ?? (isTooLong ? .offsetMetadataTooLarge : .unknownTopicOrPartition)
                 guard let key, !isTooLong, refused == nil else {
-                    places.append((nil, refusal))
+                    items.append((nil, refusal))
                     continue
                 }
-                places.append((key, .none))
+                items.append((key, .none))
                 offsets.append(CommittedOffset(
                     key: key, offset: partition.committedOffset, leaderEpoch: partition.committedLeaderEpoch,
                     metadata: metadata))
             }
         }
         let code = refusal(of: request, offsets.map(\.key), version: header.apiVersion)
-        if code != .none { return respond(header, request.answer(places.map { _ in code })) }
+        if code != .none { return respond(header, request.answer(items.map { _ in code })) }
         let ticket = reserve(holding: 0)
         gateway.hub.offsets.commit(offsets, group: request.groupId) { [weak self] result in
             let (committed, unknown): (KafkaErrorCode, Set<PartitionKey>) = switch result {
             case .success(let unknown): (.none, Set(unknown))
             case .failure(let error): (error.coordinatorCode, [])
             }
-            self?.fill(ticket, header, request.answer(places.map { place in
-                guard let key = place.key else { return place.refusal }
+            self?.fill(ticket, header, request.answer(items.map { item in
+                guard let key = item.key else { return item.refusal }
                 return unknown.contains(key) ? .unknownTopicOrPartition : committed
             }))
         }
@@ -61,7 +61,7 @@ extension KafkaSession {
         // Kafka accepts an empty group id here. But all clients without a group id would then share the same offsets.
         if request.groupId.isEmpty { return .invalidGroupId }
         let generation = request.generationIdOrMemberEpoch
-        guard let group = gateway.coordinator.findEither(request.groupId) else {
+        guard let group = gateway.coordinator.findAny(request.groupId) else {
             return generation < 0 ? .none : .illegalGeneration
         }
         return group.checkCommit(request, of: keys, version: version, now: gateway.hub.now)
@@ -75,7 +75,7 @@ extension KafkaSession {
         }
         if let refusal = gateway.coordinator.refusal { return respond(header, failing(refusal)) }
         let ticket = reserve(holding: Self.expectedBytes)
-        let groups = request.groups.once(by: \.groupId)
+        let groups = request.groups.uniqued(by: \.groupId)
         gateway.hub.offsets.fetch(groups: groups.map(\.groupId)) { [weak self] result in
             guard let self else { return }
             switch result {
@@ -87,7 +87,7 @@ extension KafkaSession {
 
     /// OffsetDelete (key 47, KIP-496): deletes offsets, but only of topics that no member subscribes to.
     func offsetDelete(_ header: KafkaRequestHeader, _ request: OffsetDeleteRequest, frame: ByteSlice) {
-        lead(header, frame: frame, timeoutMs: nil) { call in
+        runOnLeader(header, frame: frame, timeoutMs: nil) { call in
             call.session.delete(request, call)
         } refusal: { call in
             call.answer(OffsetDeleteResponse(errorCode: .notCoordinator, topics: []))
@@ -98,15 +98,15 @@ extension KafkaSession {
         if let refusal = rights.refusal(.delete, .group, request.groupId) {
             return call.answer(OffsetDeleteResponse(errorCode: refusal, topics: []))
         }
-        guard let group = gateway.coordinator.findEither(request.groupId) else {
+        guard let group = gateway.coordinator.findAny(request.groupId) else {
             return call.answer(OffsetDeleteResponse(errorCode: .groupIdNotFound, topics: []))
         }
         guard let subscribed = group.subscribedTopics.map(Set.init) else {
             return call.answer(OffsetDeleteResponse(errorCode: .nonEmptyGroup, topics: []))
         }
         let unauthorized = Set(request.topics.map(\.name).filter { !rights.allow(.read, .topic, $0) })
-        let free = request.topics.filter { !subscribed.contains($0.name) && !unauthorized.contains($0.name) }
-        let keys = free.flatMap { topic in
+        let deletable = request.topics.filter { !subscribed.contains($0.name) && !unauthorized.contains($0.name) }
+        let keys = deletable.flatMap { topic in
             let number = gateway.broker.topicNumber(named: topic.name)
             return topic.partitions.compactMap { self.gateway.key(number, $0) }
         }
@@ -162,7 +162,7 @@ extension KafkaSession {
             if code.isError { return .init(groupId: request.groupId, topics: [], errorCode: code) }
         }
         guard let topics = request.topics else {
-            return .init(groupId: request.groupId, topics: everything(committed, unstable))
+            return .init(groupId: request.groupId, topics: allTopics(committed, unstable))
         }
         return .init(groupId: request.groupId, topics: topics.map { topic in
             let (number, refusal) = find(topic, for: .describe)
@@ -175,7 +175,7 @@ extension KafkaSession {
         })
     }
 
-    private func everything(
+    private func allTopics(
         _ offsets: [CommittedOffset], _ unstable: Set<PartitionKey>
     ) -> [OffsetFetchResponse.Topic] {
         var topics: [OffsetFetchResponse.Topic] = []

@@ -40,7 +40,7 @@ extension KafkaSession {
         if let refusal { return respond(header, JoinGroupResponse.failed(refusal, memberId: request.memberId)) }
         let coordinator = gateway.coordinator
         let found = request.memberId.isEmpty
-            ? coordinator.findOrMake(request.groupId) : coordinator.findEither(request.groupId)
+            ? coordinator.findOrCreate(request.groupId) : coordinator.findAny(request.groupId)
         guard let group = found else {
             return respond(header, JoinGroupResponse.failed(.unknownMemberId, memberId: request.memberId))
         }
@@ -49,12 +49,12 @@ extension KafkaSession {
         group.join(request, version: header.apiVersion, client: client, now: now) { [weak self] response in
             self?.fill(ticket, header, response)
         }
-        coordinator.settle(group)
+        coordinator.finishMigration(group)
     }
 
     func syncGroup(_ header: KafkaRequestHeader, _ request: SyncGroupRequest) {
         if let refusal = refusal(of: request.groupId) { return respond(header, SyncGroupResponse.failed(refusal)) }
-        guard let group = gateway.coordinator.findEither(request.groupId) else {
+        guard let group = gateway.coordinator.findAny(request.groupId) else {
             return respond(header, SyncGroupResponse.failed(.unknownMemberId))
         }
         let ticket = reserve(holding: 0)
@@ -63,13 +63,13 @@ extension KafkaSession {
 
     func heartbeat(_ header: KafkaRequestHeader, _ request: HeartbeatRequest) {
         let code = refusal(of: request.groupId)
-            ?? gateway.coordinator.findEither(request.groupId)?.heartbeat(request, now: now) ?? .unknownMemberId
+            ?? gateway.coordinator.findAny(request.groupId)?.heartbeat(request, now: now) ?? .unknownMemberId
         respond(header, HeartbeatResponse(errorCode: code))
     }
 
     /// Any node forwards the request to the coordinator: clients do not repeat it after an error.
     func leaveGroup(_ header: KafkaRequestHeader, _ request: LeaveGroupRequest, frame: ByteSlice) {
-        lead(header, frame: frame, timeoutMs: nil) { call in
+        runOnLeader(header, frame: frame, timeoutMs: nil) { call in
             call.answer(call.session.leave(request, version: header.apiVersion))
         } refusal: { call in
             call.answer(LeaveGroupResponse(errorCode: .notCoordinator))
@@ -78,7 +78,7 @@ extension KafkaSession {
 
     private func leave(_ request: LeaveGroupRequest, version: Int16) -> LeaveGroupResponse {
         if let refusal = refusal(of: request.groupId) { return LeaveGroupResponse(errorCode: refusal) }
-        let group = gateway.coordinator.findEither(request.groupId)
+        let group = gateway.coordinator.findAny(request.groupId)
         // Refuse more members than a group can have: the search takes time for each of them.
         if request.members.count > gateway.settings.groups.maximumMembers {
             return LeaveGroupResponse(errorCode: .invalidRequest)
@@ -89,7 +89,7 @@ extension KafkaSession {
                 errorCode: group?.leave(member.memberId, instance: member.groupInstanceId, now: now)
                     ?? .unknownMemberId)
         }
-        if let group { gateway.coordinator.settle(group) }
+        if let group { gateway.coordinator.finishMigration(group) }
         if version < 3 { return LeaveGroupResponse(errorCode: members.first?.errorCode ?? .unknownMemberId) }
         return LeaveGroupResponse(members: members)
     }

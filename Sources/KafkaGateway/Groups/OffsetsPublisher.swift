@@ -14,7 +14,7 @@ final class OffsetsPublisher {
     /// Size at which a batch is full, in bytes. The remaining offsets are copied a second later.
     private static let maximumBytes = 512 * 1024
 
-    private struct Place: Hashable {
+    private struct GroupPartition: Hashable {
         let group: String
         let key: PartitionKey
     }
@@ -25,9 +25,9 @@ final class OffsetsPublisher {
     }
 
     private unowned let gateway: KafkaGateway
-    private var published: [Place: Published] = [:]
+    private var published: [GroupPartition: Published] = [:]
     /// Time at which changed offsets are copied next.
-    private var nextRound = Instant.zero
+    private var nextRun = Instant.zero
 
     init(gateway: KafkaGateway) { self.gateway = gateway }
 
@@ -36,8 +36,8 @@ final class OffsetsPublisher {
             published = [:]
             return
         }
-        guard now >= nextRound else { return }
-        nextRound = now + Self.interval
+        guard now >= nextRun else { return }
+        nextRun = now + Self.interval
         guard let number = gateway.broker.topicNumber(named: Self.topic) else {
             // If the creation of the topic fails, this method tries again a second later.
             return gateway.hub.propose([creation]) { _ in }
@@ -56,52 +56,52 @@ final class OffsetsPublisher {
         guard !changes.isEmpty else { return }
         var batch = RecordBatchBuilder()
         let time = gateway.node.clock.wallMilliseconds
-        for (place, change) in changes where batch.byteCount < Self.maximumBytes {
+        for (source, change) in changes where batch.byteCount < Self.maximumBytes {
             batch.append(
-                key: Self.key(place, topic: change.topic), value: change.offset.map(Self.value), timestamp: time)
+                key: Self.key(source, topic: change.topic), value: change.offset.map(Self.value), timestamp: time)
         }
         let count = batch.recordCount
         guard case .accepted = gateway.replica.leader?.admit(batch.finish(), to: partition) else { return }
-        for (place, change) in changes.prefix(count) {
-            published[place] = change.offset.map { Published(topic: change.topic, offset: $0) }
+        for (source, change) in changes.prefix(count) {
+            published[source] = change.offset.map { Published(topic: change.topic, offset: $0) }
         }
     }
 
     /// Committed offsets that differ from the published ones. The offset is nil if it was deleted.
-    private func changes() -> [(place: Place, change: (topic: String, offset: CommittedOffset?))] {
+    private func changes() -> [(source: GroupPartition, change: (topic: String, offset: CommittedOffset?))] {
         let broker = gateway.broker
-        var changes: [(place: Place, change: (topic: String, offset: CommittedOffset?))] = []
+        var changes: [(source: GroupPartition, change: (topic: String, offset: CommittedOffset?))] = []
         var current = 0
         for group in broker.committedOffsets {
             for offset in group.offsets {
                 guard let topic = broker.topic(number: offset.key.topic)?.name else { continue }
                 current += 1
-                let place = Place(group: group.name, key: offset.key)
-                if published[place]?.offset == offset { continue }
-                changes.append((place, (topic, offset)))
+                let source = GroupPartition(group: group.name, key: offset.key)
+                if published[source]?.offset == offset { continue }
+                changes.append((source, (topic, offset)))
             }
         }
-        let added = changes.count { published[$0.place] == nil }
+        let added = changes.count { published[$0.source] == nil }
         if published.count + added > current { changes += removals() }
         return changes
     }
 
-    private func removals() -> [(place: Place, change: (topic: String, offset: CommittedOffset?))] {
-        let gone = published.filter { place, _ in
-            gateway.broker.offsets(ofGroup: place.group).offset(of: place.key) == nil
+    private func removals() -> [(source: GroupPartition, change: (topic: String, offset: CommittedOffset?))] {
+        let deleted = published.filter { source, _ in
+            gateway.broker.offsets(ofGroup: source.group).offset(of: source.key) == nil
         }
-        return gone.sorted { ($0.key.group, $0.key.key) < ($1.key.group, $1.key.key) }.map {
+        return deleted.sorted { ($0.key.group, $0.key.key) < ($1.key.group, $1.key.key) }.map {
             ($0.key, ($0.value.topic, nil))
         }
     }
 
     /// Record key in Kafka's format OffsetCommitKey, version 1.
-    private static func key(_ place: Place, topic: String) -> ByteSlice {
+    private static func key(_ source: GroupPartition, topic: String) -> ByteSlice {
         var writer = ByteWriter()
         writer.int16(1)
-        writer.kafkaString(place.group, flexible: false)
+        writer.kafkaString(source.group, flexible: false)
         writer.kafkaString(topic, flexible: false)
-        writer.int32(Int32(place.key.partition))
+        writer.int32(Int32(source.key.partition))
         return writer.finish()
     }
 

@@ -27,15 +27,15 @@ struct SubscribedPatterns {
     init(_ catalog: TopicCatalog) { self.catalog = catalog }
 
     /// Adds a pattern. Throws if it is invalid, or if the comparison with an existing topic takes too many steps.
-    mutating func take(_ text: String) throws(NamePatternError) {
+    mutating func add(_ text: String) throws(NamePatternError) {
         if matches[text] != nil { return }
         var found = Matches(pattern: try NamePattern(text))
         try update(&found) { (failure) throws(NamePatternError) in throw failure }
         matches[text] = found
     }
 
-    /// Notes the rights of a member. Returns true if they may differ from those noted before.
-    mutating func note(_ new: Rights, of id: String) -> Bool {
+    /// Records the rights of a member. Returns true if they may differ from those recorded before.
+    mutating func record(_ new: Rights, of id: String) -> Bool {
         catalog.checksRights && rights.updateValue(new, forKey: id)?.client != new.client
     }
 
@@ -54,7 +54,7 @@ struct SubscribedPatterns {
         return member.topics.isEmpty ? names : Set(names).union(member.topics).sorted()
     }
 
-    /// Members of one user on one host share the result, because a group may have thousands of members and topics.
+    /// Filters `names` by `rights`. Members of one user on one host share the result, because groups can be large.
     private mutating func describable(_ names: [String], matching text: String, by rights: Rights) -> [String] {
         if filtered.stamp != catalog.stamp { filtered = (catalog.stamp, [:]) }
         let key = [text, rights.client.principal, rights.client.host, rights.client.listener.name]
@@ -66,24 +66,24 @@ struct SubscribedPatterns {
 
     /// Matching topics; nil if this node cannot compile the pattern. A comparison with too many steps is no match.
     private mutating func names(matching text: String) -> [String]? {
-        guard var found = matches[text] ?? stored(text) else { return nil }
-        update(&found) { _ in catalog.noteFailure() }
+        guard var found = matches[text] ?? compile(text) else { return nil }
+        update(&found) { _ in catalog.countPatternFailure() }
         matches[text] = found
         return found.names
     }
 
     /// Compiles a pattern that an earlier leader has accepted; nil if the pattern library on this node refuses it.
-    private func stored(_ text: String) -> Matches? {
+    private func compile(_ text: String) -> Matches? {
         do throws(NamePatternError) { return Matches(pattern: try NamePattern(text)) } catch {
-            catalog.noteFailure()
+            catalog.countPatternFailure()
             return nil
         }
     }
 
     /// Updates the matches after topics were created or deleted. Calls `failed` for each topic whose comparison fails.
-    private func update<Failure: Error>(
-        _ found: inout Matches, _ failed: (NamePatternError) throws(Failure) -> Void
-    ) throws(Failure) {
+    private func update<Thrown: Error>(
+        _ found: inout Matches, _ failed: (NamePatternError) throws(Thrown) -> Void
+    ) throws(Thrown) {
         let stamp = catalog.stamp.directory
         if found.stamp == stamp { return }
         var names = Set(found.names.filter { catalog.find($0) != nil })
@@ -102,7 +102,7 @@ struct SubscribedPatterns {
     }
 
     /// Removes the patterns that none of `members` uses, and the rights of other members.
-    mutating func keep(_ members: [ConsumerMember]) {
+    mutating func retain(_ members: [ConsumerMember]) {
         if matches.isEmpty { return }
         filtered.names = [:]
         let ids = Set(members.map(\.id))

@@ -25,7 +25,7 @@ struct TopicCatalog {
     func name(ofTopic number: UInt32) -> String? { broker.name(ofTopic: number) }
 
     /// Counts a failed comparison of a topic with a pattern.
-    func noteFailure() { gateway.metrics.patternFailures += 1 }
+    func countPatternFailure() { gateway.metrics.patternFailures += 1 }
 
     /// Keys of the partitions that a member of the consumer protocol names. Deleted topics are left out.
     func keys(_ topics: [KafkaTopicPartitions]) -> [PartitionKey] {

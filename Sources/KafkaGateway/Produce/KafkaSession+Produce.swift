@@ -27,7 +27,7 @@ extension KafkaSession {
             if request.transactionalId != nil, answer.hasError { return confirm(header, request, answer.response) }
             return respond(header, answer.response)
         }
-        _ = responses.add(.gated(condition, answer))
+        _ = responses.add(.produce(condition, answer))
         writes.wait(for: condition)
     }
 
@@ -99,7 +99,7 @@ extension KafkaSession {
         for topic in request.topics {
             let partitions = request.partitions[topic.partitions].map { partition in
                 let origin = partition.records.flatMap { BatchOrigin($0) }
-                return failure(partition.index, noteGap(origin, topic, partition.index, code))
+                return failure(partition.index, recordGap(origin, topic, partition.index, code))
             }
             response.append(topic: topic.name, id: topic.id, partitions: partitions)
         }
@@ -107,25 +107,25 @@ extension KafkaSession {
     }
 
     /// Tells `gaps` whether a batch was stored or refused, and returns the error code for the client.
-    func noteGap(
+    func recordGap(
         _ origin: BatchOrigin?, _ topic: KafkaTopicRange, _ partition: Int32, _ code: KafkaErrorCode
     ) -> KafkaErrorCode {
         guard let origin, topic.name.count <= QueueName.maximumTopicLength else { return code }
-        return gaps.answer(code, to: origin, at: ProduceGaps.Place(origin, topic, partition))
+        return gaps.record(code, to: origin, at: SequenceGaps.Key(origin, topic, partition))
     }
 
     /// Whether batches that the producer sent before this one may still arrive, as far as this connection knows.
     func earlierBatches(_ origin: BatchOrigin?, _ topic: KafkaTopicRange, _ partition: Int32) -> EarlierBatches {
         guard !gaps.isEmpty, let origin else { return .unknown }
-        return gaps.earlier(than: origin, at: ProduceGaps.Place(origin, topic, partition))
+        return gaps.earlier(than: origin, at: SequenceGaps.Key(origin, topic, partition))
     }
 }
 
 // MARK: - Waiting responses
 
 extension KafkaSession: WriteTrackerDelegate {
-    package var hasWaitingWrites: Bool { responses.gatedCount > 0 }
-    package var hasWritesAwaitingFlush: Bool { responses.diskCount > 0 }
+    package var hasWaitingWrites: Bool { responses.produceCount > 0 }
+    package var hasWritesAwaitingFlush: Bool { responses.flushCount > 0 }
     package var nextWriteDeadline: Instant? { responses.nextDeadline }
 
     func mayAcknowledge(_ condition: AcknowledgementCondition) -> Bool {
@@ -140,7 +140,7 @@ extension KafkaSession: WriteTrackerDelegate {
     /// deleted. A response has only the topic's name, which may belong to a new topic by now. So all batches with the
     /// partition and offset of a refused one get an error and are sent again: a duplicate is better than a loss.
     package func onRejected(_ rejected: [RejectedItem], at index: UInt64) {
-        responses.changeGated(at: index) { answer in
+        responses.changeProduces(at: index) { answer in
             answer.failStored { [self] topic, partition, _ in
                 let exists = gateway.broker.topicNumber(named: topic.nameText) != nil
                 let isRejected = !exists || rejected.contains { $0.holds(partition.index, partition.baseOffset) }
@@ -150,11 +150,11 @@ extension KafkaSession: WriteTrackerDelegate {
     }
 
     package func failWrites(_ error: (AcknowledgementCondition) -> OperationError?) {
-        responses.failGated(error) { [self] condition, answer, error in
+        responses.failProduces(error) { [self] condition, answer, error in
             let code = KafkaErrorCode(error)
             answer.failStored { topic, partition, origin in
                 if error != .notEnoughReplicasAfterAppend {
-                    return failure(partition.index, noteGap(origin, topic, partition.index, code))
+                    return failure(partition.index, recordGap(origin, topic, partition.index, code))
                 }
                 guard let number = gateway.broker.topicNumber(named: topic.name.text),
                     !writes.hasEnoughCopies(of: condition.lastIndex, topic: number)
@@ -177,7 +177,7 @@ extension BrokerError {
     }
 }
 
-extension ProduceGaps.Place {
+extension SequenceGaps.Key {
     fileprivate init(_ origin: BatchOrigin, _ topic: KafkaTopicRange, _ partition: Int32) {
         self.init(producer: origin.producer, topic: topic.id?.description ?? topic.nameText, partition: partition)
     }

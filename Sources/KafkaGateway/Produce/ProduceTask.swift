@@ -18,7 +18,7 @@ struct ProduceTask {
     private(set) var write: Write
 
     private enum Outcome {
-        case stored(ProduceAnswer.Appended)
+        case stored(ProduceResult.Appended)
         case refused(ProduceResponse.Partition)
     }
 
@@ -34,7 +34,7 @@ struct ProduceTask {
     private var gateway: KafkaGateway { session.gateway }
 
     /// Adds the batches of all partitions to the log. The answer may be sent once the condition of `write` is met.
-    mutating func run(_ header: KafkaRequestHeader, frame: ByteSlice, throttleTimeMs: Int32) -> ProduceAnswer {
+    mutating func run(_ header: KafkaRequestHeader, frame: ByteSlice, throttleTimeMs: Int32) -> ProduceResult {
         let isSingle = request.partitions.count == 1 && request.topics.count == 1
         var response = ProduceResponse(throttleTimeMs: throttleTimeMs)
         var origins: [BatchOrigin?] = []
@@ -45,20 +45,20 @@ struct ProduceTask {
                 let partition = request.partitions[position]
                 let origin = partition.records.flatMap { BatchOrigin($0) }
                 switch append(partition, to: topic, origin) {
-                case .stored(let place) where isSingle:
-                    return ProduceAnswer(
-                        to: frame, header, topic: topic, place, origin, throttleTimeMs: throttleTimeMs)
-                case .stored(let place): results.append(ProduceResponse.Partition(place))
+                case .stored(let appended) where isSingle:
+                    return ProduceResult(
+                        to: frame, header, topic: topic, appended, origin, throttleTimeMs: throttleTimeMs)
+                case .stored(let appended): results.append(ProduceResponse.Partition(appended))
                 case .refused(let refusal): results.append(refusal)
                 }
                 origins.append(origin)
             }
             response.append(topic: topic.name, id: topic.id, partitions: results)
         }
-        return ProduceAnswer(to: frame, header, response, origins)
+        return ProduceResult(to: frame, header, response, origins)
     }
 
-    /// Adds the batches of one partition to the log. If they are refused, `ProduceGaps` may change the error code.
+    /// Adds the batches of one partition to the log. If they are refused, `SequenceGaps` may change the error code.
     private mutating func append(
         _ partition: ProduceRequest.Partition, to topic: KafkaTopicRange, _ origin: BatchOrigin?
     ) -> Outcome {
@@ -73,10 +73,10 @@ struct ProduceTask {
             outcome = .refused(session.failure(partition.index, .unknownTopicOrPartition))
         }
         guard case .refused(var refusal) = outcome else {
-            if !session.gaps.isEmpty { _ = session.noteGap(origin, topic, partition.index, .none) }
+            if !session.gaps.isEmpty { _ = session.recordGap(origin, topic, partition.index, .none) }
             return outcome
         }
-        let code = session.noteGap(origin, topic, partition.index, refusal.errorCode)
+        let code = session.recordGap(origin, topic, partition.index, refusal.errorCode)
         if code == refusal.errorCode { return outcome }
         (refusal.errorCode, refusal.errorMessage) = (code, nil)
         return .refused(refusal)

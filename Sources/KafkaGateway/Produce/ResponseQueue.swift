@@ -11,14 +11,14 @@ struct ResponseQueue {
     enum Slot {
         /// Response that `fill` will provide, for example to a waiting fetch. `holding`: memory reserved, in bytes.
         case waiting(holding: Int)
-        /// Produce response that waits until enough disks have the records.
-        case gated(AcknowledgementCondition, ProduceAnswer)
+        /// Produce response that waits until its records may be acknowledged.
+        case produce(AcknowledgementCondition, ProduceResult)
         case ready([StoredBytes])
 
         var heldBytes: Int {
             switch self {
             case .waiting(let bytes): bytes
-            case .gated(_, let answer): answer.heldBytes
+            case .produce(_, let result): result.heldBytes
             case .ready(let pieces): pieces.reduce(0) { $0 + $1.length }
             }
         }
@@ -26,9 +26,10 @@ struct ResponseQueue {
 
     private var slots = Deque<Slot>()
     private var firstTicket: Ticket = 0
-    private(set) var gatedCount = 0
-    /// Number of produce responses that wait for more disks than a majority, or only for the leader's disk.
-    private(set) var diskCount = 0
+    /// Number of produce responses that wait.
+    private(set) var produceCount = 0
+    /// Number of produce responses that wait for more copies than a majority, or only for the leader's flush.
+    private(set) var flushCount = 0
     private(set) var heldBytes = 0
 
     var isEmpty: Bool { slots.isEmpty }
@@ -39,7 +40,7 @@ struct ResponseQueue {
     mutating func add(_ slot: Slot) -> Ticket {
         let ticket = nextTicket
         slots.append(slot)
-        note(slot, 1)
+        account(slot, 1)
         return ticket
     }
 
@@ -62,50 +63,50 @@ struct ResponseQueue {
     }
 
     /// Takes ready responses from the head of the queue. `isMet` tells whether a produce response may be sent.
-    mutating func takeSendable(into output: inout PieceCollector, _ isMet: (AcknowledgementCondition) -> Bool) {
+    mutating func takeSendable(into output: inout OutputBuffer, _ isMet: (AcknowledgementCondition) -> Bool) {
         while let slot = slots.first {
             switch slot {
             case .waiting: return
-            case .gated(let condition, let answer):
+            case .produce(let condition, let result):
                 guard isMet(condition) else { return }
-                output.append(answer, more: gatedCount - 1)
+                output.append(result, more: produceCount - 1)
             case .ready(let response): for piece in response { output.append(piece) }
             }
             advance()
         }
     }
 
-    /// Ends the wait of produce responses for which `failure` returns an error. `correct` puts it into the answer.
-    mutating func failGated(
+    /// Ends the wait of produce responses for which `failure` returns an error. `apply` puts it into the result.
+    mutating func failProduces(
         _ failure: (AcknowledgementCondition) -> OperationError?,
-        _ correct: (AcknowledgementCondition, inout ProduceAnswer, OperationError) -> Void
+        _ apply: (AcknowledgementCondition, inout ProduceResult, OperationError) -> Void
     ) {
-        guard gatedCount > 0 else { return }
+        guard produceCount > 0 else { return }
         for position in slots.indices {
-            guard case .gated(let condition, var answer) = slots[position], let error = failure(condition) else {
+            guard case .produce(let condition, var result) = slots[position], let error = failure(condition) else {
                 continue
             }
-            correct(condition, &answer, error)
+            apply(condition, &result, error)
             var writer = ByteWriter()
-            answer.encode(into: &writer)
+            result.encode(into: &writer)
             set(position, .ready([.memory(writer.finish())]))
         }
     }
 
     /// Changes the waiting responses to produce requests that have batches in the log entry at `index`.
-    mutating func changeGated(at index: UInt64, _ change: (inout ProduceAnswer) -> Void) {
+    mutating func changeProduces(at index: UInt64, _ change: (inout ProduceResult) -> Void) {
         for position in slots.indices {
-            guard case .gated(let condition, var answer) = slots[position], condition.entries.contains(index) else {
+            guard case .produce(let condition, var result) = slots[position], condition.entries.contains(index) else {
                 continue
             }
-            change(&answer)
-            set(position, .gated(condition, answer))
+            change(&result)
+            set(position, .produce(condition, result))
         }
     }
 
-    /// Deadline of the first response if it waits for disks, otherwise nil. Later responses cannot be sent before it.
+    /// Deadline of the first response; nil unless it is a produce response. Later responses have to wait for it.
     var nextDeadline: Instant? {
-        guard case .gated(let condition, _)? = slots.first else { return nil }
+        guard case .produce(let condition, _)? = slots.first else { return nil }
         return condition.deadline
     }
 
@@ -115,20 +116,20 @@ struct ResponseQueue {
     }
 
     private mutating func set(_ position: Int, _ slot: Slot) {
-        note(slots[position], -1)
+        account(slots[position], -1)
         slots[position] = slot
-        note(slot, 1)
+        account(slot, 1)
     }
 
-    private mutating func note(_ slot: Slot, _ sign: Int) {
+    private mutating func account(_ slot: Slot, _ sign: Int) {
         heldBytes += sign * slot.heldBytes
-        guard case .gated(let condition, _) = slot else { return }
-        gatedCount += sign
-        if condition.awaitsFlush { diskCount += sign }
+        guard case .produce(let condition, _) = slot else { return }
+        produceCount += sign
+        if condition.awaitsFlush { flushCount += sign }
     }
 
     private mutating func advance() {
-        note(slots.removeFirst(), -1)
+        account(slots.removeFirst(), -1)
         firstTicket += 1
     }
 }

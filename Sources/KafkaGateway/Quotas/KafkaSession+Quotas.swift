@@ -10,7 +10,7 @@ extension KafkaSession {
                 .init(errorCode: refusal, entity: $0.entity)
             }))
         }
-        lead(
+        runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [self] call in alter(request, for: call) },
             refusal: { call in
@@ -26,15 +26,15 @@ extension KafkaSession {
         for entry in request.entries where !seen.insert(Self.sorted(entry.entity)).inserted {
             repeated.insert(Self.sorted(entry.entity))
         }
-        let plans = AdminPlans(request.entries, limit: gateway.settings.maximumItemsPerRequest) {
-            entry -> Result<Command, Refusal> in
+        let plans = AdminItems(request.entries, limit: gateway.settings.maximumItemsPerRequest) {
+            entry -> Result<Command, ApiError> in
             if repeated.contains(Self.sorted(entry.entity)) {
-                return .failure(Refusal(.invalidRequest, "the request names this entity twice"))
+                return .failure(ApiError(.invalidRequest, "the request names this entity twice"))
             }
-            return Result { () throws(Refusal) in try QuotaAlteration(entry: entry).plan(gateway.broker.quotas) }
+            return Result { () throws(ApiError) in try QuotaAlteration(entry: entry).plan(gateway.broker.quotas) }
         }
-        carryOut(plans.commands { $0 }, validateOnly: request.validateOnly, for: call) { outcomes in
-            let results = plans.settled(by: outcomes)
+        proposeOrValidate(plans.commands { $0 }, validateOnly: request.validateOnly, for: call) { outcomes in
+            let results = plans.results(from: outcomes)
             call.answer(AlterClientQuotasResponse(entries: zip(request.entries, results).map { entry, result in
                 guard case .failure(let refusal) = result else { return .init(entity: entry.entity) }
                 return .init(errorCode: refusal.code, errorMessage: refusal.message, entity: entry.entity)

@@ -7,52 +7,53 @@ struct QuotaAlteration {
 
     let entry: AlterClientQuotasRequest.Entry
 
-    func plan(_ table: QuotaTable) throws(Refusal) -> Command {
+    func plan(_ table: QuotaTable) throws(ApiError) -> Command {
         let entity = try Self.entity(entry.entity)
         var changes: [QuotaChange] = []
         for operation in entry.operations {
             guard let kind = QuotaKind.allCases.first(where: { $0.name == operation.key }) else {
-                throw Refusal(.invalidRequest, "unknown quota '\(operation.key)'")
+                throw ApiError(.invalidRequest, "unknown quota '\(operation.key)'")
             }
             if changes.contains(where: { $0.kind == kind }) {
-                throw Refusal(.invalidRequest, "quota '\(operation.key)' is given twice")
+                throw ApiError(.invalidRequest, "quota '\(operation.key)' is given twice")
             }
             if !operation.remove { try check(Double(bitPattern: operation.valueBits), kind) }
             changes.append(QuotaChange(kind: kind, bits: operation.remove ? nil : operation.valueBits))
         }
         if table.entries.count >= Self.maximumEntities, !table.entries.contains(where: { $0.entity == entity }) {
-            throw Refusal(.policyViolation, "the maximum of \(Self.maximumEntities) entities with quotas is reached")
+            throw ApiError(.policyViolation, "the maximum of \(Self.maximumEntities) entities with quotas is reached")
         }
         return .quotas(.set(entity, changes: changes))
     }
 
-    private func check(_ value: Double, _ kind: QuotaKind) throws(Refusal) {
-        guard value > 0, value.isFinite else { throw Refusal(.invalidRequest, "\(kind.name) must be greater than 0") }
+    private func check(_ value: Double, _ kind: QuotaKind) throws(ApiError) {
+        guard value > 0, value.isFinite else { throw ApiError(.invalidRequest, "\(kind.name) must be greater than 0") }
         if kind == .requestPercentage { return }
         guard value < 0x1p63, value.rounded() == value else {
-            throw Refusal(.invalidRequest, "\(kind.name) must be a whole number below 2^63")
+            throw ApiError(.invalidRequest, "\(kind.name) must be a whole number below 2^63")
         }
     }
 
-    static func entity(_ parts: [KafkaQuotaEntity]) throws(Refusal) -> QuotaEntity {
+    static func entity(_ parts: [KafkaQuotaEntity]) throws(ApiError) -> QuotaEntity {
         var user: QuotaEntity.Name?
         var client: QuotaEntity.Name?
         for part in parts {
-            if part.entityName?.isEmpty == true { throw Refusal(.invalidRequest, "an entity's name is empty") }
+            if part.entityName?.isEmpty == true { throw ApiError(.invalidRequest, "an entity's name is empty") }
             let name = part.entityName.map { QuotaEntity.Name.named($0) } ?? .standard
             switch part.entityType {
             case "user" where user == nil: user = name
             case "client-id" where client == nil: client = name
             case "user", "client-id":
-                throw Refusal(.invalidRequest, "the entity has two parts of type '\(part.entityType)'")
-            default: throw Refusal(.invalidRequest, "quotas by '\(part.entityType)' are not supported")
+                throw ApiError(.invalidRequest, "the entity has two parts of type '\(part.entityType)'")
+            default: throw ApiError(.invalidRequest, "quotas by '\(part.entityType)' are not supported")
             }
         }
-        if user == nil && client == nil { throw Refusal(.invalidRequest, "the entity needs a user or a client-id") }
+        if user == nil && client == nil { throw ApiError(.invalidRequest, "the entity needs a user or a client-id") }
         return QuotaEntity(user: user, client: client)
     }
 }
 
+/// Filter of a DescribeClientQuotas request.
 struct QuotaFilter {
     private enum Match {
         case name(QuotaEntity.Name)
@@ -63,40 +64,40 @@ struct QuotaFilter {
     private var client: Match?
     private let isStrict: Bool
     /// Whether the filter asks for quotas by IP address. This broker has no such quotas, so the filter matches nothing.
-    private var asksForOthers = false
+    private var asksForAddresses = false
 
-    init(_ request: DescribeClientQuotasRequest) throws(Refusal) {
+    init(_ request: DescribeClientQuotasRequest) throws(ApiError) {
         isStrict = request.strict
         var types: Set<String> = []
         for component in request.components {
             if !types.insert(component.entityType).inserted {
-                throw Refusal(.invalidRequest, "the filter has two components of type '\(component.entityType)'")
+                throw ApiError(.invalidRequest, "the filter has two components of type '\(component.entityType)'")
             }
             let match = try Self.match(component)
             switch component.entityType {
             case "user": user = match
             case "client-id": client = match
-            case "ip": asksForOthers = true
-            default: throw Refusal(.unsupportedVersion, "quotas by '\(component.entityType)' are not supported")
+            case "ip": asksForAddresses = true
+            default: throw ApiError(.unsupportedVersion, "quotas by '\(component.entityType)' are not supported")
             }
         }
     }
 
     /// Kafka's match types (KIP-546): 0 is an exact name, 1 the default entity, 2 any name.
-    private static func match(_ component: DescribeClientQuotasRequest.Component) throws(Refusal) -> Match {
+    private static func match(_ component: DescribeClientQuotasRequest.Component) throws(ApiError) -> Match {
         switch component.matchType {
         case 0:
-            guard let name = component.match else { throw Refusal(.invalidRequest, "a name to match is missing") }
+            guard let name = component.match else { throw ApiError(.invalidRequest, "a name to match is missing") }
             return .name(.named(name))
         case 1 where component.match == nil: return .name(.standard)
         case 2 where component.match == nil: return .any
-        case 1, 2: throw Refusal(.invalidRequest, "match type \(component.matchType) takes no name to match")
-        default: throw Refusal(.invalidRequest, "match type \(component.matchType) is unknown")
+        case 1, 2: throw ApiError(.invalidRequest, "match type \(component.matchType) takes no name to match")
+        default: throw ApiError(.invalidRequest, "match type \(component.matchType) is unknown")
         }
     }
 
     func accepts(_ entity: QuotaEntity) -> Bool {
-        !asksForOthers && accepts(entity.user, user) && accepts(entity.client, client)
+        !asksForAddresses && accepts(entity.user, user) && accepts(entity.client, client)
     }
 
     private func accepts(_ name: QuotaEntity.Name?, _ match: Match?) -> Bool {

@@ -10,17 +10,17 @@ extension KafkaSession {
     func describeTopicPartitions(
         _ header: KafkaRequestHeader, _ request: DescribeTopicPartitionsRequest, frame: ByteSlice
     ) {
-        let page = { [unowned self] (isCertain: Bool) in
-            var pages = PartitionPages(for: self, request, isCertain: isCertain)
+        let page = { [unowned self] (isAuthoritative: Bool) in
+            var pages = PartitionPages(for: self, request, isAuthoritative: isAuthoritative)
             return pages.page()
         }
-        guard mayMissSomething(request), replica.leaderID != nil else { return respond(header, page(false)) }
-        lead(
+        guard mayBeStale(request), replica.leaderID != nil else { return respond(header, page(false)) }
+        runOnLeader(
             header, frame: frame, timeoutMs: nil, execute: { $0.answer(page(true)) },
             refusal: { $0.answer(page(false)) })
     }
 
-    private func mayMissSomething(_ request: DescribeTopicPartitionsRequest) -> Bool {
+    private func mayBeStale(_ request: DescribeTopicPartitionsRequest) -> Bool {
         if request.topics.isEmpty { return !replica.isLeader }
         return request.topics.contains { isUnknownHere($0.name) }
     }

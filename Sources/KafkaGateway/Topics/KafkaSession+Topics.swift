@@ -6,7 +6,7 @@ import HoldfastNode
 
 extension KafkaSession {
     func createTopics(_ header: KafkaRequestHeader, _ request: CreateTopicsRequest, frame: ByteSlice) {
-        lead(
+        runOnLeader(
             header, frame: frame, timeoutMs: request.timeoutMs,
             execute: { [self] call in createTopics(request, for: call) },
             refusal: { call in
@@ -16,13 +16,14 @@ extension KafkaSession {
 
     private func createTopics(_ request: CreateTopicsRequest, for call: LeaderCall) {
         let repeated = Self.repeated(request.topics.map(\.name))
-        let plans = AdminPlans(request.topics, limit: gateway.settings.maximumItemsPerRequest) {
-            topic -> Result<TopicPlan, Refusal> in
-            if let refusal = rights.refusalOfCreating(topic.name) { return .failure(Refusal(unauthorized: refusal)) }
+        let plans = AdminItems(request.topics, limit: gateway.settings.maximumItemsPerRequest) {
+            topic -> Result<TopicPlan, ApiError> in
+            if let refusal = rights.creationRefusal(topic.name) { return .failure(ApiError(unauthorized: refusal)) }
             return repeated.contains(topic.name) ? .failure(.repeatedTopic) : TopicPlan.make(topic, gateway)
         }
-        carryOut(plans.commands(\.command), validateOnly: request.validateOnly, for: call) { [gateway] outcomes in
-            let topics = zip(request.topics, plans.settled(by: outcomes)).map { topic, result in
+        proposeOrValidate(plans.commands(\.command), validateOnly: request.validateOnly, for: call) {
+            [gateway] outcomes in
+            let topics = zip(request.topics, plans.results(from: outcomes)).map { topic, result in
                 switch result {
                 case .failure(let refusal): Self.refused(topic.name, refusal)
                 case .success(let plan): plan.created(validated: request.validateOnly, gateway)
@@ -32,7 +33,7 @@ extension KafkaSession {
         }
     }
 
-    private static func refused(_ name: String, _ refusal: Refusal) -> CreateTopicsResponse.Topic {
+    private static func refused(_ name: String, _ refusal: ApiError) -> CreateTopicsResponse.Topic {
         .init(name: name, errorCode: refusal.code, errorMessage: refusal.message)
     }
 
@@ -44,7 +45,7 @@ extension KafkaSession {
     }
 
     /// Proposes the commands, or only previews their results if `validateOnly` is set.
-    func carryOut(
+    func proposeOrValidate(
         _ commands: [Command], validateOnly: Bool, for call: LeaderCall,
         completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
@@ -55,7 +56,7 @@ extension KafkaSession {
 
 extension KafkaSession {
     func deleteTopics(_ header: KafkaRequestHeader, _ request: DeleteTopicsRequest, frame: ByteSlice) {
-        lead(
+        runOnLeader(
             header, frame: frame, timeoutMs: request.timeoutMs,
             execute: { [self] call in deleteTopics(request, for: call) },
             refusal: { call in
@@ -65,13 +66,13 @@ extension KafkaSession {
 
     private func deleteTopics(_ request: DeleteTopicsRequest, for call: LeaderCall) {
         var numbers: Set<UInt32> = []
-        let plans = AdminPlans(request.topics, limit: gateway.settings.maximumItemsPerRequest) { asked in
+        let plans = AdminItems(request.topics, limit: gateway.settings.maximumItemsPerRequest) { asked in
             findDeletable(asked).flatMap {
                 numbers.insert($0.number).inserted ? .success($0) : .failure(.repeatedTopic)
             }
         }
         propose(plans.commands { .topics(.delete($0.number)) }, for: call) { outcomes in
-            let responses = zip(request.topics, plans.settled(by: outcomes)).map { asked, result in
+            let responses = zip(request.topics, plans.results(from: outcomes)).map { asked, result in
                 switch result {
                 case .failure(let refusal): Self.refused(asked, refusal)
                 case .success(let topic):
@@ -82,32 +83,32 @@ extension KafkaSession {
         }
     }
 
-    private func findDeletable(_ asked: DeleteTopicsRequest.Topic) -> Result<TopicReference, Refusal> {
+    private func findDeletable(_ asked: DeleteTopicsRequest.Topic) -> Result<TopicReference, ApiError> {
         let found = find(asked)
         // To learn that a topic id is unknown, a client needs no rights, because this reveals nothing.
         guard let name = if case .success(let topic) = found { topic.name } else { asked.name }, !name.isEmpty else {
             return found
         }
         guard let refusal = rights.refusal(.delete, .topic, name) else { return found }
-        return .failure(Refusal(unauthorized: refusal))
+        return .failure(ApiError(unauthorized: refusal))
     }
 
-    private func find(_ asked: DeleteTopicsRequest.Topic) -> Result<TopicReference, Refusal> {
+    private func find(_ asked: DeleteTopicsRequest.Topic) -> Result<TopicReference, ApiError> {
         if let name = asked.name, !name.isEmpty || asked.topicId == .zero {
             if asked.topicId != .zero {
-                return .failure(Refusal(.invalidRequest, "name the topic by its name or by its id, not by both"))
+                return .failure(ApiError(.invalidRequest, "name the topic by its name or by its id, not by both"))
             }
             guard let topic = gateway.broker.topic(named: name) else { return .failure(.unknownTopic) }
             return .success(TopicReference(topic))
         }
-        if asked.topicId == .zero { return .failure(Refusal(.invalidRequest, "the topic has no name and no id")) }
+        if asked.topicId == .zero { return .failure(ApiError(.invalidRequest, "the topic has no name and no id")) }
         guard let topic = gateway.broker.topic(id: TopicID(asked.topicId)) else {
-            return .failure(Refusal(.unknownTopicId, "this node knows no topic with that id"))
+            return .failure(ApiError(.unknownTopicId, "this node knows no topic with that id"))
         }
         return .success(TopicReference(topic))
     }
 
-    private static func refused(_ asked: DeleteTopicsRequest.Topic, _ refusal: Refusal) -> DeleteTopicsResponse.Topic {
+    private static func refused(_ asked: DeleteTopicsRequest.Topic, _ refusal: ApiError) -> DeleteTopicsResponse.Topic {
         .init(name: asked.name, topicId: asked.topicId, errorCode: refusal.code, errorMessage: refusal.message)
     }
 }
@@ -127,7 +128,7 @@ private struct TopicReference {
 
 extension KafkaSession {
     func createPartitions(_ header: KafkaRequestHeader, _ request: CreatePartitionsRequest, frame: ByteSlice) {
-        lead(
+        runOnLeader(
             header, frame: frame, timeoutMs: request.timeoutMs,
             execute: { [self] call in createPartitions(request, for: call) },
             refusal: { call in
@@ -137,11 +138,11 @@ extension KafkaSession {
 
     private func createPartitions(_ request: CreatePartitionsRequest, for call: LeaderCall) {
         let repeated = Self.repeated(request.topics.map(\.name))
-        let plans = AdminPlans(request.topics, limit: gateway.settings.maximumItemsPerRequest) { topic in
+        let plans = AdminItems(request.topics, limit: gateway.settings.maximumItemsPerRequest) { topic in
             repeated.contains(topic.name) ? .failure(.repeatedTopic) : plan(topic)
         }
-        carryOut(plans.commands { $0 }, validateOnly: request.validateOnly, for: call) { outcomes in
-            let results = zip(request.topics, plans.settled(by: outcomes)).map { topic, result in
+        proposeOrValidate(plans.commands { $0 }, validateOnly: request.validateOnly, for: call) { outcomes in
+            let results = zip(request.topics, plans.results(from: outcomes)).map { topic, result in
                 switch result {
                 case .failure(let refusal): Self.result(topic, refusal)
                 case .success: Self.result(topic, nil)
@@ -152,25 +153,25 @@ extension KafkaSession {
     }
 
     private static func result(
-        _ topic: CreatePartitionsRequest.Topic, _ refusal: Refusal?
+        _ topic: CreatePartitionsRequest.Topic, _ refusal: ApiError?
     ) -> CreatePartitionsResponse.Topic {
         .init(name: topic.name, errorCode: refusal?.code ?? .none, errorMessage: refusal?.message)
     }
 
-    private func plan(_ asked: CreatePartitionsRequest.Topic) -> Result<Command, Refusal> {
+    private func plan(_ asked: CreatePartitionsRequest.Topic) -> Result<Command, ApiError> {
         if let refusal = rights.refusal(.alter, .topic, asked.name) {
-            return .failure(Refusal(unauthorized: refusal))
+            return .failure(ApiError(unauthorized: refusal))
         }
         let command: Command
         do {
             command = try gateway.hub.topics.planPartitions(of: asked.name, total: Int(asked.count))
         } catch {
-            return .failure(Refusal(error))
+            return .failure(ApiError(error))
         }
         if let assignments = asked.assignments, let topic = gateway.broker.topic(named: asked.name) {
             let added = Int(asked.count) - topic.partitions.count
             if assignments.count != added {
-                return .failure(Refusal(
+                return .failure(ApiError(
                     .invalidReplicaAssignment, "\(assignments.count) assignments for \(added) new partitions"))
             }
             if let refusal = gateway.refusal(ofReplicas: assignments.map(\.brokerIds)) {

@@ -11,18 +11,18 @@ struct PartitionPages {
     private let session: KafkaSession
     private let request: DescribeTopicPartitionsRequest
     /// False if this node may lack topics. Unknown topics then get a retriable error.
-    private let isCertain: Bool
+    private let isAuthoritative: Bool
     private let replicas: Replicas
     /// Number of partitions that still fit into the response. A topic that is listed without partitions counts as one.
-    private var room: Int
+    private var remaining: Int
     private var response = DescribeTopicPartitionsResponse(topics: [])
 
-    init(for session: KafkaSession, _ request: DescribeTopicPartitionsRequest, isCertain: Bool) {
+    init(for session: KafkaSession, _ request: DescribeTopicPartitionsRequest, isAuthoritative: Bool) {
         self.session = session
         self.request = request
-        self.isCertain = isCertain
+        self.isAuthoritative = isAuthoritative
         replicas = Replicas(session.gateway)
-        room = min(max(Int(request.responsePartitionLimit), 1), Self.maximumPartitions)
+        remaining = min(max(Int(request.responsePartitionLimit), 1), Self.maximumPartitions)
     }
 
     private var gateway: KafkaGateway { session.gateway }
@@ -32,7 +32,7 @@ struct PartitionPages {
         let start = request.cursor?.topicName ?? ""
         let names: [String]
         if request.topics.isEmpty {
-            let limit = rights.areUnlimited ? room + 1 : .max
+            let limit = rights.areUnlimited ? remaining + 1 : .max
             names = gateway.broker.topicNames(from: start, limit: limit).filter { rights.allow(.describe, .topic, $0) }
         } else {
             let asked = Set(request.topics.map(\.name))
@@ -41,7 +41,7 @@ struct PartitionPages {
         }
         if let cursor = request.cursor, cursor.partitionIndex < 0 { return failing(.invalidRequest) }
         for name in names {
-            if room <= 0 {
+            if remaining <= 0 {
                 response.nextCursor = KafkaPartitionCursor(topicName: name, partitionIndex: 0)
                 break
             }
@@ -55,19 +55,19 @@ struct PartitionPages {
     private mutating func add(_ name: String, from first: Int) {
         if let refusal = rights.refusal(.describe, .topic, name) {
             response.topics.append(.init(errorCode: refusal, name: name, partitions: []))
-            room -= 1
+            remaining -= 1
             return
         }
         guard let topic = gateway.broker.topic(named: name) else {
             let isLegal = TopicName.fault(of: name) == nil
-            let missing: KafkaErrorCode = isCertain ? .unknownTopicOrPartition : .leaderNotAvailable
+            let missing: KafkaErrorCode = isAuthoritative ? .unknownTopicOrPartition : .leaderNotAvailable
             response.topics.append(
                 .init(errorCode: isLegal ? missing : .invalidTopicException, name: name, partitions: []))
-            room -= 1
+            remaining -= 1
             return
         }
         let count = topic.partitions.count
-        let range = min(first, count)..<min(first + room, count)
+        let range = min(first, count)..<min(first + remaining, count)
         if range.upperBound < count {
             response.nextCursor = KafkaPartitionCursor(
                 topicName: name, partitionIndex: Int32(clamping: range.upperBound))
@@ -76,7 +76,7 @@ struct PartitionPages {
             name: name, topicId: KafkaUUID(topic.id), isInternal: InternalTopics.contains(name),
             partitions: range.map(partition),
             topicAuthorizedOperations: rights.topicOperations(name)))
-        room -= max(range.count, 1)
+        remaining -= max(range.count, 1)
     }
 
     private func partition(_ number: Int) -> DescribeTopicPartitionsResponse.Partition {

@@ -4,7 +4,7 @@ import HoldfastKafkaWire
 
 extension TopicPlan {
     /// Validates one topic of a CreateTopics request.
-    static func make(_ topic: CreateTopicsRequest.Topic, _ gateway: KafkaGateway) -> Result<TopicPlan, Refusal> {
+    static func make(_ topic: CreateTopicsRequest.Topic, _ gateway: KafkaGateway) -> Result<TopicPlan, ApiError> {
         let count = topic.assignments.isEmpty
             ? (topic.numPartitions == -1 ? gateway.settings.defaultPartitions : Int(topic.numPartitions))
             : topic.assignments.count
@@ -13,29 +13,29 @@ extension TopicPlan {
             let plan = try gateway.hub.topics.planCreation(topic.name, partitions: count, configs: configs)
             return refusalOfPlacement(topic, gateway).map { .failure($0) } ?? .success(plan)
         } catch {
-            return .failure(Refusal(error))
+            return .failure(ApiError(error))
         }
     }
 
     /// Accepts any replication factor up to the number of voters, but each voter has every partition anyway.
-    private static func refusalOfPlacement(_ topic: CreateTopicsRequest.Topic, _ gateway: KafkaGateway) -> Refusal? {
+    private static func refusalOfPlacement(_ topic: CreateTopicsRequest.Topic, _ gateway: KafkaGateway) -> ApiError? {
         guard topic.assignments.isEmpty else { return refusalOfAssignments(topic, gateway) }
         if topic.numPartitions != -1, topic.numPartitions < 1 {
-            return Refusal(.invalidPartitions, "the number of partitions must be positive, or -1 for the default")
+            return ApiError(.invalidPartitions, "the number of partitions must be positive, or -1 for the default")
         }
         let factor = Int(topic.replicationFactor)
         if factor == -1 || (1...max(gateway.voters.count, 1)).contains(factor) { return nil }
-        let words = "replication factor \(factor) is not between 1 and the number of brokers, \(gateway.voters.count)"
-        return Refusal(.invalidReplicationFactor, words)
+        let message = "replication factor \(factor) is not between 1 and the number of brokers, \(gateway.voters.count)"
+        return ApiError(.invalidReplicationFactor, message)
     }
 
-    private static func refusalOfAssignments(_ topic: CreateTopicsRequest.Topic, _ gateway: KafkaGateway) -> Refusal? {
+    private static func refusalOfAssignments(_ topic: CreateTopicsRequest.Topic, _ gateway: KafkaGateway) -> ApiError? {
         if topic.numPartitions != -1 || topic.replicationFactor != -1 {
-            return Refusal(.invalidRequest, "with replica assignments, both counts must be -1")
+            return ApiError(.invalidRequest, "with replica assignments, both counts must be -1")
         }
         let indexes = topic.assignments.map(\.partitionIndex).sorted()
         if indexes != Array(0..<Int32(clamping: indexes.count)) {
-            return Refusal(.invalidReplicaAssignment, "partitions must be numbered from 0 without gaps")
+            return ApiError(.invalidReplicaAssignment, "partitions must be numbered from 0 without gaps")
         }
         return gateway.refusal(ofReplicas: topic.assignments.map(\.brokerIds))
     }
@@ -55,15 +55,15 @@ extension TopicPlan {
 
 extension KafkaGateway {
     /// Each list must name distinct brokers. It has no effect, because every voter has every partition.
-    func refusal(ofReplicas lists: [[Int32]]) -> Refusal? {
+    func refusal(ofReplicas lists: [[Int32]]) -> ApiError? {
         let known = voters.map(brokerID)
         for list in lists {
-            if list.isEmpty { return Refusal(.invalidReplicaAssignment, "a list of replicas is empty") }
+            if list.isEmpty { return ApiError(.invalidReplicaAssignment, "a list of replicas is empty") }
             if let other = list.first(where: { !known.contains($0) }) {
-                return Refusal(.invalidReplicaAssignment, "there is no broker \(other), only \(known)")
+                return ApiError(.invalidReplicaAssignment, "there is no broker \(other), only \(known)")
             }
             if Set(list).count < list.count {
-                return Refusal(.invalidReplicaAssignment, "a list of replicas names a broker twice")
+                return ApiError(.invalidReplicaAssignment, "a list of replicas names a broker twice")
             }
         }
         return nil

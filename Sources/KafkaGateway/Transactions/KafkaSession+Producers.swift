@@ -14,7 +14,7 @@ extension KafkaSession {
         if let name = request.transactionalId {
             return initTransactionalProducer(header, request, name, expected: bumping)
         }
-        lead(
+        runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [unowned self] call in
                 propose([.producers(.allocate(bumping: bumping))], for: call) { outcomes in

@@ -9,7 +9,7 @@ import HoldfastPorts
 extension KafkaSession {
     /// Clients ask every node and combine the answers. So the leader lists all transactions, and other nodes list none.
     func listTransactions(_ header: KafkaRequestHeader, _ request: ListTransactionsRequest) {
-        if let code = gateway.coordinator.codeOfEmptyList {
+        if let code = gateway.coordinator.emptyListCode {
             return respond(header, ListTransactionsResponse(errorCode: code))
         }
         let unknown = request.stateFilters.filter { !Transaction.kafkaStates.contains($0) }
@@ -47,7 +47,7 @@ extension KafkaSession {
     func describeTransactions(_ header: KafkaRequestHeader, _ request: DescribeTransactionsRequest) {
         let refusal = gateway.coordinator.refusal
         let limit = gateway.settings.maximumItemsPerRequest
-        let names = request.transactionalIds.once { $0 }
+        let names = request.transactionalIds.uniqued { $0 }
         let states = names.enumerated().map { number, name -> DescribeTransactionsResponse.State in
             if let refusal = rights.refusal(.describe, .transactionalID, name) ?? refusal {
                 return .failed(name, refusal)
@@ -70,10 +70,10 @@ extension KafkaSession {
     /// DescribeProducers (key 61). Each node answers about its own copy, as in Kafka.
     func describeProducers(_ header: KafkaRequestHeader, _ request: DescribeProducersRequest) {
         var left = gateway.settings.maximumItemsPerRequest
-        let topics = request.topics.once(by: \.name).map { topic -> DescribeProducersResponse.Topic in
+        let topics = request.topics.uniqued(by: \.name).map { topic -> DescribeProducersResponse.Topic in
             let number = gateway.broker.topicNumber(named: topic.name)
             let unauthorized = rights.refusal(.read, .topic, topic.name)
-            return .init(name: topic.name, partitions: topic.partitions.once { $0 }.map { index in
+            return .init(name: topic.name, partitions: topic.partitions.uniqued { $0 }.map { index in
                 left -= 1
                 if left < 0 { return .init(partitionIndex: index, errorCode: .policyViolation, activeProducers: []) }
                 if let unauthorized {

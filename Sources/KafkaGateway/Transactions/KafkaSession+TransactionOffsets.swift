@@ -10,7 +10,7 @@ extension KafkaSession {
             return respond(header, request.answer { _, _ in refusal })
         }
         guard !offsets.isEmpty else {
-            return respond(header, request.answer { refused[Place(topic: $0, partition: $1)] ?? .none })
+            return respond(header, request.answer { refused[TopicPartition(topic: $0, partition: $1)] ?? .none })
         }
         let ticket = reserve(holding: 0)
         let (name, group) = (request.transactionalId, request.groupId)
@@ -25,7 +25,7 @@ extension KafkaSession {
             var unknown: Set<PartitionKey> = []
             if case .applied(.offsetsCommitted(let keys)) = outcomes.last { unknown = Set(keys) }
             fill(ticket, header, request.answer { topic, partition in
-                if let refusal = refused[Place(topic: topic, partition: partition)] { return refusal }
+                if let refusal = refused[TopicPartition(topic: topic, partition: partition)] { return refusal }
                 let key = self.gateway.key(self.gateway.broker.topicNumber(named: topic), partition)
                 if key.map(unknown.contains) ?? true { return .unknownTopicOrPartition }
                 // As in Kafka, no version of this response has PRODUCER_FENCED.
@@ -42,7 +42,7 @@ extension KafkaSession {
         if request.groupId.isEmpty { return .invalidGroupId }
         if request.transactionalId.isEmpty { return .invalidRequest }
         if request.generationId < 0 && request.memberId.isEmpty && request.groupInstanceId == nil { return nil }
-        guard let group = gateway.coordinator.findEither(request.groupId) else { return .illegalGeneration }
+        guard let group = gateway.coordinator.findAny(request.groupId) else { return .illegalGeneration }
         let commit = OffsetCommitRequest(
             groupId: request.groupId, generationIdOrMemberEpoch: request.generationId, memberId: request.memberId,
             groupInstanceId: request.groupInstanceId, topics: [])
@@ -54,7 +54,7 @@ extension KafkaSession {
     }
 }
 
-private struct Place: Hashable {
+private struct TopicPartition: Hashable {
     let topic: String
     let partition: Int32
 }
@@ -62,26 +62,26 @@ private struct Place: Hashable {
 extension KafkaSession {
     private func split(
         _ request: TxnOffsetCommitRequest
-    ) -> (offsets: [CommittedOffset], refused: [Place: KafkaErrorCode]) {
+    ) -> (offsets: [CommittedOffset], refused: [TopicPartition: KafkaErrorCode]) {
         var offsets: [CommittedOffset] = []
-        var refused: [Place: KafkaErrorCode] = [:]
+        var refused: [TopicPartition: KafkaErrorCode] = [:]
         for topic in request.topics {
             let number = gateway.broker.topicNumber(named: topic.name)
             let unauthorized = rights.refusal(.read, .topic, topic.name)
             for partition in topic.partitions {
                 let metadata = partition.committedMetadata ?? ""
-                let place = Place(topic: topic.name, partition: partition.partitionIndex)
+                let named = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
                 if let unauthorized {
-                    refused[place] = unauthorized
+                    refused[named] = unauthorized
                 } else if metadata.utf8.count > gateway.settings.groups.maximumMetadataBytes {
-                    refused[place] = .offsetMetadataTooLarge
+                    refused[named] = .offsetMetadataTooLarge
                 } else if let key = gateway.key(number, partition.partitionIndex) {
                     offsets.append(
                         CommittedOffset(
                             key: key, offset: partition.committedOffset, leaderEpoch: partition.committedLeaderEpoch,
                             metadata: metadata))
                 } else {
-                    refused[place] = .unknownTopicOrPartition
+                    refused[named] = .unknownTopicOrPartition
                 }
             }
         }

@@ -20,7 +20,7 @@ struct LoginTests {
             .sha256, firstMessage: first, ownNonce: "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0",
             credential: { $0 == "user" ? credential : .decoy }))
         let nonce = "rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"
-        #expect(exchange.firstAnswer.text == "r=\(nonce),s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096")
+        #expect(exchange.serverFirst.text == "r=\(nonce),s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096")
         let proof = "dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="
         let answer = exchange.finish(ByteSlice(utf8: "c=biws,r=\(nonce),p=\(proof)"))
         #expect(answer?.text == "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=")

@@ -206,7 +206,7 @@ struct CompactionTests {
             try client.send(.one(records, to: "t"))
         }
         cluster.turn()
-        #expect(!client.connection.isReading && client.link.hub.examinedBytes > 0)
+        #expect(!client.connection.isReading && client.link.hub.offloadedBytes > 0)
         #expect(try other.produce(plain, to: "t").baseOffset == 0)
         let answers = try (0..<4).map { _ in try client.receive(ProduceResponse.self).partitions[0] }
         #expect(answers.map(\.errorCode) == [.none, .invalidRecord, .invalidRecord, .none])
@@ -214,7 +214,7 @@ struct CompactionTests {
         try client.send(.one(try plain.compressed(.lz4), to: "t"))
         client.disconnect()
         cluster.settle()
-        #expect(client.link.hub.examinedBytes == 0)
+        #expect(client.link.hub.offloadedBytes == 0)
     }
 
     /// There is a limit for each batch, and another one for all batches of a request.

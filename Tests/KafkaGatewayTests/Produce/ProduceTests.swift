@@ -158,10 +158,10 @@ struct ProduceTests {
 
     /// The missing batch never comes. The producer must get the true error, or it would repeat its batches for ever.
     @Test func aPermanentGapIsReported() throws {
-        var gaps = ProduceGaps()
+        var gaps = SequenceGaps()
         let answer = { (code: KafkaErrorCode, producer: Int64, sequence: Int32) in
             let batch = try #require(BatchOrigin(.batch(["a"], producer: producer, epoch: 0, sequence: sequence)))
-            return gaps.answer(code, to: batch, at: .init(producer: producer, topic: "t", partition: 0))
+            return gaps.record(code, to: batch, at: .init(producer: producer, topic: "t", partition: 0))
         }
         #expect(try answer(.notLeaderOrFollower, 1, 0) == .notLeaderOrFollower)
         #expect(try answer(.outOfOrderSequenceNumber, 2, 5) == .outOfOrderSequenceNumber)

@@ -2,8 +2,8 @@ import HoldfastBroker
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 
-/// Error code and message for one item of an administrative request.
-struct Refusal: Error {
+/// Error code and message for one item of an administrative request, like Kafka's class of the same name.
+struct ApiError: Error {
     let code: KafkaErrorCode
     let message: String
 
@@ -33,16 +33,16 @@ struct Refusal: Error {
     }
 
     /// Runs an operation of the hub, and translates its error.
-    static func translating<Value>(_ operation: () throws(OperationError) -> Value) throws(Refusal) -> Value {
-        do { return try operation() } catch { throw Refusal(error) }
+    static func translating<Value>(_ operation: () throws(OperationError) -> Value) throws(ApiError) -> Value {
+        do { return try operation() } catch { throw ApiError(error) }
     }
 
-    static let notController = Refusal(.notController, "no leader can take the request now; try again")
-    static let unanswered = Refusal(
+    static let notController = ApiError(.notController, "no leader can take the request now; try again")
+    static let unanswered = ApiError(
         .requestTimedOut, "forwarded to the leader, which has not answered; it may still take effect")
-    static let repeatedTopic = Refusal(.invalidRequest, "the request names this topic twice")
-    static let repeatedResource = Refusal(.invalidRequest, "the request names this resource twice")
-    static let tooManyItems = Refusal(.policyViolation, "too many items in one request; split it")
-    static let unknownPartition = Refusal(.unknownPartition)
-    static let unknownTopic = Refusal(.unknownTopicOrPartition, "this node knows no topic of that name")
+    static let repeatedTopic = ApiError(.invalidRequest, "the request names this topic twice")
+    static let repeatedResource = ApiError(.invalidRequest, "the request names this resource twice")
+    static let tooManyItems = ApiError(.policyViolation, "too many items in one request; split it")
+    static let unknownPartition = ApiError(.unknownPartition)
+    static let unknownTopic = ApiError(.unknownTopicOrPartition, "this node knows no topic of that name")
 }

@@ -1,9 +1,9 @@
 import HoldfastBytes
 import HoldfastKafkaWire
 
-/// Answer to a produce request that waits for its log entries. It is encoded when it is sent, because batches may be
-/// refused until then. To save memory, an answer for one partition has no arrays.
-struct ProduceAnswer {
+/// Result of a produce request that waits for its log entries. It is encoded when it is sent, because batches may be
+/// refused until then. To save memory, a result for one partition has no arrays.
+struct ProduceResult {
     /// Result for one partition whose batches were accepted.
     struct Appended {
         let partition: Int32
@@ -31,7 +31,7 @@ struct ProduceAnswer {
         }
     }
 
-    /// Size of the request's frame, in bytes. The frame stays in memory, because the answer refers to names in it.
+    /// Size of the request's frame, in bytes. The frame stays in memory, because the result refers to names in it.
     private let requestBytes: Int32
     private let version: Int16
     private let correlationId: Int32
@@ -41,7 +41,7 @@ struct ProduceAnswer {
     private let topicID: KafkaUUID?
     private let appended: Appended
     private let origin: BatchOrigin?
-    /// Complete response; nil if the answer is success for the request's only partition.
+    /// Complete response; nil if the result is success for the request's only partition.
     private var full: Full?
 
     /// Success for a request with one partition.
@@ -115,7 +115,7 @@ struct ProduceAnswer {
 }
 
 extension ProduceResponse.Partition {
-    init(_ appended: ProduceAnswer.Appended) {
+    init(_ appended: ProduceResult.Appended) {
         self.init(
             index: appended.partition, baseOffset: appended.baseOffset, logAppendTimeMs: appended.logAppendTime,
             logStartOffset: appended.logStartOffset)

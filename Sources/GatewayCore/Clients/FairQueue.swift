@@ -1,18 +1,18 @@
 import HoldfastBytes
 
-/// Queue of long jobs, such as comparisons of passwords. Few jobs run at a time. Hosts take turns, and so do the
-/// clients of one host: more connections do not buy a host more time.
-package final class ClientTurns {
+/// Queue of long jobs, such as comparisons of passwords. Few jobs run at a time. Hosts are served round-robin, and so
+/// are the clients of one host. A host therefore gets no more time by opening more connections.
+package final class FairQueue {
     /// One job. It calls `done` when it has finished, even if the client has disconnected meanwhile.
-    package typealias Piece = (_ done: @escaping () -> Void) -> Void
+    package typealias Work = (_ done: @escaping () -> Void) -> Void
 
     private struct Job {
         let link: ClientLink
-        let piece: Piece
+        let work: Work
     }
 
-    /// Waiting things under names that take turns.
-    private struct Rotation<Value> {
+    /// Values by name, which are served round-robin.
+    private struct RoundRobin<Value> {
         var values: [String: Value] = [:]
         var order = Deque<String>()
 
@@ -21,8 +21,8 @@ package final class ClientTurns {
             body(&values[name, default: empty])
         }
 
-        /// Gives the next name its turn. `body` returns whether that name needs another one.
-        mutating func turn(_ body: (inout Value) -> Bool) {
+        /// Serves the next name. `body` returns whether that name has more work.
+        mutating func serveNext(_ body: (inout Value) -> Bool) {
             guard let name = order.popFirst(), var value = values.removeValue(forKey: name), body(&value) else {
                 return
             }
@@ -31,34 +31,34 @@ package final class ClientTurns {
         }
     }
 
-    private var hosts = Rotation<Rotation<Deque<Job>>>()
+    private var hosts = RoundRobin<RoundRobin<Deque<Job>>>()
     private(set) var count = 0
-    /// Value of `count` from which the jobs of disconnected clients are dropped before their turn, to free memory.
+    /// Value of `count` from which the jobs of disconnected clients are dropped early, to free memory.
     private var sweepCount = 64
     /// Number of jobs that may still begin before one ends.
-    private var room: Int
+    private var freeSlots: Int
     private var isRunning = false
 
-    package init(jobsAtOnce: Int = 1) { room = jobsAtOnce }
+    package init(concurrency: Int = 1) { freeSlots = concurrency }
 
     /// Adds a job for `link`. If the client disconnects before the job begins, the job is dropped. The connections of
     /// one host that give the same `user` count as one client.
-    package func add(_ link: ClientLink, user: String? = nil, _ piece: @escaping Piece) {
+    package func add(_ link: ClientLink, user: String? = nil, _ work: @escaping Work) {
         if count >= sweepCount { sweep() }
-        insert(Job(link: link, piece: piece), host: link.client.host, client: user ?? "\(link.number)")
+        insert(Job(link: link, work: work), host: link.client.host, client: user ?? "\(link.number)")
         run()
     }
 
     private func insert(_ job: Job, host: String, client: String) {
-        hosts.change(host, startingWith: Rotation()) { $0.change(client, startingWith: []) { $0.append(job) } }
+        hosts.change(host, startingWith: RoundRobin()) { $0.change(client, startingWith: []) { $0.append(job) } }
         count += 1
     }
 
     private func sweep() {
         let old = hosts
-        (hosts, count) = (Rotation(), 0)
+        (hosts, count) = (RoundRobin(), 0)
         for host in old.order {
-            let clients = old.values[host] ?? Rotation()
+            let clients = old.values[host] ?? RoundRobin()
             for client in clients.order {
                 for job in clients.values[client] ?? [] where !job.link.isClosed {
                     insert(job, host: host, client: client)
@@ -73,11 +73,11 @@ package final class ClientTurns {
         guard !isRunning else { return }
         isRunning = true
         defer { isRunning = false }
-        while room > 0, let job = next() {
+        while freeSlots > 0, let job = next() {
             if job.link.isClosed { continue }
-            room -= 1
-            job.piece { [weak self] in
-                self?.room += 1
+            freeSlots -= 1
+            job.work { [weak self] in
+                self?.freeSlots += 1
                 self?.run()
             }
         }
@@ -85,8 +85,8 @@ package final class ClientTurns {
 
     private func next() -> Job? {
         var job: Job?
-        hosts.turn { clients in
-            clients.turn { jobs in
+        hosts.serveNext { clients in
+            clients.serveNext { jobs in
                 job = jobs.popFirst()
                 return !jobs.isEmpty
             }

@@ -2,7 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 
 /// Computes a new assignment from the current one. Moves a partition only to a member that has fewer partitions.
-struct UniformLoad {
+struct UniformBalancer {
     private let topics: [Assignor.Topic]
     /// Position of the member that owns a partition, by topic and partition; -1 if none does.
     private(set) var owners: [[Int]]
@@ -16,62 +16,63 @@ struct UniformLoad {
         self.topics = topics
         owners = topics.map { Array(repeating: -1, count: $0.partitions) }
         loads = Array(repeating: 0, count: members.count)
-        var placeOfNumber: [UInt32: Int] = [:]
-        for (place, topic) in topics.enumerated() { placeOfNumber[topic.number] = place }
+        var indexOfNumber: [UInt32: Int] = [:]
+        for (index, topic) in topics.enumerated() { indexOfNumber[topic.number] = index }
         let reading = topics.map { Set($0.readers) }
         for (position, member) in members.enumerated() {
             for key in member.target {
-                guard let place = placeOfNumber[key.topic], reading[place].contains(position) else { continue }
+                guard let index = indexOfNumber[key.topic], reading[index].contains(position) else { continue }
                 let partition = Int(key.partition)
-                guard partition < owners[place].count, owners[place][partition] < 0 else { continue }
-                owners[place][partition] = position
+                guard partition < owners[index].count, owners[index][partition] < 0 else { continue }
+                owners[index][partition] = position
                 loads[position] += 1
             }
         }
     }
 
     mutating func balance() {
-        for place in topics.indices { giveOut(place) }
+        for index in topics.indices { assignUnowned(index) }
         for _ in 0..<Self.maximumPasses {
             var hasMoved = false
-            for place in topics.indices where even(place) { hasMoved = true }
+            for index in topics.indices where rebalance(index) { hasMoved = true }
             if !hasMoved { return }
         }
     }
 
     /// Gives each partition without an owner to the member with the fewest partitions among those that read the topic.
-    private mutating func giveOut(_ place: Int) {
-        guard owners[place].contains(-1) else { return }
-        var least = LoadHeap(topics[place].readers.map { ($0, loads[$0]) })
-        for partition in owners[place].indices where owners[place][partition] < 0 {
+    private mutating func assignUnowned(_ index: Int) {
+        guard owners[index].contains(-1) else { return }
+        var least = LoadHeap(topics[index].readers.map { ($0, loads[$0]) })
+        for partition in owners[index].indices where owners[index][partition] < 0 {
             guard let reader = least.pop() else { return }
-            owners[place][partition] = reader.member
+            owners[index][partition] = reader.member
             loads[reader.member] += 1
             least.push(reader.member, loads[reader.member])
         }
     }
 
     /// Moves partitions of one topic from members with many to members with few. Returns whether any has moved.
-    private mutating func even(_ place: Int) -> Bool {
+    private mutating func rebalance(_ index: Int) -> Bool {
         var owned: [Int: [Int]] = [:]
-        for (partition, owner) in owners[place].enumerated() where owner >= 0 {
+        for (partition, owner) in owners[index].enumerated() where owner >= 0 {
             owned[owner, default: []].append(partition)
         }
-        var least = LoadHeap(topics[place].readers.map { ($0, loads[$0]) })
-        var most = LoadHeap(topics[place].readers.filter { owned[$0] != nil }.map { ($0, -loads[$0]) })
+        var least = LoadHeap(topics[index].readers.map { ($0, loads[$0]) })
+        var most = LoadHeap(topics[index].readers.filter { owned[$0] != nil }.map { ($0, -loads[$0]) })
         var hasMoved = false
-        while let giver = most.pop(whereFresh: { -loads[$0] }), let taker = least.pop(whereFresh: { loads[$0] }) {
-            guard loads[giver] - loads[taker] >= 2 else { break }
-            guard let partition = owned[giver]?.popLast() else {
-                least.push(taker, loads[taker])
+        while let donor = most.pop(whereCurrent: { -loads[$0] }), let receiver = least.pop(whereCurrent: { loads[$0] })
+        {
+            guard loads[donor] - loads[receiver] >= 2 else { break }
+            guard let partition = owned[donor]?.popLast() else {
+                least.push(receiver, loads[receiver])
                 continue
             }
-            owners[place][partition] = taker
-            owned[taker, default: []].append(partition)
-            loads[giver] -= 1
-            loads[taker] += 1
+            owners[index][partition] = receiver
+            owned[receiver, default: []].append(partition)
+            loads[donor] -= 1
+            loads[receiver] += 1
             hasMoved = true
-            for member in [giver, taker] {
+            for member in [donor, receiver] {
                 most.push(member, -loads[member])
                 least.push(member, loads[member])
             }
@@ -99,7 +100,7 @@ private struct LoadHeap {
     mutating func pop() -> Item? { items.popMin() }
 
     /// Removes the first item whose key is still up to date, and the outdated ones before it. Returns its member.
-    mutating func pop(whereFresh key: (Int) -> Int) -> Int? {
+    mutating func pop(whereCurrent key: (Int) -> Int) -> Int? {
         while let item = pop() {
             if key(item.member) == item.key { return item.member }
         }

@@ -2,11 +2,11 @@ import HoldfastBytes
 import HoldfastNode
 
 /// Collects bytes to send to a client. Small responses are copied together, because many single pieces cost more.
-struct PieceCollector {
+struct OutputBuffer {
     /// Minimum size of a piece that is sent without copying it, in bytes.
     private static let referenceThreshold = 8 * 1024
     /// Usual size of a produce response, in bytes.
-    private static let answerBytes = 64
+    private static let resultBytes = 64
 
     private var writer = ByteWriter(capacity: 0)
     private var pieces: [StoredBytes] = []
@@ -15,29 +15,29 @@ struct PieceCollector {
 
     mutating func append(_ slice: ByteSlice) {
         guard slice.count >= Self.referenceThreshold else { return writer.bytes(slice) }
-        cut()
+        flushWriter()
         pieces.append(.memory(slice))
     }
 
-    /// `more`: number of further answers to reserve memory for.
-    mutating func append(_ answer: ProduceAnswer, more: Int) {
-        if writer.count == 0 { writer.reserve(min(more + 1, 1024) * Self.answerBytes) }
-        answer.encode(into: &writer)
+    /// `more`: number of further results to reserve memory for.
+    mutating func append(_ result: ProduceResult, more: Int) {
+        if writer.count == 0 { writer.reserve(min(more + 1, 1024) * Self.resultBytes) }
+        result.encode(into: &writer)
     }
 
     mutating func append(_ piece: StoredBytes) {
         if case .memory(let slice) = piece { return append(slice) }
-        cut()
+        flushWriter()
         pieces.append(piece)
     }
 
     mutating func finish() -> [StoredBytes] {
-        cut()
+        flushWriter()
         defer { pieces = [] }
         return pieces
     }
 
-    private mutating func cut() {
+    private mutating func flushWriter() {
         if writer.count > 0 { pieces.append(.memory(writer.finish())) }
     }
 }

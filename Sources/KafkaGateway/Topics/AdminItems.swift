@@ -2,10 +2,10 @@ import HoldfastBroker
 import HoldfastGatewayCore
 
 /// Items of an administrative request. Each item is refused at once or becomes one command.
-struct AdminPlans<Plan> {
-    private let plans: [Result<Plan, Refusal>]
+struct AdminItems<Plan> {
+    private let plans: [Result<Plan, ApiError>]
 
-    init<Item>(_ items: [Item], limit: Int, _ plan: (Item) -> Result<Plan, Refusal>) {
+    init<Item>(_ items: [Item], limit: Int, _ plan: (Item) -> Result<Plan, ApiError>) {
         plans = items.enumerated().map { $0 < limit ? plan($1) : .failure(.tooManyItems) }
     }
 
@@ -18,12 +18,12 @@ struct AdminPlans<Plan> {
     }
 
     /// Result for every item, in request order. `outcomes` are in the order of `commands`.
-    func settled(by outcomes: [CommandBatch.Outcome]) -> [Result<Plan, Refusal>] {
+    func results(from outcomes: [CommandBatch.Outcome]) -> [Result<Plan, ApiError>] {
         var outcomes = outcomes.makeIterator()
         return plans.map { plan in
             guard case .success = plan else { return plan }
             guard let outcome = outcomes.next() else { fatalError("a command without an outcome") }
-            return Refusal(outcome).map { .failure($0) } ?? plan
+            return ApiError(outcome).map { .failure($0) } ?? plan
         }
     }
 }

@@ -7,7 +7,7 @@ import Testing
 struct ClientTurnsTests {
     @Test func clientsTakeTurns() throws {
         let cluster = try TestCluster.ready()
-        let turns = ClientTurns()
+        let turns = FairQueue()
         let clients = try (0..<3).map { _ in try cluster.connect() }
         var order: [String] = []
         var ends: [() -> Void] = []
@@ -26,7 +26,7 @@ struct ClientTurnsTests {
 
     @Test func workOfDisconnectedClientsIsDropped() throws {
         let cluster = try TestCluster.ready()
-        let turns = ClientTurns()
+        let turns = FairQueue()
         var begun: [Int] = []
         var ends: [() -> Void] = []
         for number in 0..<10 {
@@ -45,7 +45,7 @@ struct ClientTurnsTests {
     /// Nested calls for so many pieces would overflow the stack.
     @Test func piecesThatEndAtOnceAreNotNested() throws {
         let cluster = try TestCluster.ready()
-        let turns = ClientTurns()
+        let turns = FairQueue()
         let client = try cluster.connect()
         var first: (() -> Void)?
         var count = 0
@@ -62,7 +62,7 @@ struct ClientTurnsTests {
 
     @Test func workOfDisconnectedClientsDoesNotPileUp() throws {
         let cluster = try TestCluster.ready()
-        let turns = ClientTurns()
+        let turns = FairQueue()
         turns.add(try cluster.connect().link) { _ in }
         for _ in 0..<500 {
             let client = try cluster.connect()
