@@ -4,7 +4,7 @@ import Testing
 @testable import HoldfastKafkaGateway
 
 /// Long work for clients: one piece at a time, each client in turn.
-struct ClientTurnsTests {
+struct FairQueueTests {
     @Test func clientsTakeTurns() throws {
         let cluster = try TestCluster.ready()
         let turns = FairQueue()
