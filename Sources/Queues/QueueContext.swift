@@ -12,7 +12,7 @@ final class QueueContext {
     let leader: Leader
     let environment: QueueEnvironment
     let settings: NodeSettings
-    let clock: any Clock
+    private let clock: any Clock
     /// False once leadership has ended. Requests are then refused, and other calls do nothing.
     private(set) var isOpen = true
     var budget: WorkBudget
@@ -25,6 +25,8 @@ final class QueueContext {
     }
 
     var now: Instant { clock.now }
+    /// Time on the clock of this node alone, in milliseconds since 1970.
+    var wallMilliseconds: Int64 { clock.wallMilliseconds }
     var broker: Broker { replica.broker }
     /// Whether the leader refuses new messages because disks are low on space.
     var areWritesBlocked: Bool { replica.diskSpace.isIntakeStopped }

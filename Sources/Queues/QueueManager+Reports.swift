@@ -1,7 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
-import HoldfastPorts
 
 /// State of one queue, for operators.
 package struct QueueReport: Sendable {
@@ -137,7 +136,7 @@ extension QueueManager {
             publishedPerSecond: queue.traffic.publishRate.perSecond(now: context.now),
             deliveredPerSecond: queue.traffic.deliveryRate.perSecond(now: context.now),
             oldestMilliseconds: (isEmpty ? nil : reader.oldestTimestamp(of: queue, reads: reads))
-                .map { max(context.clock.wallMilliseconds - $0, 0) })
+                .map { max(context.wallMilliseconds - $0, 0) })
     }
 
     /// Number of queues with an alarm, and at most `limit` of them.

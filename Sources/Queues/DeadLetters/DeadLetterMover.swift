@@ -1,7 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
-import HoldfastPorts
 import HoldfastRecords
 
 /// Progress of `QueueManager.redrive`.
@@ -121,7 +120,7 @@ final class DeadLetterMover {
         _ original: DeadLetter, of queue: LeaderQueue, _ reason: DeadLetterReason, isConverted: Bool
     ) -> Decision {
         var letter = original
-        letter.leave(queue, reason, time: context.clock.wallMilliseconds)
+        letter.leave(queue, reason, time: context.wallMilliseconds)
         context.charge(Steps.command + 3 * letter.codingSteps)
         if let key = queue.settings.deadLetterKey {
             letter.history.keysAreDenied = !context.mayWrite(queue.user, to: queue.name.sibling(key))
