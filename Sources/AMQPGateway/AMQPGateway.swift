@@ -54,6 +54,11 @@ package final class AMQPGateway: Gateway {
         hub.add(self)
     }
 
+    package var descriptor: GatewayDescriptor {
+        GatewayDescriptor(
+            name: "amqp", displayName: "AMQP", framing: .stream, placement: .leader, shutdown: .closeSessions)
+    }
+
     package var channel: ForwardChannel { .amqp }
 
     package var listeners: [ClientListener] {

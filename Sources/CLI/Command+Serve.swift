@@ -23,7 +23,7 @@ extension Command {
         } catch {
             throw .usage(error.description)
         }
-        do throws(ServerFault) {
+        do throws(ServerError) {
             return try HoldfastServer(configuration).run()
         } catch {
             throw .failed(error.description)

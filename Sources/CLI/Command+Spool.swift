@@ -48,7 +48,7 @@ extension Command {
             // A forwarder's thread may still run, so the process must end without exit handlers.
             endProcess(code: try Spool(node, settings).run())
         } catch {
-            guard case ServerFault.system = error else { throw .failed("\(error)") }
+            guard case ServerError.system = error else { throw .failed("\(error)") }
             throw .failed("\(error)\nThe flags --listen, --admin-listen and --amqp-listen choose the spool's ports.")
         }
     }

@@ -5,7 +5,7 @@ import HoldfastPorts
 import HoldfastQueues
 
 /// Connections, logins and quotas of a node's clients in all protocols, and the way of their requests to the leader.
-/// The event loop calls `tick` about 20 times a second, and `endTurn` after each burst of events (a turn).
+/// `NodeRuntime` calls `tick` about 20 times a second, and `endTurn` after each burst of events (a turn).
 package final class GatewayHub {
     package let node: Node
     package let settings: GatewaySettings

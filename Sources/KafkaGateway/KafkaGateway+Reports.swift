@@ -1,17 +1,28 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastKafkaWire
+import HoldfastNode
 
-/// Facts for the admin port, in the words that Kafka clients get.
+/// Kafka's part of `/metrics` and of the admin API. Names and ids are those that Kafka clients see.
 extension KafkaGateway {
-    /// Whether the brokers write the topic themselves.
-    package func isInternal(_ topic: Topic) -> Bool { topic.name == OffsetsPublisher.topic }
+    package var totalTraffic: Traffic { traffic.total }
+    package func traffic(ofTopic number: UInt32) -> Traffic { traffic[number] }
 
-    /// All settings of a topic. `fallback` is the value in force if the topic sets none.
-    package func settings(of topic: Topic) -> [(definition: ConfigDefinition, value: String, fallback: String)] {
+    package func details(of topic: Topic) -> TopicDetails? {
+        (KafkaUUID(topic.id).description, topic.name == OffsetsPublisher.topic)
+    }
+
+    package func settings(of topic: Topic) -> [TopicSettingReport] {
         TopicConfig.all(overrides: topic.overrides, brokers: broker.configs.brokers).map {
-            ($0.definition, $0.value, $0.candidates[$0.source == .topic ? 1 : 0].value)
+            let fallback = $0.candidates[$0.source == .topic ? 1 : 0].value
+            return ($0.definition.name, $0.value, fallback, $0.definition.documentation)
         }
+    }
+
+    package var replicaPlacement: ReplicaPlacement? {
+        let replicas = Replicas(self)
+        return (replicas.leader < 0 ? nil : replicas.leader, replicas.leaderEpoch, replicas.all, replicas.inSync)
     }
 
     /// Partitions that a classic member was given; none if the member is not a Kafka consumer.
@@ -24,7 +35,61 @@ extension KafkaGateway {
     }
 
     /// Kafka's name for the state of a group. Only the leader knows of a rebalance.
-    package func state(of group: ConsumerGroup) -> String {
+    package func state(of group: ConsumerGroup) -> String? {
         coordinator.active(group.name)?.stateName ?? (group.memberCount == 0 ? "Empty" : "Stable")
+    }
+
+    package func report(to page: inout MetricsPage, listeners: ListenerMetrics) {
+        for (name, help, value) in [
+            ("connections", "open Kafka connections", listeners.connections),
+            ("arriving_bytes", "memory used by large requests that are still arriving", listeners.arrivingBytes),
+            ("waiting_connections", "connections whose large request waits for memory", listeners.waitingConnections),
+        ] {
+            page.gauge("holdfast_kafka_\(name)", help, value)
+        }
+        for (key, count) in metrics.requestsByAPI {
+            page.counter(
+                "holdfast_kafka_api_requests_total", "well-formed requests, by API", count, labels: "api=\"\(key)\"")
+        }
+        for (name, help, count) in counters { page.counter("holdfast_kafka_\(name)_total", help, count) }
+        reportTransactions(to: &page)
+    }
+
+    private var counters: [(name: String, help: String, count: UInt64)] {
+        [
+            ("requests", "requests received", metrics.requests),
+            ("malformed_requests", "requests that could not be decoded", metrics.malformedRequests),
+            ("produced_bytes", "record bytes received from producers", metrics.producedBytes),
+            ("produced_batches", "record batches accepted", metrics.producedBatches),
+            ("produce_errors", "record batches refused", metrics.produceErrors),
+            ("refused_for_space", "record batches refused because of low disk space", metrics.refusedForSpace),
+            ("upgraded_acks", "acks=1 requests upgraded to a quorum acknowledgement", metrics.upgradedAcks),
+            ("leader_acks", "acks=1 requests acknowledged by the leader alone", metrics.leaderAcks),
+            ("pattern_failures", "matches of a topic with a subscription that took too long", metrics.patternFailures),
+            ("not_enough_replicas", "record batches refused because too few nodes answer", metrics.notEnoughReplicas),
+            (
+                "not_enough_replicas_after_append", "record batches stored by a majority, but by too few nodes",
+                metrics.notEnoughReplicasAfterAppend
+            ),
+            ("refused_logins", "logins refused", hub.metrics.refusedLogins),
+            ("unauthorized", "operations refused by ACLs", hub.metrics.refusedForRights),
+            ("throttled_requests", "requests that exceeded a quota", hub.metrics.throttledRequests),
+            ("throttle_milliseconds", "time for which quotas throttled clients", hub.metrics.throttleMilliseconds),
+            ("fetched_bytes", "record bytes sent to consumers", metrics.fetchedBytes),
+            ("fetch_searches", "lookups of the records for a fetch", metrics.fetchSearches),
+            ("forwarded_requests", "requests forwarded to the leader", hub.metrics.forwardedRequests),
+        ]
+    }
+
+    private func reportTransactions(to page: inout MetricsPage) {
+        let timedOut = replica.metrics.timedOutTransactions
+        page.gauge("holdfast_open_transactions", "transactions in progress", broker.ongoingTransactions.count)
+        page.counter(
+            "holdfast_committed_transactions_total", "transactions committed by this node as the leader",
+            metrics.committedTransactions)
+        page.counter(
+            "holdfast_aborted_transactions_total", "transactions aborted by this node as the leader",
+            metrics.abortedTransactions + timedOut)
+        page.counter("holdfast_timed_out_transactions_total", "transactions aborted because of their timeout", timedOut)
     }
 }

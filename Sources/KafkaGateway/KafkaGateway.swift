@@ -39,6 +39,12 @@ package final class KafkaGateway: Gateway {
 
     // MARK: Gateway
 
+    package var descriptor: GatewayDescriptor {
+        GatewayDescriptor(
+            name: "kafka", displayName: "Kafka", framing: .lengthPrefixed(maximum: settings.maximumRequestBytes),
+            placement: .local, shutdown: .redirectClients)
+    }
+
     package var channel: ForwardChannel { .kafka }
     package var listeners: [ClientListener] { KafkaListener.allCases.map(\.listener) }
 

@@ -89,7 +89,7 @@ package final class KafkaSession: ClientSession {
 
     private func handle(_ request: KafkaRequest, frame: ByteSlice) {
         let header = request.header
-        if link.isForwarded, !Self.forwardable.contains(header.apiKey), link.client.listener != .admin {
+        if link.isForwarded, !Self.forwardable.contains(header.apiKey) {
             return link.close(reason: "\(header.apiKey) is not a request to be forwarded")
         }
         guard isAllowed(header.apiKey) else { return link.close(reason: "\(header.apiKey) before the login") }

@@ -1,14 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastRecords
-
-/// Records that clients have written and read through this node since it started. Bytes are as stored.
-package struct Traffic: Sendable {
-    package var recordsIn: UInt64 = 0
-    package var bytesIn: UInt64 = 0
-    package var recordsOut: UInt64 = 0
-    package var bytesOut: UInt64 = 0
-}
 
 /// `Traffic` of Kafka clients, for each topic and for all together. Only the event loop uses it.
 package final class TopicTraffic {

@@ -169,11 +169,11 @@ package struct ForwardChannel: RawRepresentable, Hashable, Sendable {
 
     package init(rawValue: UInt8) { self.rawValue = rawValue }
 
+    /// Requests of the admin API. Every node answers some of them, not only the leader.
     package static let admin = ForwardChannel(rawValue: 0)
     package static let kafka = ForwardChannel(rawValue: 1)
     package static let amqp = ForwardChannel(rawValue: 2)
-    /// Requests of `/api/v1/`. Every node answers them, not only the leader.
-    package static let api = ForwardChannel(rawValue: 3)
+    // Earlier builds use 3 for a part of the admin API, so a new protocol must take a higher number.
 }
 
 /// Answers one request that another node has forwarded. An empty reply ends the client's connection.

@@ -1,5 +1,7 @@
 import HoldfastBytes
 import HoldfastClient
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
 import HoldfastServer
 import HoldfastSystemIO
 import Synchronization
@@ -23,10 +25,13 @@ package final class Spool {
         node.rack = SpoolSettings.rack
         server = try HoldfastServer(node)
         let file = try SpoolFile(server.disk, settings.acceptedCluster)
-        backlog = Backlog(server.kafka, server.loop, server.logger, settings, file, at: node.kafkaListen)
+        guard let kafka = server.hub.gateways.lazy.compactMap({ $0 as? KafkaGateway }).first,
+            let listen = server.address(of: kafka)
+        else { fatalError("the spool's node has no Kafka listener") }
+        backlog = Backlog(kafka, server.loop, server.logger, settings, file, at: listen)
         server.spool = backlog
         let calls = server.loop.makeMailbox(of: SystemHost.Call.self) { [backlog] in for call in $0 { call(backlog) } }
-        let address = BrokerAddress(host: node.kafkaListen.host, port: node.kafkaListen.port)
+        let address = BrokerAddress(host: listen.host, port: listen.port)
         backlog.start { [transactions, logger = server.logger] route throws(SystemError) in
             _ = try WorkerThread("forwarder") {
                 let host = SystemHost(settings, calls, address)

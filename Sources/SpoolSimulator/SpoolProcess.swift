@@ -37,10 +37,11 @@ final class SpoolProcess: SpoolLoop {
     /// Creates the process around the node of `machine`, which has just started.
     init(on machine: SimulatedCluster, in run: SpoolRun) throws {
         (self.machine, simulation) = (machine, run.simulation)
-        kafka = machine.member(1).serve().kafka
         var amqpSettings = AMQPSettings()
         amqpSettings.isSpool = true
-        amqp = AMQPGateway(kafka.hub, settings: amqpSettings)
+        kafka = machine.member(1).serve(amqp: amqpSettings).kafka
+        guard let amqp = machine.member(1).amqp else { fatalError("the spool has no AMQP gateway") }
+        self.amqp = amqp
         let (file, log) = (try SpoolFile(machine.member(1).disk, nil), Log(simulation: simulation))
         backlog = Backlog(kafka, self, log, run.settings, file, at: Address(host: "spool", port: 1))
         backlog?.start { [unowned self, unowned run] route in

@@ -20,7 +20,7 @@ extension FuzzTarget {
         run: { input in
             guard let request = accepted({ try HTTPRequest(head: input.array[...]) }) else { return }
             require(request.path.hasPrefix("/"), "a path starts with a slash")
-            let problem = adminGuard.problem(with: request)
+            let problem = adminGuard.check(request)
             require(problem != nil || request.method != "POST", "no change is served without the token")
         })
 
@@ -51,8 +51,8 @@ extension FuzzTarget {
             var choices = ByteReader(input)
             let path = choices.counted().text
             let body = choices.part(choices.remaining)
-            _ = accepted { try MembershipRequest(path: path, body: body) }
-            _ = accepted { try OutcomeRequest(body: body) }
+            _ = accepted { try MembershipRequest(Parameters(path: path, body: body)) }
+            _ = accepted { try OutcomeRequest(Parameters(path: path, body: body)) }
         })
 
     static let json = FuzzTarget(

@@ -14,6 +14,7 @@ final class NoteGateway: Gateway {
 
     init(_ hub: GatewayHub) { hub.add(self) }
 
+    var descriptor: GatewayDescriptor { GatewayDescriptor(name: "notes") }
     var channel: ForwardChannel { ForwardChannel(rawValue: 200) }
     var listeners: [ClientListener] { [ClientListener(name: "notes")] }
 

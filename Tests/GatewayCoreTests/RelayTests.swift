@@ -12,6 +12,7 @@ import Testing
 private final class PipeGateway: Gateway {
     private(set) var sessions: [PipeSession] = []
 
+    var descriptor: GatewayDescriptor { GatewayDescriptor(name: "pipe", placement: .leader) }
     var channel: ForwardChannel { ForwardChannel(rawValue: 201) }
     var listeners: [ClientListener] { [] }
 

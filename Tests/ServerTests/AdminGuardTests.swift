@@ -15,7 +15,7 @@ import Testing
     ) throws -> String {
         let head = ([line + " HTTP/1.1"] + headers).joined(separator: "\r\n")
         let request = try HTTPRequest(head: Array(head.utf8)[...])
-        return AdminGuard(key: key, names: ["One.example"], hasOpenReads: hasOpenReads).problem(with: request)?.code
+        return AdminGuard(key: key, names: ["One.example"], hasOpenReads: hasOpenReads).check(request)?.code
             ?? "served"
     }
 
@@ -32,7 +32,7 @@ import Testing
         #expect(try verdict("GET /api/v1/messages", renamed) == "wrong-token")
     }
 
-    @Test(arguments: ["POST /cluster/remove", "POST /any/later/route", "POST /health/live"])
+    @Test(arguments: ["POST /api/v1/cluster/remove", "POST /any/later/route", "POST /health/live"])
     func everyChangeNeedsTheAdminToken(_ line: String) throws {
         #expect(try verdict(line, bearer(.admin)) == "served")
         #expect(try verdict(line) == "no-token")

@@ -33,6 +33,14 @@ import Testing
         }
     }
 
+    private func section<Section: ProtocolConfiguration>(_: Section.Type, of made: Configuration) throws -> Section {
+        try #require(made.access.protocols.compactMap { $0 as? Section }.first)
+    }
+
+    private func amqpListeners(_ extra: [String]) throws -> [ListenerConfiguration] {
+        try section(AMQPConfiguration.self, of: configuration(Self.minimum + extra)).listeners
+    }
+
     @Test func errorsOfKafkaPointToSettingsThatExist() {
         #expect(Set(BrokerConfig.nodeSettings.values).isSubset(of: Setting.all.map(\.name)))
     }
@@ -42,7 +50,7 @@ import Testing
             "--transaction-max-timeout-ms", "3600000", "--producer-id-expiration-ms", "5000",
             "--transactional-id-expiration-ms", "6000", "--group-max-session-ms", "7200000",
         ])
-        let (kafka, duties) = (made.kafkaSettings, made.nodeSettings.duties)
+        let (kafka, duties) = (try section(KafkaConfiguration.self, of: made).settings, made.nodeSettings.duties)
         #expect(kafka.transactions.maximumTimeoutMilliseconds == 3_600_000)
         #expect(kafka.groups.maximumSessionMilliseconds == 7_200_000)
         #expect(duties.producerExpirationMilliseconds == 5000 && duties.transactionExpirationMilliseconds == 6000)
@@ -53,9 +61,10 @@ import Testing
     @Test func defaultsAreWhatHelpSays() throws {
         let made = try configuration(Self.minimum)
         #expect(made.node == NodeID(1))
-        #expect(made.kafkaListen == Address("127.0.0.1:9092"))
-        #expect(made.kafkaAdvertise == Address("127.0.0.1:9092"))
-        #expect(made.autoCreateTopics && made.defaultPartitions == 1)
+        let kafka = try section(KafkaConfiguration.self, of: made)
+        #expect(kafka.listeners.map(\.address) == [Address("127.0.0.1:9092")])
+        #expect(kafka.listeners.map(\.advertised) == [Address("127.0.0.1:9092")])
+        #expect(kafka.settings.autoCreateTopics && made.defaultPartitions == 1)
         for setting in Setting.all {
             #expect(Setting.help.contains(setting.flag), "\(setting.name)")
             if let value = setting.defaultValue { #expect(Setting.help.contains("[\(value)]")) }
@@ -95,7 +104,7 @@ import Testing
             Self.minimum + ["--config", "f", "--default-partitions=7"], environment: environment, files: files)
         #expect(made.defaultPartitions == 7)
         #expect(made.logLevel == .warning)
-        #expect(!made.autoCreateTopics)
+        #expect(try !section(KafkaConfiguration.self, of: made).settings.autoCreateTopics)
     }
 
     @Test(arguments: [
@@ -131,8 +140,8 @@ import Testing
     @Test func everyPortIsAdvertised() throws {
         func advertised(_ extra: [String]) throws -> [String] {
             let tls = ["--sasl-ssl-port-offset", "3", "--tls-certificate", "c", "--tls-key", "k"]
-            let doors = ["--sasl-port-offset", "2"] + tls
-            return try configuration(Self.minimum + doors + extra).nodeSettings.advertisement.listeners.map {
+            let ports = ["--sasl-port-offset", "2"] + tls
+            return try configuration(Self.minimum + ports + extra).nodeSettings.advertisement.listeners.map {
                 "\($0.listener) \($0.endpoint)"
             }
         }
@@ -151,13 +160,13 @@ import Testing
     }
 
     @Test func onlyTheDefaultAMQPPortIsOptional() throws {
-        func doors(_ extra: [String]) throws -> [String] {
-            try configuration(Self.minimum + extra).access.amqp.doors.map { "\($0.listen) \($0.isOptional)" }
+        func ports(_ extra: [String]) throws -> [String] {
+            try amqpListeners(extra).map { "\($0.address) \($0.isOptional)" }
         }
-        #expect(try doors([]) == ["127.0.0.1:5672 true"])
-        #expect(try doors(["--amqp-listen", "127.0.0.1:5672"]) == ["127.0.0.1:5672 false"])
+        #expect(try ports([]) == ["127.0.0.1:5672 true"])
+        #expect(try ports(["--amqp-listen", "127.0.0.1:5672"]) == ["127.0.0.1:5672 false"])
         let onlyTLS = ["--amqp-listen", "off", "--amqp-tls-listen", "h:5671"]
-        #expect(try doors(onlyTLS + ["--tls-certificate", "c", "--tls-key", "k"]) == ["h:5671 false"])
+        #expect(try ports(onlyTLS + ["--tls-certificate", "c", "--tls-key", "k"]) == ["h:5671 false"])
         #expect(complaint(Self.minimum + onlyTLS).contains("--tls-certificate is required"))
     }
 
@@ -167,7 +176,7 @@ import Testing
         (["--plain-listener", "false", "--ssl-port-offset", "1", "--tls-certificate", "c", "--tls-key", "k"], true),
     ] as [([String], Bool)])
     func amqpNeedsLoginsIfKafkaClientsAreChecked(_ extra: [String], _ expected: Bool) throws {
-        #expect(try configuration(Self.minimum + extra).access.amqp.doors.map { $0.listener.needsLogin } == [expected])
+        #expect(try amqpListeners(extra).map { $0.listener.needsLogin } == [expected])
         let said = complaint(Self.minimum + extra + ["--amqp-remote-guests", "true"])
         #expect(said.contains(expected ? "AMQP clients must log in" : "accepted"))
     }

@@ -7,25 +7,25 @@ import Testing
 @testable import HoldfastServer
 
 @Suite struct MembershipRequestTests {
-    private func refusal(_ path: String, _ body: String) -> (status: Int, words: String)? {
-        do throws(AdminProblem) {
-            _ = try MembershipRequest(path: path, body: ByteSlice(utf8: body))
+    private func refusal(_ path: String, _ body: String) -> (status: Int, message: String)? {
+        do throws(AdminError) {
+            _ = try MembershipRequest(Parameters(path: path, body: ByteSlice(utf8: body)))
             return nil
         } catch {
-            return (error.status, error.words)
+            return (error.status, error.message)
         }
     }
 
     @Test func validRequestsAreParsed() throws {
         let body = #"{"node": 4, "peer": "[::1]:7004", "kafka": "kafka4:9092"}"#
-        guard case .add(NodeID(4), let peer, let kafka) = try MembershipRequest(
-            path: "/cluster/add", body: ByteSlice(utf8: body))
+        guard case .add(NodeID(4), let peer, let listeners) = try MembershipRequest(
+            Parameters(path: "/cluster/add", body: ByteSlice(utf8: body)))
         else {
             Issue.record("not understood as adding node 4")
             return
         }
         #expect(peer == Endpoint(host: "::1", port: 7004) && "\(peer)" == "[::1]:7004")
-        #expect(kafka == Endpoint(host: "kafka4", port: 9092))
+        #expect(listeners == [ListenerAddress("kafka", Endpoint(host: "kafka4", port: 9092))])
         #expect(refusal("/cluster/add", #"{"node": 4, "peer": "a:1"}"#) == nil, "the node tells that itself")
         for path in ["promote", "remove", "transfer"] { #expect(refusal("/cluster/\(path)", #"{"node":2}"#) == nil) }
     }
@@ -41,7 +41,7 @@ import Testing
     ])
     func invalidFieldsAreNamed(_ path: String, _ body: String, _ named: String) throws {
         let refused = try #require(refusal(path, body))
-        #expect(refused.status == 400 && refused.words.contains(named), "\(refused)")
+        #expect(refused.status == 400 && refused.message.contains(named), "\(refused)")
     }
 
     @Test func hostsThatCannotBeStoredAreRefused() {
@@ -60,8 +60,8 @@ import Testing
             (.noQuorum(reachable: 1, needed: 2), 409, "no-quorum"),
         ]
         for (refusal, status, code) in refusals {
-            let problem = AdminProblem(refusal, node: "4", members: "1, 2")
-            #expect(problem.status == status && problem.code == code && !problem.words.isEmpty)
+            let error = AdminError(refusal, node: "4", members: "1, 2")
+            #expect(error.status == status && error.code == code && !error.message.isEmpty)
         }
     }
 }

@@ -16,7 +16,7 @@ import Testing
     ] as [(Int32, Bool, String)])
     func clientsOfOtherProtocolsAreNamed(_ length: Int32, _ hasReceived: Bool, _ expected: String) {
         let reason = CloseReason.badFrame(.badLength(length, limit: 104_857_600))
-        #expect(GatewayConnection.words(for: reason, hasReceived: hasReceived) == expected)
+        #expect(GatewayConnection.describe(reason, hasReceived: hasReceived, protocolName: "Kafka") == expected)
     }
 
     @Test func aLowLimitOfOpenFilesIsNamedWithTheOneNeeded() {
@@ -30,6 +30,6 @@ import Testing
 
     @Test func aMissingDataDirectoryIsNamed() {
         let failure = DiskFailure(operation: "opening", path: "/data", errno: 2, reason: "No such file or directory")
-        #expect(ServerFault.disk(failure).description.hasPrefix("data: /data does not exist; "))
+        #expect(ServerError.disk(failure).description.hasPrefix("data: /data does not exist; "))
     }
 }

@@ -1,3 +1,4 @@
+import HoldfastGatewayCore
 import HoldfastSystemIO
 import Testing
 

@@ -227,8 +227,8 @@ class Node:
         return self._document("/status")
 
     def digest(self):
-        """Hashes of the applied log and of the state (/digest), or None if the node does not serve them."""
-        return self._document("/digest")
+        """Hashes of the applied log and of the state (/api/v1/digest), or None if the node does not serve them."""
+        return self._document("/api/v1/digest")
 
     def _document(self, path):
         answer = self.get(path)

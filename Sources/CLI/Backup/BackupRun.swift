@@ -55,11 +55,11 @@ struct BackupRun {
             throw CommandFailure.failed("\(node) is not the admin port of a Holdfast node")
         }
         leastIndex = index
-        let manifest = try BackupManifest(decoding: try ask(node, "begin", "&index=\(index)"))
+        let manifest = try BackupManifest(decoding: try ask(node, "begin", ["index": index]))
         var state: [ByteSlice] = []
         var offset = 0
         while offset < manifest.stateLength {
-            let piece = try ask(node, "state", "&offset=\(offset)")
+            let piece = try ask(node, "state", ["offset": UInt64(offset)])
             if piece.isEmpty { throw Interruption(reason: "\(node) sent an incomplete state") }
             state.append(piece)
             offset += piece.count
@@ -86,7 +86,8 @@ struct BackupRun {
         repeat {
             let piece: ByteSlice
             do {
-                piece = try ask(node, "entries", "&first=\(next)&last=\(range.upperBound - 1)&bytes=\(pieceBytes)")
+                piece = try ask(
+                    node, "entries", ["first": next, "last": range.upperBound - 1, "bytes": UInt64(pieceBytes)])
                 next += UInt64(try BackupPart.decode(piece, first: next).count)
             } catch {
                 // The entries before a failure are kept: the next node may have damage among them.
@@ -104,11 +105,16 @@ struct BackupRun {
         return next
     }
 
-    private func ask(_ node: Address, _ action: String, _ parameters: String = "") throws -> ByteSlice {
+    /// Every action but "index" belongs to the session. Numbers are sent as strings, because JSON integers end at 2^63.
+    private func ask(
+        _ node: Address, _ action: String, _ parameters: KeyValuePairs<String, UInt64> = [:]
+    ) throws -> ByteSlice {
+        let numbers = (action == "index" ? [] : [("session", session)]) + parameters.map { ($0.key, $0.value) }
+        let body = JSONValue.object(numbers.map { ($0.0, .string("\($0.1)")) }).encoded
         let response: BlockingHTTP.Response
         do throws(BlockingError) {
             response = try BlockingHTTP.post(
-                host: node.host, port: node.port, path: "/backup/\(action)?session=\(session)\(parameters)", json: "{}",
+                host: node.host, port: node.port, path: AdminNodes.apiPrefix + "/backup/\(action)", json: body,
                 token: nodes.token, connectMilliseconds: nodes.connectMilliseconds, timeoutMilliseconds: 15_000,
                 maximum: LogEntry.maximumPayload + (1 << 20))
         } catch {

@@ -26,7 +26,7 @@ extension AdminNodes {
             var isReached = false
             for admin in addresses {
                 do throws(BlockingError) {
-                    let response = try send(path, body, to: admin)
+                    let response = try send(Self.apiPrefix + path, body, to: admin)
                     isReached = true
                     if response.status == 200 { return try Self.document(response) }
                     let problem = ClusterChange.problem(response)

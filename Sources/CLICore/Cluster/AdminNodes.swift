@@ -3,6 +3,9 @@ import HoldfastSystemIO
 
 /// Admin addresses of the nodes that a command asks, and the time limits of its retries.
 package struct AdminNodes {
+    /// Start of all paths of the admin API.
+    package static let apiPrefix = "/api/v1"
+
     /// Default time limit if nodes answer but cannot execute the request yet.
     private static let usualMilliseconds = 10_000
     /// Default time limit if no node can be reached.

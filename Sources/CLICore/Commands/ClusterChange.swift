@@ -60,8 +60,8 @@ package struct ClusterChange {
         for admin in nodes.addresses {
             do throws(BlockingError) {
                 let response = try BlockingHTTP.post(
-                    host: admin.host, port: admin.port, path: "/cluster/\(action)", json: body, token: nodes.token,
-                    connectMilliseconds: nodes.connectMilliseconds, timeoutMilliseconds: 15_000)
+                    host: admin.host, port: admin.port, path: AdminNodes.apiPrefix + "/cluster/\(action)", json: body,
+                    token: nodes.token, connectMilliseconds: nodes.connectMilliseconds, timeoutMilliseconds: 15_000)
                 if response.status < 300 { return nil }
                 let answer = Self.problem(response)
                 if !Self.passing.contains(answer.code) { return answer }

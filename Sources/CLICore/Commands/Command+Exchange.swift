@@ -21,7 +21,7 @@ extension Command {
         "exchange describe", "show an exchange's type, arguments and bindings", flags: [exchangeFlag] + exchangeFlags
     ) { arguments throws(CommandFailure) in
         var admin = try QueueAdmin(arguments, about: "exchange")
-        let exchange = try admin.getAll("/exchange/describe")
+        let exchange = try admin.getAll("/exchange")
         return try admin.print(exchange, or: QueueText.page(ofExchange: exchange))
     }
 

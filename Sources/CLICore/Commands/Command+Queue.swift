@@ -28,7 +28,7 @@ extension Command {
         details: "The counts of published, delivered, acked and dropped messages begin anew when the leader changes."
     ) { arguments throws(CommandFailure) in
         var admin = try QueueAdmin(arguments, about: "queue")
-        let queue = try admin.getAll("/queue/describe")
+        let queue = try admin.describeQueue()
         return try admin.print(queue, or: QueueText.page(ofQueue: queue))
     }
 
@@ -80,7 +80,7 @@ extension Command {
         var admin = try QueueAdmin(arguments, about: "queue")
         let limit = arguments.has("limit") ? Int64(try arguments.integer("limit", in: 1...Int.max)) : .max
         // Messages may fail and return at once. Without this bound, the command would move them for ever.
-        let wanted = min(limit, try admin.get("/queue/describe")["ready"]?.int ?? 0)
+        let wanted = min(limit, try admin.get("/queue", QueueAdmin.consistent)["ready"]?.int ?? 0)
         var (moved, left): (Int64, Int64) = (0, 0)
         while moved < wanted {
             let answer = try admin.post("/queue/redrive", [("limit", .integer(min(wanted - moved, 1000)))])

@@ -2,6 +2,9 @@ import HoldfastBytes
 
 /// Sends the requests of `holdfast queue` and `holdfast exchange` to the admin ports, and prints the answers.
 struct QueueAdmin {
+    /// Parameter that asks for the current state of a confirmed leader, instead of a cached answer.
+    static let consistent = [("consistent", "true")]
+
     private var nodes: AdminNodes
     private let arguments: Arguments
     /// Members that all requests of the command have: the virtual host and the name.
@@ -37,19 +40,28 @@ struct QueueAdmin {
         return queues
     }
 
+    /// The queue with all its bindings, without the fields that only the browser page shows.
+    mutating func describeQueue() throws(CommandFailure) -> JSONValue {
+        let queue = try getAll("/queue", Self.consistent)
+        guard case .object(let members) = queue else { return queue }
+        let omitted = ["node", "term", "fromLeader", "time", "bytes", "subscribers"]
+        return .object(members.filter { !omitted.contains($0.0) })
+    }
+
     mutating func exchanges() throws(CommandFailure) -> [JSONValue] {
-        try getAll("/exchange/list", rows: "exchanges", total: "exchangeCount")["exchanges"]?.elements ?? []
+        try getAll("/exchanges", rows: "exchanges", total: "exchangeCount")["exchanges"]?.elements ?? []
     }
 
     /// Asks for one page after the other. Returns the first page, with the rows of all in its member `rows`.
     mutating func getAll(
-        _ path: String, rows name: String = "bindings", total: String = "bindingCount"
+        _ path: String, _ parameters: [(String, String)] = [], rows name: String = "bindings",
+        total: String = "bindingCount"
     ) throws(CommandFailure) -> JSONValue {
-        let first = try get(path)
+        let first = try get(path, parameters)
         guard case .object(let members) = first else { return first }
         var rows = first[name]?.elements ?? []
         while rows.count < first[total]?.int ?? 0 {
-            let more = try get(path, [("start", "\(rows.count)")])[name]?.elements ?? []
+            let more = try get(path, parameters + [("start", "\(rows.count)")])[name]?.elements ?? []
             if more.isEmpty { break }
             rows += more
         }

@@ -23,7 +23,7 @@ package final class Rights {
         self.hub = hub
         self.client = client
         let settings = hub.settings.access
-        areUnlimited = !settings.isEnforced || client.listener == .admin
+        areUnlimited = !settings.isEnforced
             || settings.superUsers.contains(client.principal) && !client.isAnonymousOnSecuredPort
     }
 

@@ -13,9 +13,6 @@ package struct ClientListener: Hashable, Sendable {
         self.needsLogin = needsLogin
     }
 
-    /// Listener for the admin port, whose requests are checked before they reach a gateway. No access rule limits them.
-    package static let admin = ClientListener(name: "admin")
-
     /// Whether the listener uses neither TLS nor login. Only administrators should use it, behind a firewall.
     package var isPlain: Bool { !usesTLS && !needsLogin }
 }

@@ -79,18 +79,6 @@ extension GatewayHub {
         } catch {
             return answer(.empty)
         }
-        serve(forwarded, by: gateway, answer)
-    }
-
-    /// Carries out one request of a client protocol for the admin port. The answer is empty if the session refuses it.
-    package func answerAdmin(_ frame: ByteSlice, by gateway: any Gateway, _ answer: @escaping (ByteSlice) -> Void) {
-        let client = ClientIdentity(principal: ClientIdentity.anonymous, host: "", listener: .admin)
-        serve(ForwardedRequest(client: client, frame: frame), by: gateway, answer)
-    }
-
-    private func serve(
-        _ forwarded: ForwardedRequest, by gateway: any Gateway, _ answer: @escaping (ByteSlice) -> Void
-    ) {
         let connection = ForwardedConnection(answer)
         let link = open(connection, forwarded.client, of: gateway, isForwarded: true)
         connection.onAnswered = { [unowned self, unowned link] in self.close(link) }

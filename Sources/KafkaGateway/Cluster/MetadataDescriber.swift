@@ -113,17 +113,17 @@ struct MetadataDescriber {
 }
 
 /// Broker ids of the nodes that have copies of a partition. For every partition, these are all voters.
-package struct Replicas {
+struct Replicas {
     /// Broker id of the leader; -1 if it is unknown.
-    package let leader: Int32
+    let leader: Int32
     /// Epoch of the current leader, or of the last one. Clients use it to recognise outdated metadata.
-    package let leaderEpoch: Int32
-    package let all: [Int32]
-    package let inSync: [Int32]
+    let leaderEpoch: Int32
+    let all: [Int32]
+    let inSync: [Int32]
     let offline: [Int32]
 
     /// Every node reports the leader's view. Without a leader, no copy counts as in sync.
-    package init(_ gateway: KafkaGateway) {
+    init(_ gateway: KafkaGateway) {
         let voters = gateway.voters
         let status = gateway.replica.membership.voterStatus
         leader = gateway.currentLeader?.leaderId ?? -1

@@ -48,7 +48,7 @@ final class ReplicaContext {
 /// Calls from a replica to the server or simulator that runs it.
 package final class ReplicaCallbacks {
     /// Called when the role or the leader has changed.
-    package var onRoleChange: ((RoleChange) -> Void)?
+    package var onRoleChange: RoleChangeHandler?
     /// Called after entries were applied, with everything that they have changed since the last call.
     package var onApplied: ((BrokerChanges) -> Void)?
     /// Called when an entry that this leader proposed was applied, with the time since the proposal.
@@ -64,3 +64,5 @@ package final class ReplicaCallbacks {
     package var onEvent: ((ReplicaEvent) -> Void)?
     fileprivate var fault: NodeFault?
 }
+
+package typealias RoleChangeHandler = (RoleChange) -> Void

@@ -1,8 +1,6 @@
-import Glibc
-import HoldfastAMQPGateway
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
-import HoldfastKafkaGateway
 import HoldfastLogStore
 import HoldfastNode
 import HoldfastRaft
@@ -17,23 +15,17 @@ extension Configuration {
         settings.minimumFreeBytes = UInt64(minimumFreeBytes)
         settings.maximumLogBytes = UInt64(spoolBytes ?? 0)
         settings.isSpool = spoolBytes != nil
-        settings.maximumQueueMessageBytes = maximumQueueMessageBytes
-        let queueEntryBytes = max(settings.maximumQueueEntryBytes, 2 * maximumQueueMessageBytes)
-        settings.maximumQueueEntryBytes = min(queueEntryBytes, maximumRequestBytes)
         settings.cacheBytes = cacheBytes
         settings.snapshotIntervalBytes = snapshotBytes
         settings.levels = levels
         settings.rewriteCheckMilliseconds = rewriteCheckMilliseconds
         settings.duties = duties
-        settings.advertisement = Advertisement(rack: rack, listeners: listeners(\.advertised))
+        let listeners = access.listeners.compactMap { port in
+            port.advertised.map { ListenerAddress(port.listener.name, $0.endpoint) }
+        }
+        settings.advertisement = Advertisement(rack: rack, listeners: listeners)
+        for client in access.protocols { client.configure(&settings, self) }
         return settings
-    }
-
-    /// Absolute path of the data directory; the configured path if it cannot be resolved.
-    private var absoluteData: String {
-        guard let path = realpath(data, nil) else { return data }
-        defer { free(path) }
-        return String(cString: path)
     }
 
     var gatewaySettings: GatewaySettings {
@@ -43,37 +35,19 @@ extension Configuration {
         settings.maximumUnreadBytes = unreadAnswerBytes
         return settings
     }
+}
 
-    var kafkaSettings: KafkaSettings {
-        var settings = KafkaSettings()
-        settings.autoCreateTopics = autoCreateTopics
-        settings.defaultPartitions = defaultPartitions
-        settings.dataDirectory = absoluteData
-        settings.groups = groups
-        settings.transactions = transactions
-        settings.publishesOffsets = publishesOffsets
-        settings.firstBrokerID = Int32(firstBrokerID)
-        settings.listeners = listeners(\.listen)
-        settings.maximumRequestBytes = maximumRequestBytes
-        settings.maximumConnections = maximumConnections
-        return settings
-    }
-
-    var amqpSettings: AMQPSettings {
-        var settings = AMQPSettings()
-        settings.allowsRemoteGuests = access.amqp.allowsRemoteGuests
-        settings.virtualHosts = access.amqp.virtualHosts
-        settings.isSpool = spoolBytes != nil
-        return settings
-    }
-
-    /// All ports for Kafka clients; at least one. The plain port comes first, unless it is switched off.
-    var doors: [AccessConfiguration.Door] {
-        let plain = AccessConfiguration.Door(kafka: .plain, listen: kafkaListen, advertised: kafkaAdvertise)
-        return (hasPlainListener ? [plain] : []) + access.doors
-    }
-
-    private func listeners(_ address: (AccessConfiguration.Door) -> Address) -> [ListenerAddress] {
-        doors.map { ListenerAddress($0.kafka.rawValue, address($0).endpoint) }
+extension DutySettings {
+    init(_ values: SettingValues) throws(ConfigurationError) {
+        self.init()
+        retentionCheckMilliseconds = try values.integer("retention-check-ms", in: 100...86_400_000)
+        offsetRetentionMilliseconds = Int64(try values.integer("offset-retention-minutes", in: 1...52_560_000))
+            .converted(from: .minutes, to: .milliseconds)
+        let transactions = try values.integer("transactional-id-expiration-ms", in: 1000...Int(Int32.max))
+        let producers = try values.integer("producer-id-expiration-ms", in: 1000...Int(Int32.max))
+        (transactionExpirationMilliseconds, producerExpirationMilliseconds) = (Int64(transactions), Int64(producers))
+        // Nothing is kept for more than twice its time.
+        expirationCheckMilliseconds = min(expirationCheckMilliseconds, transactions, producers)
+        offsetCheckMilliseconds = min(offsetCheckMilliseconds, Int(offsetRetentionMilliseconds))
     }
 }

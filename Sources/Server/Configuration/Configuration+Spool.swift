@@ -1,7 +1,8 @@
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastSystemIO
 
-/// Adds the figures of a spool to the answers of the admin port.
+/// Adds the status and the metrics of a spool to the responses of the admin port.
 package protocol SpoolReporter: AnyObject {
     /// The member "spool" of `/status`.
     var document: JSONValue { get }

@@ -39,12 +39,12 @@ package struct SettingValues: Sendable {
         }
     }
 
-    /// Environment variables that begin with HOLDFAST_ but are no settings: only tests read them.
-    private static let scriptNames: Set<String> = ["HOLDFAST_REWRITE"]
+    /// Environment variables that begin with HOLDFAST_ but are not settings: only tests read them.
+    private static let testVariables: Set<String> = ["HOLDFAST_REWRITE"]
 
     /// Whether Kubernetes sets this variable in every container, for services named `holdfast` or `holdfast-…`.
     /// Compares whole words: a search with `String.contains` would add a megabyte of Swift's libraries to the program.
-    private static func isOfService(_ name: String, _ value: String) -> Bool {
+    private static func isKubernetesVariable(_ name: String, _ value: String) -> Bool {
         let words = name.split(separator: "_")
         let isNamed = zip(words, words.dropFirst()).contains { (word: Substring, next: Substring) in
             if word == "SERVICE" { return next == "HOST" || next == "PORT" }
@@ -57,10 +57,10 @@ package struct SettingValues: Sendable {
     private static func parse(_ environment: [String: String]) throws(ConfigurationError) -> [String: String] {
         var result: [String: String] = [:]
         for (name, value) in environment.sorted(by: { $0.key < $1.key })
-        where name.hasPrefix("HOLDFAST_") && !scriptNames.contains(name) {
+        where name.hasPrefix("HOLDFAST_") && !testVariables.contains(name) {
             let setting = String(name.dropFirst("HOLDFAST_".count).lowercased().map { $0 == "_" ? "-" : $0 })
             guard isKnown(setting) else {
-                if isOfService(name, value) { continue }
+                if isKubernetesVariable(name, value) { continue }
                 throw ConfigurationError("unknown environment variable \(name)")
             }
             result[setting] = value

@@ -32,14 +32,14 @@ struct TrustConfiguration: Sendable {
 
 extension Configuration {
     /// Reads the cluster key from the data directory. Only a node that listens on loopback alone may have none.
-    func readKey() throws(ServerFault) -> ClusterKey? {
+    func readKey() throws(ServerError) -> ClusterKey? {
         do throws(KeyFileError) {
             if let key = try ClusterKey.read(inDirectory: data) { return key }
         } catch {
             throw .configuration(ConfigurationError(error.description))
         }
-        let listeners = [("peer-listen", peerListen), ("admin-listen", adminListen), ("kafka-listen", kafkaListen)]
-            + access.doors.map { ("secure-host", $0.listen) } + access.amqp.doors.map { ($0.setting, $0.listen) }
+        let listeners = [("peer-listen", peerListen), ("admin-listen", adminListen)]
+            + access.listeners.map { ($0.setting, $0.address) }
         guard let (setting, address) = listeners.first(where: { !isLoopbackAddress($0.1.host) }) else { return nil }
         throw .configuration(ConfigurationError(
             "\(setting) is \(address), but \(data)/\(ClusterKey.fileName) does not exist. Without this key anybody "
@@ -47,7 +47,7 @@ extension Configuration {
     }
 
     /// Starts TLS for the links between nodes; nil if it is not configured.
-    func startPeerTLS(_ loop: EventLoop) throws(ServerFault) -> PeerTLS? {
+    func startPeerTLS(_ loop: EventLoop) throws(ServerError) -> PeerTLS? {
         guard let files = trust.peerFiles else { return nil }
         do throws(TLSFault) {
             return try PeerTLS(loop: loop, files: files, node: node)

@@ -16,13 +16,12 @@ package final class Machine {
     let clock: MachineClock
     private let entropy: SeededEntropy
     package private(set) var queue: SimulatedDiskQueue
-    /// Running node; nil while the process is down.
-    package private(set) var node: Node?
+    /// Running node with its gateways; nil while the process is down.
+    package private(set) var runtime: NodeRuntime?
     private(set) var transport: SimulatedTransport?
-    /// Gateways of the node; nil if clients are not served.
-    package private(set) var gateways: GatewayHub?
+    /// Gateway for Kafka clients; nil if clients are not served.
     package private(set) var kafka: KafkaGateway?
-    private(set) var amqp: AMQPGateway?
+    package private(set) var amqp: AMQPGateway?
     /// Fault that has stopped the node; nil for none.
     package private(set) var fault: NodeFault?
     /// Whether the node has learned that it was removed from the cluster.
@@ -34,7 +33,6 @@ package final class Machine {
     var incarnation = 0
     /// True while the process ends because the node was removed from the cluster.
     var isLeaving = false
-    var ticks = 0
     /// End of the current pause (SIGSTOP), in microseconds; 0 if the process is not paused.
     private(set) var pausedUntil: UInt64 = 0
     /// Events that have arrived during the pause, in order.
@@ -59,7 +57,10 @@ package final class Machine {
 
     // MARK: Processes
 
-    var isUp: Bool { node != nil }
+    package var node: Node? { runtime?.node }
+    /// Nil if clients are not served.
+    package var gateways: GatewayHub? { runtime?.hub }
+    var isUp: Bool { runtime != nil }
     var isLeader: Bool { node?.replica.leader != nil }
 
     /// Formats the data directory. Without `founders`, the node joins an existing cluster.
@@ -91,41 +92,33 @@ package final class Machine {
         let (node, findings) = try Node.open(environment, identity: identity)
         node.replica.callbacks.onFault = { [unowned self] in fault = $0 }
         node.replica.callbacks.onRemoved = { [unowned self] _ in isRemoved = true }
-        self.node = node
+        runtime = NodeRuntime(node)
         self.transport = transport
         return (node, bad + findings)
     }
 
-    /// Lets clients connect to the running node.
+    /// Lets Kafka clients connect to the running node. With `amqp`, AMQP clients may connect, too.
     @discardableResult package func serve(
-        _ settings: GatewaySettings = GatewaySettings(), kafka kafkaSettings: KafkaSettings = KafkaSettings()
+        _ settings: GatewaySettings = GatewaySettings(), kafka kafkaSettings: KafkaSettings = KafkaSettings(),
+        amqp amqpSettings: AMQPSettings? = nil, ticksPerGatewayTick: Int = 1
     ) -> (gateways: GatewayHub, kafka: KafkaGateway) {
-        guard let node else { fatalError("node \(id) is down") }
-        let gateways = GatewayHub(node: node, settings: settings)
-        let kafka = KafkaGateway(gateways, settings: kafkaSettings)
-        node.replica.callbacks.onApplied = { [unowned gateways] in gateways.onApplied($0) }
-        node.replica.callbacks.onRoleChange = { [unowned gateways] _ in gateways.onRoleChange() }
-        (self.gateways, self.kafka) = (gateways, kafka)
-        return (gateways, kafka)
+        let hub = runtime?.serveClients(settings, ticksPerGatewayTick: ticksPerGatewayTick) { hub in
+            kafka = KafkaGateway(hub, settings: kafkaSettings)
+            amqp = amqpSettings.map { AMQPGateway(hub, settings: $0) }
+        }
+        guard let hub, let kafka else { fatalError("node \(id) is down") }
+        return (hub, kafka)
     }
-
-    /// Lets AMQP clients connect, too. Call it after `serve`.
-    func serveQueues() { amqp = gateways.map { AMQPGateway($0, settings: AMQPSettings()) } }
 
     /// Completes an event: the node proposes the records that it has collected, and the gateways send their responses.
-    @discardableResult package func endTurn() -> TurnWork {
-        node?.endTurn()
-        gateways?.endTurn()
-        return node?.renewBudget() ?? TurnWork()
-    }
+    @discardableResult package func endTurn() -> TurnWork { runtime?.endTurn() ?? TurnWork() }
 
     /// Ends the process. With `losesPower`, writes without a sync may be lost; otherwise all writes stay.
     @discardableResult func crash(losesPower: Bool) -> PowerLoss {
         queue.dropAll()
         queue.onWork = nil
         gateways?.abandon()
-        node = nil
-        gateways = nil
+        runtime = nil
         kafka = nil
         amqp = nil
         transport = nil

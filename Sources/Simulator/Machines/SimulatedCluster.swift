@@ -86,10 +86,7 @@ package final class SimulatedCluster {
     /// Advances the time by one tick. Runs no disk work, and delivers no messages.
     package func tick() {
         clock.advance(milliseconds: UInt64(settings.tickMilliseconds))
-        for member in members {
-            member.node?.tick()
-            member.gateways?.tick()
-        }
+        for member in members { member.runtime?.tick() }
     }
 
     /// Completes all disk work and delivers all messages. Time stands still.

@@ -1,3 +1,4 @@
+import HoldfastAMQPGateway
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaGateway
@@ -152,9 +153,7 @@ package final class Simulation {
     private func tick(_ number: Int, _ incarnation: Int, _ event: SimulationEvent) {
         guard let machine = process(number, incarnation, event) else { return }
         trace.event(now, 1, number, 0)
-        machine.ticks += 1
-        machine.node?.tick()
-        if machine.ticks % 3 == 0 { machine.gateways?.tick() }
+        machine.runtime?.tick()
         finishTurn(machine)
         scheduleTick(machine)
     }
@@ -204,7 +203,6 @@ package final class Simulation {
     func start(_ machine: Machine) {
         guard !machine.health.isKeptDown, machine.data != .none else { return }
         machine.incarnation += 1
-        machine.ticks = 0
         machine.isLeaving = false
         machine.isThreadBusy = Array(repeating: false, count: DiskThread.allCases.count)
         machine.disk.hasFailedPartialWrite = false
@@ -242,10 +240,9 @@ package final class Simulation {
     }
 
     private func install(_ node: Node, on machine: Machine) {
-        machine.serve(kafka: plan.kafka)
-        if plan.queues != nil || blockingClient != nil { machine.serveQueues() }
-        node.replica.callbacks.onRoleChange = { [unowned self, unowned machine] change in
-            machine.gateways?.onRoleChange()
+        let usesQueues = plan.queues != nil || blockingClient != nil
+        machine.serve(kafka: plan.kafka, amqp: usesQueues ? AMQPSettings() : nil, ticksPerGatewayTick: 3)
+        machine.runtime?.onRoleChange = { [unowned self, unowned machine] change in
             self.trace.mix(change.term)
             self.logEvent("node \(machine.id)", "\(change.role)", "term \(change.term)")
             if change.role == .leader { self.observer.becameLeader(machine, term: change.term) }

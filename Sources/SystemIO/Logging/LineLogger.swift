@@ -51,17 +51,24 @@ package final class LineLogger: Sendable {
     /// Logs a request of an administrator, at the level `info`. Such a line is never suppressed.
     package func audit(_ event: String, _ fields: LogFields) { if level <= .info { write(.info, event, fields) } }
 
+    /// Like `audit`, for fields whose names are known only at run time.
+    package func audit(_ event: String, list: [(key: String, value: String)]) {
+        if level <= .info { write(.info, event, list.map { ($0.key, $0.value as any CustomStringConvertible) }) }
+    }
+
     /// Logs how many lines were suppressed, if their period is over at `now`. Call it regularly.
     package func reportLeftOut(now: Instant = SystemClock.now) {
         for (event, count) in budget.withLock({ $0.advance(to: now) }) {
-            write(max(level, .warning), "lines were left out", ["of": event, "count": count])
+            write(max(level, .warning), "lines were left out", ["of": event, "count": count] as LogFields)
         }
     }
 
     /// Logs how many lines were suppressed so far. Call it before the process ends.
     package func finish() { reportLeftOut(now: SystemClock.now + LogRateLimiter.period) }
 
-    private func write(_ level: LogLevel, _ event: String, _ fields: LogFields) {
+    private func write(
+        _ level: LogLevel, _ event: String, _ fields: some Sequence<(key: String, value: any CustomStringConvertible)>
+    ) {
         var line = [UInt8]()
         line.reserveCapacity(256)
         line.append(contentsOf: Self.timestamp(holdfast_wall_milliseconds()).utf8)

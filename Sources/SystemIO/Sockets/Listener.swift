@@ -26,8 +26,8 @@ package final class Listener {
     package private(set) var acceptedConnections: UInt64 = 0
     /// Called when accepting fails for lack of descriptors or memory. The listener tries again after a pause.
     package var onAcceptFailure: ((SystemError) -> Void)?
-    /// Another listener whose connections count towards `maximumConnections`, too.
-    package weak var sibling: Listener?
+    /// Returns the number of connections of other listeners that count towards `maximumConnections`, too.
+    package var otherConnectionCount: () -> Int = { 0 }
 
     private let loop: EventLoop
     private let settings: ListenerSettings
@@ -70,7 +70,7 @@ package final class Listener {
     package func adopt(
         _ descriptor: Int32, peer: String, _ makeHandler: (Connection) -> (any ConnectionHandler)?
     ) {
-        let count = connections.count + (sibling?.connectionCount ?? 0)
+        let count = connections.count + otherConnectionCount()
         guard count < settings.maximumConnections, settings.hosts?.admit(peer) ?? true else {
             refusedConnections += 1
             holdfast_close(descriptor)

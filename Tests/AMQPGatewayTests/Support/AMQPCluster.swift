@@ -27,7 +27,9 @@ final class AMQPCluster {
             throw TestFailure("no leader was elected")
         }
         (self.nodes, self.leader) = (nodes, leader)
-        gateway = AMQPGateway(leader.serve(clientSettings).gateways, settings: amqpSettings)
+        leader.serve(clientSettings, amqp: amqpSettings)
+        guard let amqp = leader.amqp else { throw TestFailure("the leader has no AMQP gateway") }
+        gateway = amqp
         nodes.run(milliseconds: 50)
     }
 

@@ -138,7 +138,8 @@ def test_odd_names_are_listed_in_pages(amqp_port, cluster, tool):
             client.channel.queue_declare(name, exclusive=number == 1)
         listed, start = [], ""
         while start is not None:
-            page = json.loads(node.get(f"/queue/list?vhost=odd+host&limit=1&from={start.replace('%', '%25')}", 30)[1])
+            query = f"vhost=odd+host&limit=1&from={start.replace('%', '%25')}"
+            page = json.loads(node.get(f"/api/v1/queue/list?{query}", 30)[1])
             listed += [queue["name"] for queue in page["queues"]]
             start = page["next"]
         assert sorted(listed) == sorted(names)
@@ -156,9 +157,9 @@ def test_changes_need_the_token_and_post(amqp, cluster):
     amqp.publish(name, b"stays")
     code, _, errors = run("queue", "purge", name, "--admin", node.admin, CLUSTER_ROOT="/nonexistent")
     assert code == 1 and "needs a token" in errors
-    assert node.get(f"/queue/purge?name={name}", SECONDS)[0] == 405
-    for query in ("describe", "list?limit=0", "list?colour=red", f"describe?name={'x' * 256}"):
-        assert node.get(f"/queue/{query}", SECONDS)[0] == 400, query
+    assert node.get(f"/api/v1/queue/purge?name={name}", SECONDS)[0] == 405
+    for query in ("", "/list?limit=0", "/list?colour=red", f"?name={'x' * 256}"):
+        assert node.get(f"/api/v1/queue{query}", SECONDS)[0] == 400, query
     assert amqp.ready(name) == 1
     wait_until(lambda: name in run("completion", "bash", "--", "queue", "purge", "--admin", node.admin, "")[1], SECONDS,
                "the name among the completions")

@@ -1,4 +1,4 @@
-"""`holdfast outcome` and the admin port's /outcome: whether a record of an idempotent producer was committed."""
+"""`holdfast outcome` and the admin port's /api/v1/outcome: whether a record of an idempotent producer was committed."""
 
 import json
 import struct
@@ -31,7 +31,7 @@ def outcome(cluster, topic, producer_id, epoch, sequence, *more, partition=0):
 def get(node, **parameters):
     query = urllib.parse.urlencode({name.replace("_", "-"): value for name, value in parameters.items()})
     try:
-        with urllib.request.urlopen(f"http://127.0.0.1:{node.admin_port}/outcome?{query}", timeout=SECONDS) as answer:
+        with urllib.request.urlopen(f"http://{node.admin}/api/v1/outcome?{query}", timeout=SECONDS) as answer:
             return answer.status, json.load(answer)
     except urllib.error.HTTPError as error:
         return error.code, json.load(error)

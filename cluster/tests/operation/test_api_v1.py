@@ -71,6 +71,49 @@ def test_the_description_names_exactly_the_routes_and_each_has_a_test(api):
     assert not [path for path in served if not re.search(rf'(api\(|, )"{path}"', source)]
 
 
+def test_exchanges_are_declared_bound_and_deleted(api):
+    name = f"exchange-{uuid.uuid4().hex}"
+    api("/queue/declare", name=name)
+    api("/exchange/declare", name=name, type="direct")
+    api("/exchange/bind", name=name, queue=name, key="k")
+    binding = {"source": name, "queue": name, "key": "k", "arguments": {}}
+    assert api("/exchange", name=name)["bindings"] == [binding]
+    assert binding in api("/queue", name=name, consistent="true")["bindings"]
+    assert name in [one["name"] for one in api("/exchanges")["exchanges"]]
+    assert [one["name"] for one in api("/queue/list", from_=name, limit=1)["queues"]] == [name]
+    assert api("/exchange/delete", 409, name=name, ifUnused=True)["code"] == "conflict"
+    api("/exchange/unbind", name=name, queue=name, key="k")
+    api("/exchange/delete", name=name, ifUnused=True)
+    api("/exchange", 404, name=name)
+    api("/queue/delete", name=name)
+    assert api("/queue/resume-expiry") == {"wasHeld": False}
+
+
+def test_a_follower_forwards_changes_of_the_cluster(api, cluster):
+    leader = cluster.leader().number
+    assert api("/cluster/add", 409, node=leader, peer="elsewhere:1")["code"] == "already-member"
+    assert api("/cluster/promote", 404, node=9)["code"] == api("/cluster/remove", 404, node=9)["code"] == "not-a-member"
+    assert api("/cluster/upgrade")["leader"] == leader
+
+
+def test_a_follower_serves_a_backup(api):
+    session, index = str(2**64 - 1), api("/backup/index")
+    for path, numbers in (("/backup/begin", {"index": index}), ("/backup/state", {"offset": 0})):
+        status, headers, body = api.exchange("POST", "/api/v1" + path, json.dumps({"session": session, **numbers}))
+        assert (status, headers["Content-Type"]) == (200, "application/octet-stream") and body
+    assert api("/digest")["applied"] >= index
+    api("/backup/entries", 400, session=session, first=2, last=1, bytes=1)
+    api("/backup/end", session=session)
+    assert api("/backup/state", 503, session=session, offset=0)["code"] == "backup-interrupted"
+    api("/backup/begin", 400, session=session)
+
+
+def test_the_paths_without_a_version_are_gone(api):
+    for method, path in (("GET", "/digest"), ("GET", "/queue/list"), ("POST", "/cluster/upgrade")):
+        status, _, body = api.exchange(method, path, "{}" if method == "POST" else None)
+        assert status == 404 and "/api/v1/" in api.fits(json.loads(body), "Problem")["error"]
+
+
 @pytest.mark.parametrize("wrong", [{"token": "read"}, {"token": "root", "messages": True},
                                    {"token": "read", "messages": 1}, {"token": "read", "messages": True, "more": 1}])
 def test_the_check_of_answers_rejects_wrong_ones(api, wrong):
@@ -351,7 +394,9 @@ def test_bad_requests_are_refused_with_a_reason(api, topic):
         assert api.exchange(wrong, "/api/v1" + path)[0] == 405
         if right == "POST":
             assert api.exchange(right, "/api/v1" + path, "{}", **{"Content-Type": "text/plain"})[0] == 415
-            assert {api.exchange(right, "/api/v1" + path, body)[0] for body in ("{}", "[", "[]", b"\xff")} == {400}
+            schema = api.resolve(operations["post"]["requestBody"]["content"]["application/json"]["schema"])
+            bad = ["[", "[]", b"\xff", '{"colour": "red"}'] + (["{}"] if "required" in schema else [])
+            assert {api.exchange(right, "/api/v1" + path, body)[0] for body in bad} == {400}, path
             assert Api(api.node).exchange(right, "/api/v1" + path, "{}")[0] == 401
     for wrong in ({"limit": 0}, {"limit": 201}, {"maxBytes": 1 << 20}, {"from_": "1,2"}, {"before": "-1"},
                   {"time": "x"}, {"from_": 2**63}, {"order": "any"}, {"colour": "red"}):

@@ -187,7 +187,7 @@ def test_damaged_backups_and_used_directories_are_refused(single, scratch):
 def test_a_backup_needs_the_token(cluster, method, status):
     for action in ("index", "begin", "state", "entries", "end"):
         connection = http.client.HTTPConnection(cluster.nodes[0].admin, timeout=30)
-        connection.request(method, f"/backup/{action}?session=1&index=1", headers={"Content-Type": "application/json"})
+        connection.request(method, f"/api/v1/backup/{action}", headers={"Content-Type": "application/json"})
         assert connection.getresponse().status == status
         connection.close()
 

@@ -236,15 +236,15 @@ def test_wrong_changes_are_refused_with_a_reason(cluster, words, named):
 def test_the_admin_port_refuses_bad_requests(cluster, body, status):
     """All nodes answer so, not only the leader."""
     for node in cluster.nodes:
-        assert post(node, "/cluster/remove", body)[0] == status
-    assert post(cluster.nodes[0], "/cluster/nonsense", '{"node": 1}')[0] == 404
-    assert cluster.nodes[0].get("/cluster/remove")[0] == 405
+        assert post(node, "/api/v1/cluster/remove", body)[0] == status
+    assert post(cluster.nodes[0], "/api/v1/cluster/nonsense", '{"node": 1}')[0] == 404
+    assert cluster.nodes[0].get("/api/v1/cluster/remove")[0] == 405
 
 
 @pytest.mark.parametrize("kind", ["text/plain", "application/x-www-form-urlencoded"])
 def test_the_admin_port_refuses_requests_of_web_pages(cluster, kind):
     """Browsers send these content types to other sites without asking those sites first."""
-    assert post(cluster.nodes[0], "/cluster/remove", '{"node": 2}', kind)[0] == 415
+    assert post(cluster.nodes[0], "/api/v1/cluster/remove", '{"node": 2}', kind)[0] == 415
     assert cluster.leader().status()["voters"] == [1, 2, 3]
 
 

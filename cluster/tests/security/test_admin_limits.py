@@ -54,10 +54,10 @@ def test_large_lists_come_in_pages_and_exclusive_queues_hide_no_metrics(new_clus
     cluster = new_cluster(nodes=1, serve_options=("--metrics-max-queues", "2"))
     node, large = cluster.nodes[0], {"note": "\x01" * 4000}
 
-    def both(*words, **query):
+    def both(path, *words):
         """The first page of the admin port, and what the command makes of all pages."""
-        path = "/" + "/".join(words[:2]) + "".join(f"?{name}={value}" for name, value in query.items())
-        return json.loads(node.get(path)[1]), json.loads(holdfast(cluster, *words, "--json", "--admin", node.admin))
+        page = json.loads(node.get("/api/v1" + path)[1])
+        return page, json.loads(holdfast(cluster, *words, "--json", "--admin", node.admin))
 
     with Client(node.amqp_port) as amqp:
         amqp.channel.queue_declare("z", durable=True)
@@ -66,12 +66,12 @@ def test_large_lists_come_in_pages_and_exclusive_queues_hide_no_metrics(new_clus
             amqp.channel.queue_declare(name, exclusive=True, arguments=large)
             amqp.channel.exchange_declare(name, arguments=large)
             amqp.channel.queue_bind("z", "amq.direct", name, large)
-        page, queues = both("queue", "list")
+        page, queues = both("/queue/list", "queue", "list")
         assert len(page["queues"]) < 50 and [queue["name"] for queue in queues] == [*names, "z"]
-        assert json.loads(node.get("/queue/list?limit=3&from=n10")[1])["next"] == "n13"
-        page, exchanges = both("exchange", "list")
+        assert json.loads(node.get("/api/v1/queue/list?limit=3&from=n10")[1])["next"] == "n13"
+        page, exchanges = both("/exchanges", "exchange", "list")
         assert len(page["exchanges"]) < 60 and [one["name"] for one in exchanges][-60:] == names
         for kind, name in (("queue", "z"), ("exchange", "amq.direct")):
-            page, whole = both(kind, "describe", name, name=name)
+            page, whole = both(f"/{kind}?name={name}", kind, "describe", name)
             assert len(page["bindings"]) < 50 and sorted(one["key"] for one in whole["bindings"]) == names
         assert metric(node, 'holdfast_queue_ready{vhost="/",queue="z"}') == 0

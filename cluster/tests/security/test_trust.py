@@ -97,12 +97,12 @@ def test_a_web_page_or_a_request_without_the_token_changes_nothing(cluster):
     page = {"Host": "page.example:8081", "Origin": "http://page.example:8081"}
     new = {"node": 99, "peer": "127.0.0.1:1"}
     for node in cluster.nodes:
-        assert request(node, "POST", "/cluster/add", new, **page) == 403
-        assert request(node, "POST", "/cluster/add", new, **page, Authorization=bearer) == 403
+        assert request(node, "POST", "/api/v1/cluster/add", new, **page) == 403
+        assert request(node, "POST", "/api/v1/cluster/add", new, **page, Authorization=bearer) == 403
         assert request(node, "GET", "/status", **page) == 403
-        assert request(node, "POST", "/cluster/add", new) == 401
-        assert request(node, "POST", "/cluster/remove", {"node": 2}) == 401
-        assert request(node, "POST", "/cluster/remove", {"node": 99}, Authorization=bearer) == 404
+        assert request(node, "POST", "/api/v1/cluster/add", new) == 401
+        assert request(node, "POST", "/api/v1/cluster/remove", {"node": 2}) == 401
+        assert request(node, "POST", "/api/v1/cluster/remove", {"node": 99}, Authorization=bearer) == 404
     status = cluster.leader().status()
     assert (status["voters"], status["learners"]) == ([1, 2, 3], [])
 
@@ -184,7 +184,7 @@ def test_a_node_without_a_key_stays_on_loopback(new_cluster):
         assert code == 1 and f"{setting} is 0.0.0.0:1" in errors and "cluster.key does not exist" in errors, errors
     node.start()
     cluster.wait_ready()
-    assert request(node, "POST", "/cluster/remove", {"node": 9}) == 403
+    assert request(node, "POST", "/api/v1/cluster/remove", {"node": 9}) == 403
 
 
 @pytest.fixture

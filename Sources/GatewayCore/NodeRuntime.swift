@@ -1,0 +1,50 @@
+import HoldfastNode
+
+/// A node together with its gateways, as an event loop drives it. Server, spool, simulator and tests all use this type,
+/// so they wire the parts alike and call them in the same order.
+package final class NodeRuntime {
+    package let node: Node
+    /// Nil until `serveClients` is called.
+    package private(set) var hub: GatewayHub?
+    /// Called when the node's role or its leader has changed, after the gateways have been told.
+    package var onRoleChange: RoleChangeHandler?
+
+    private var ticks = 0
+    private var ticksPerGatewayTick = 1
+
+    package init(_ node: Node) { self.node = node }
+
+    /// Creates the hub and its gateways, and passes the replica's events on to them. Call it at most once.
+    /// - Parameters:
+    ///   - ticksPerGatewayTick: Number of calls of `tick` between two checks of the gateways' deadlines.
+    ///   - makeGateways: Creates the gateways. Each one adds itself to the hub.
+    @discardableResult package func serveClients(
+        _ settings: GatewaySettings, ticksPerGatewayTick: Int = 1, makeGateways: (GatewayHub) -> Void
+    ) -> GatewayHub {
+        let hub = GatewayHub(node: node, settings: settings)
+        makeGateways(hub)
+        node.replica.callbacks.onApplied = { [unowned hub] in hub.onApplied($0) }
+        node.replica.callbacks.onRoleChange = { [unowned self, unowned hub] change in
+            hub.onRoleChange()
+            onRoleChange?(change)
+        }
+        self.hub = hub
+        self.ticksPerGatewayTick = ticksPerGatewayTick
+        return hub
+    }
+
+    /// Call it every `NodeSettings.tickMilliseconds`.
+    package func tick() {
+        ticks += 1
+        node.tick()
+        if ticks % ticksPerGatewayTick == 0 { hub?.tick() }
+    }
+
+    /// Call it at the end of each turn of the event loop. The node proposes the records that it has collected, and the
+    /// gateways send their responses. If the result `isCutShort`, another turn must follow soon.
+    @discardableResult package func endTurn() -> TurnWork {
+        node.endTurn()
+        hub?.endTurn()
+        return node.renewBudget()
+    }
+}

@@ -1,0 +1,159 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastSystemIO
+
+/// Router of `/api/v1/`. It runs each request on the node that its `AdminRoute` names. Only the event loop uses it.
+final class AdminAPI: AdminHandler {
+    static let prefix = "/api/v1"
+
+    private static let cacheLifetime = Duration.milliseconds(500)
+    /// A scan takes less than a microsecond for each topic or queue. So a caller that polls costs under 1 % of a core.
+    private static let cacheLifetimePerTopic = Duration.microseconds(100)
+    /// Maximum times to wait for the leader's response. A read by the leader may itself wait for other nodes.
+    private static let readTimeout = AdminChannel.reportTimeout * 2
+    private static let leaderTimeout = Duration.seconds(10)
+    private static let changeTimeout = Duration.seconds(12)
+    /// Maximum time to wait until this node has applied a change. The response is then sent anyway.
+    private static let applyTimeout = Duration.seconds(1)
+    /// Maximum number of requests that wait for a scan or for a search of messages.
+    private static let maximumWaiting = 256
+
+    let context: AdminContext
+    private let resources: AdminResources
+    private let cache: ResponseCache
+
+    init(_ context: AdminContext, _ resources: AdminResources) {
+        self.context = context
+        self.resources = resources
+        cache = ResponseCache(context.loop)
+        context.channel.serve { [unowned self] in handleForwarded($0, $1, $2) }
+    }
+
+    func onRoleChange() {
+        resources.overview.onRoleChange()
+        cache.removeAll()
+    }
+
+    /// Handles a caller's request that `AdminGuard` has accepted. `access` describes the caller's rights.
+    func handle(_ request: HTTPRequest, access: Document, _ send: @escaping Responder) {
+        let respond = { (response: HTTPResponse) in
+            var response = response
+            response.headers = [("Cache-Control", "no-store"), ("X-Content-Type-Options", "nosniff")]
+            send(response)
+        }
+        let path = String(request.path.dropFirst(Self.prefix.count))
+        guard let route = AdminRoute.published[path] else {
+            let known = AdminRoute.published.keys.sorted().joined(separator: " ")
+            return respond(AdminError(404, "not-found", "there is no \(request.path); there are \(known)").response)
+        }
+        guard (route.method == .post) == (request.method == "POST") else {
+            return respond(AdminError.wrongMethod(request.path, expected: route.method).response)
+        }
+        // For a page of another site, a browser sends JSON only after a preflight request, which this port rejects.
+        // So no such page can change the cluster.
+        if route.method == .post, request.header("content-type")?.lowercased().hasPrefix("application/json") != true {
+            let message = "\(request.path) takes Content-Type: application/json"
+            return respond(AdminError(415, "bad-request", message).response)
+        }
+        let body = route.method == .post ? request.body : request.queryAsJSON
+        let runHere = { [self] (respond: @escaping Responder) in run(route, path, body, access: access, respond) }
+        let isConsistent = route.target == .preferLeader && request.query("consistent") == "true"
+        switch isConsistent ? .leader : route.target {
+        case .local, .peer: runHere(respond)
+        case .allNodes: cached(path, body, respond, runHere)
+        case .preferLeader: cached(path, body, respond) { readFromLeader(path, body, fallback: runHere, $0) }
+        case .leader: forward(path, body, timeout: Self.leaderTimeout, fallback: runHere, respond)
+        case .leaderThenApply:
+            forward(path, body, timeout: Self.changeTimeout, fallback: runHere, afterApplying(respond))
+        }
+    }
+
+    private func handleForwarded(_ path: String, _ body: ByteSlice, _ respond: @escaping Responder) {
+        guard let route = AdminRoute.all[path], route.target != .local, route.target != .allNodes else {
+            return respond(AdminError.unknownPath(path).response)
+        }
+        run(route, path, body, access: [:], respond)
+    }
+
+    // MARK: Choosing the node
+
+    private func cached(
+        _ path: String, _ body: ByteSlice, _ respond: @escaping Responder, _ compute: (@escaping Responder) -> Void
+    ) {
+        let scanned = path == "/topics" || path == "/queues" ? broker.topicCount : 0
+        let lifetime = max(Self.cacheLifetime, Self.cacheLifetimePerTopic * scanned)
+        cache.respond(to: ByteString(path + body.text), lifetime: lifetime, respond, compute)
+    }
+
+    /// Forwards a request to the leader. `fallback` runs if this node leads, or if no leader is connected.
+    private func forward(
+        _ path: String, _ body: ByteSlice, timeout: Duration, fallback: (@escaping Responder) -> Void,
+        _ respond: @escaping Responder
+    ) {
+        let isSent = context.channel.send(path, body, to: replica.leaderID, timeout: timeout) {
+            respond($0 ?? AdminError.noAnswer.response)
+        }
+        if !isSent { fallback(respond) }
+    }
+
+    /// Like `forward`, but `fallback` also runs if the leader does not respond, or if its older build lacks the route.
+    private func readFromLeader(
+        _ path: String, _ body: ByteSlice, fallback: @escaping (@escaping Responder) -> Void,
+        _ respond: @escaping Responder
+    ) {
+        let isSent = context.channel.send(path, body, to: replica.leaderID, timeout: Self.readTimeout) { response in
+            guard let response, response.body != AdminError.unknownPath(path).response.body else {
+                return fallback(respond)
+            }
+            respond(response)
+        }
+        if !isSent { fallback(respond) }
+    }
+
+    /// Delays the response to a change until this node has applied the change, so that the caller can read it here.
+    private func afterApplying(_ respond: @escaping Responder) -> Responder {
+        { [self] response in
+            let finish = { [self] in
+                cache.removeAll()
+                respond(response)
+            }
+            guard response.status == 200, let leader = replica.leaderID, leader != localID else { return finish() }
+            context.channel.gather("/entry", [:], from: [leader]) { [self] documents in
+                let index = UInt64(clamping: documents[0]?["applied"]?.int ?? 0)
+                hub.acknowledgements.whenApplied(index, deadline: hub.now + Self.applyTimeout) { _ in finish() }
+            }
+        }
+    }
+
+    // MARK: Running the handler
+
+    private func run(
+        _ route: AdminRoute, _ path: String, _ body: ByteSlice, access: Document, _ respond: @escaping Responder
+    ) {
+        respondToErrors(respond) { () throws(AdminError) in
+            var parameters = try Parameters(path: path, body: body)
+            parameters.access = access
+            if route.target == .leader || route.target == .leaderThenApply, !replica.isLeader {
+                throw .noLeader(localID)
+            }
+            let handler = route.handler(resources)
+            guard route.isScan else { return try handler(&parameters, respond) }
+            guard scans.count + resources.messages.pendingSearches < Self.maximumWaiting else {
+                throw AdminError(503, "busy", "node \(localID) has too many requests of this kind; ask again")
+            }
+            scans.schedule {
+                respondToErrors(respond) { () throws(AdminError) in try handler(&parameters, respond) }
+            }
+        }
+    }
+}
+
+extension HTTPRequest {
+    /// The query as a JSON object of strings. In this form it is forwarded to the leader.
+    fileprivate var queryAsJSON: ByteSlice {
+        ByteSlice(utf8: JSONValue.object(query.map { ($0.name, .string($0.value)) }).encoded)
+    }
+}

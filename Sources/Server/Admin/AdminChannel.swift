@@ -1,0 +1,99 @@
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+import HoldfastSystemIO
+
+/// Carries requests of the admin API between nodes, over the peer links.
+///
+/// A request is the length of its path (u16), the path without the API's prefix, and a JSON object. A response is the
+/// HTTP status (u16) and the body.
+final class AdminChannel {
+    typealias Handler = (_ path: String, _ body: ByteSlice, _ respond: @escaping Responder) -> Void
+
+    /// Maximum time to wait for another node's report about itself.
+    static let reportTimeout = Duration.seconds(1)
+
+    private let node: Node
+    private var handler: Handler?
+
+    init(_ node: Node) { self.node = node }
+
+    /// Sets the handler for the requests that reach this node.
+    func serve(_ handler: @escaping Handler) {
+        self.handler = handler
+        node.serve(.admin) { request, reply in
+            let respond = { (response: HTTPResponse) in
+                var writer = ByteWriter()
+                writer.uint16(UInt16(response.status))
+                writer.bytes(response.body)
+                reply(writer.finish())
+            }
+            do throws(DecodeError) {
+                var reader = ByteReader(request)
+                let path = try reader.text(Int(try reader.uint16()))
+                handler(path, try reader.bytes(reader.remaining), respond)
+            } catch {
+                respond(AdminError.badRequest("\(error)").response)
+            }
+        }
+    }
+
+    /// Sends a request to another node. `completion` gets nil if that node does not respond in time.
+    /// - Returns: false if `peer` is nil, is this node, or is not connected. `completion` is not called then.
+    func send(
+        _ path: String, _ body: ByteSlice, to peer: NodeID?, timeout: Duration,
+        _ completion: @escaping (HTTPResponse?) -> Void
+    ) -> Bool {
+        guard let peer else { return false }
+        var writer = ByteWriter()
+        writer.uint16(UInt16(path.utf8.count))
+        writer.text(path)
+        writer.bytes(body)
+        return node.forward(writer.finish(), to: peer, on: .admin, deadline: node.clock.now + timeout) {
+            completion($0.flatMap(Self.decode))
+        }
+    }
+
+    /// Asks all `nodes` at once; this node may be among them. A document is nil if its node does not respond.
+    func gather(
+        _ path: String, _ parameters: Document, from nodes: [NodeID], _ completion: @escaping ([JSONValue?]) -> Void
+    ) {
+        let body = parameters.response.body
+        var documents = [JSONValue?](repeating: nil, count: nodes.count)
+        var missing = nodes.count
+        for (index, peer) in nodes.enumerated() {
+            let collect = { (response: HTTPResponse?) in
+                documents[index] = response?.status == 200 ? response?.document : nil
+                missing -= 1
+                if missing == 0 { completion(documents) }
+            }
+            if peer == node.identity.node, let handler {
+                handler(path, body, collect)
+            } else if !send(path, body, to: peer, timeout: Self.reportTimeout, collect) {
+                collect(nil)
+            }
+        }
+    }
+
+    private static func decode(_ reply: ByteSlice) -> HTTPResponse? {
+        do throws(DecodeError) {
+            var reader = ByteReader(reply)
+            let status = Int(try reader.uint16())
+            return HTTPResponse(
+                status: status, contentType: "application/json", body: try reader.bytes(reader.remaining))
+        } catch {
+            return nil
+        }
+    }
+}
+
+extension HTTPResponse {
+    /// The JSON object in the body; nil if the body is something else.
+    var document: JSONValue? {
+        do {
+            return .object(try body.jsonMembers())
+        } catch {
+            return nil
+        }
+    }
+}

@@ -1,0 +1,128 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSystemIO
+
+/// Receives the response to one request of the admin port.
+typealias Responder = (HTTPResponse) -> Void
+
+/// Parts of the node that the handlers of the admin port share. Only the event loop uses it.
+final class AdminContext {
+    let configuration: Configuration
+    let logger: LineLogger
+    let loop: EventLoop
+    let hub: GatewayHub
+    let peers: PeerDirectory
+    let listeners: ClientListeners
+    let channel: AdminChannel
+    let scans: ScanScheduler
+    /// Times from the proposal of an entry to its commit, in nanoseconds.
+    let commitTimes = LogLinearHistogram()
+    /// Start of the process, as monotonic time and in milliseconds since 1970.
+    let started: (monotonic: Instant, wall: Int64)
+    /// Set if this node is the store of a spool.
+    var spool: (any SpoolReporter)?
+
+    init(
+        _ configuration: Configuration, _ logger: LineLogger, _ loop: EventLoop, _ hub: GatewayHub,
+        _ peers: PeerDirectory, _ listeners: ClientListeners
+    ) {
+        (self.configuration, self.logger, self.loop) = (configuration, logger, loop)
+        (self.hub, self.peers, self.listeners) = (hub, peers, listeners)
+        channel = AdminChannel(hub.node)
+        scans = ScanScheduler(loop)
+        started = (loop.now, loop.wallMilliseconds)
+    }
+}
+
+/// Handler of some requests of the admin port. The extensions have the helpers that several handlers need.
+protocol AdminHandler: AnyObject {
+    var context: AdminContext { get }
+}
+
+extension AdminHandler {
+    var hub: GatewayHub { context.hub }
+    var node: Node { context.hub.node }
+    var replica: Replica { context.hub.replica }
+    var broker: Broker { context.hub.broker }
+    var scans: ScanScheduler { context.scans }
+    var localID: NodeID { context.configuration.node }
+
+    /// All members, and this node even if it is not a member; sorted.
+    var nodes: [NodeID] { Set(context.peers.members + [localID]).sorted() }
+
+    func isVoter(_ node: NodeID) -> Bool { replica.raft.membership.voters.contains(node.rawValue) }
+
+    /// Fields that tell which node has answered a read, and when.
+    var source: Document {
+        ["node": localID, "term": replica.term, "fromLeader": replica.isLeader, "time": context.loop.wallMilliseconds]
+    }
+
+    /// Responds with `source` and `document`. A worker thread encodes them, because they may be large.
+    func send(_ document: Document, _ respond: @escaping Responder) {
+        replica.compute({ [whole = source + document] in whole.response }, respond)
+    }
+
+    /// Checks that all parameters were read and that this node takes requests as leader, and logs the change.
+    func beginChange(of name: String, _ parameters: Parameters) throws(AdminError) {
+        try parameters.finish()
+        guard replica.isLeader else { throw .noLeader(localID) }
+        guard replica.leader != nil else { throw .notReady }
+        context.logger.audit("change requested", ["path": AdminAPI.prefix + parameters.path, "name": name])
+    }
+
+    /// Makes the completion handler of an operation. It responds with the operation's error, or else with `document`.
+    func acknowledge(_ respond: @escaping Responder, with document: Document = [:]) -> (OperationError?) -> Void {
+        { error in respond(error.map { AdminError($0).response } ?? document.response) }
+    }
+
+    func topic(named name: String) throws(AdminError) -> Topic {
+        guard let topic = broker.topic(named: name) else {
+            throw AdminError(404, "not-found", "there is no topic '\(name)'")
+        }
+        return topic
+    }
+
+    /// The partition `number` of `topic`; all its partitions if `number` is nil.
+    func partitions(_ number: Int?, of topic: Topic) throws(AdminError) -> Range<Int> {
+        guard let number else { return topic.partitions.indices }
+        if number < topic.partitions.count { return number..<number + 1 }
+        let message = "topic '\(topic.name)' has no partition \(number), only 0 to \(topic.partitions.count - 1)"
+        throw AdminError(404, "not-found", message)
+    }
+
+    /// Numbers of the first topics by name, without queues.
+    func firstTopics(limit: Int) -> [UInt32] {
+        let broker = broker
+        let wanted = min(limit, broker.topicCount - broker.queueCount)
+        var numbers: [UInt32] = []
+        for number in broker.topicNumbers {
+            if numbers.count == wanted { break }
+            if broker.isQueue(topic: number) == false { numbers.append(number) }
+        }
+        return numbers
+    }
+
+    /// Number of nodes that must have a record of the topic before acks=all is answered.
+    func requiredCopies(of topic: Topic) -> Int {
+        max(topic.settings.minimumInsyncReplicas, replica.raft.membership.voters.count / 2 + 1)
+    }
+
+    /// Traffic of all clients of this node, in all protocols.
+    var totalTraffic: Traffic { hub.gateways.reduce(Traffic()) { $0 + $1.totalTraffic } }
+
+    func traffic(ofTopic number: UInt32) -> Traffic {
+        hub.gateways.reduce(Traffic()) { $0 + $1.traffic(ofTopic: number) }
+    }
+
+    /// The first result of `ask` that is not nil, over all gateways.
+    func firstReport<Value>(_ ask: (any Gateway) -> Value?) -> Value? {
+        for gateway in hub.gateways {
+            if let value = ask(gateway) { return value }
+        }
+        return nil
+    }
+}

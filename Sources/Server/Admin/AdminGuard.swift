@@ -1,0 +1,105 @@
+import HoldfastSystemIO
+
+/// Decides who may use the admin port. Every request passes it before it is routed, so new routes are protected, too.
+struct AdminGuard {
+    /// Paths for load balancers and container engines, which often cannot send a token.
+    static let probes = ["/health/live", "/health/ready"]
+
+    /// Accepted tokens; nil if the node has no key.
+    private let tokens: [(scope: AdminToken.Scope, token: AdminToken)]?
+    /// Accepted host names, in lower case.
+    private let names: [String]
+    private let hasOpenReads: Bool
+    /// Whether every process on this machine can read all messages as a client, so that a token would protect nothing.
+    private var hasOpenClients = false
+
+    init(key: ClusterKey?, names: [String], hasOpenReads: Bool) {
+        tokens = key.map { key in AdminToken.Scope.allCases.map { ($0, AdminToken($0, key: key)) } }
+        self.names = ["localhost"] + names.map { $0.lowercased() }
+        self.hasOpenReads = hasOpenReads
+    }
+
+    init(key: ClusterKey?, _ configuration: Configuration) {
+        let own = [configuration.adminListen, configuration.peers[configuration.node]].compactMap { $0?.host }
+        let advertised = configuration.access.protocols.compactMap { $0.advertisedHost }
+        self.init(
+            key: key, names: own + advertised + configuration.trust.adminHosts,
+            hasOpenReads: configuration.trust.hasOpenReads)
+        hasOpenClients = !configuration.access.checksClients
+    }
+
+    /// Returns the error for `request`; nil if it may be served. `isLocal` is true if it comes from a loopback address.
+    func check(_ request: HTTPRequest, isLocal: Bool = false) -> AdminError? {
+        checkOrigin(request) ?? checkToken(request, isLocal: isLocal)
+    }
+
+    /// Rights of the token in `request`, for `/api/v1/access`.
+    func access(of request: HTTPRequest, isLocal: Bool) -> Document {
+        let scope = scope(of: request)
+        let isShown = scope == .admin || scope == .messages || showsMessages(to: request, isLocal: isLocal)
+        return ["token": scope?.rawValue ?? "none", "messages": isShown]
+    }
+
+    /// Nil if the request has no token of this cluster.
+    func scope(of request: HTTPRequest) -> AdminToken.Scope? {
+        guard let token = Self.bearer(of: request).flatMap({ AdminToken($0) }) else { return nil }
+        return tokens?.first { $0.token == token }?.scope
+    }
+
+    /// Whether the content of messages needs no token. A proxy on this machine does not make its callers local.
+    /// A read-only token still limits its request, so that an operator can test it.
+    private func showsMessages(to request: HTTPRequest, isLocal: Bool) -> Bool {
+        let isProxied = ["forwarded", "x-forwarded-for", "via"].contains { request.header($0) != nil }
+        return hasOpenReads && hasOpenClients && isLocal && !isProxied && scope(of: request) != .read
+    }
+
+    private static func bearer(of request: HTTPRequest) -> String? {
+        let parts = request.header("authorization")?.split(separator: " ") ?? []
+        return parts.count == 2 && parts[0].lowercased() == "bearer" ? String(parts[1]) : nil
+    }
+
+    /// Recognises requests of foreign web pages. A page can point its own name at this port (DNS rebinding), but the
+    /// browser then sends that name as Host. A request without Host does not come from a browser.
+    private func checkOrigin(_ request: HTTPRequest) -> AdminError? {
+        let host = request.header("host")?.lowercased()
+        if let host, !isOwn(host) {
+            let message = "'\(host.prefix(100))' is not a name of this node; use its address, or set admin-hosts"
+            return AdminError(403, "foreign-host", message)
+        }
+        guard let origin = request.header("origin")?.lowercased() else { return nil }
+        if let host, origin == "http://" + host || origin == "https://" + host { return nil }
+        return AdminError(403, "foreign-origin", "pages of '\(origin.prefix(100))' may not use the admin port")
+    }
+
+    /// Whether `host`, with or without a port, is an address or a name of this node.
+    private func isOwn(_ host: String) -> Bool {
+        guard let name = (Address(host) ?? Address(host + ":80"))?.host else { return false }
+        return names.contains(name) || isAddressLiteral(name)
+    }
+
+    private func checkToken(_ request: HTTPRequest, isLocal: Bool) -> AdminError? {
+        let isRead = request.method == "GET" || request.method == "HEAD"
+        let isContent = request.path == AdminAPI.prefix + "/messages"
+        let isOpen = isContent ? showsMessages(to: request, isLocal: isLocal) : hasOpenReads
+        if isRead, isOpen || Self.probes.contains(request.path) || PageFiles.has(request.path) { return nil }
+        guard tokens != nil else {
+            return AdminError(
+                403, "no-key", "this node has no cluster key, so it accepts no token; "
+                    + "copy \(ClusterKey.fileName) into its data directory and restart it")
+        }
+        guard Self.bearer(of: request) != nil else {
+            return AdminError(
+                401, "no-token", "this request needs a token ('holdfast help token'): give a command --key-file or "
+                    + "--token-file, or send the header 'Authorization: Bearer TOKEN'")
+        }
+        guard let scope = scope(of: request) else {
+            return AdminError(
+                401, "wrong-token", "the token was not made with this cluster's key; check --key-file or --token-file")
+        }
+        if !isRead, scope != .admin {
+            return AdminError(403, "read-only", "this token may only read; 'holdfast token' makes one for changes")
+        }
+        guard isContent, scope == .read else { return nil }
+        return AdminError(403, "figures-only", "this token reads no messages; make one with --read-messages")
+    }
+}

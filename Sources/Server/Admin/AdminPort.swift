@@ -1,0 +1,93 @@
+import HoldfastBytes
+import HoldfastNode
+import HoldfastSystemIO
+
+/// HTTP server for operators. It checks each request with `AdminGuard`, and then serves the API, the browser page,
+/// `/metrics`, `/status` or a health probe.
+final class AdminPort {
+    /// Maximum number of unanswered requests of one host. A request counts even after its connection has ended.
+    private static let maximumRequestsPerHost = 64
+
+    let api: AdminAPI
+    private let context: AdminContext
+    private let adminGuard: AdminGuard
+    private let status: StatusReporter
+    private var metrics: MetricsReporter?
+    private var server: HTTPServer?
+    private(set) var refusals = RefusalFilter()
+    /// Number of unanswered requests, by host.
+    private var pendingRequests: [String: Int] = [:]
+
+    /// Opens the port.
+    init(_ context: AdminContext, _ adminGuard: AdminGuard, disk: SystemDiskQueue) throws(SystemError) {
+        self.context = context
+        self.adminGuard = adminGuard
+        let (lags, queues) = (GroupLagReader(context), QueueTotalsReader(context))
+        status = StatusReporter(context, lags, queues)
+        api = AdminAPI(context, AdminResources(context, status, lags))
+        metrics = MetricsReporter(context, lags, queues, disk: disk, port: self)
+        let address = context.configuration.adminListen
+        var settings = HTTPServerSettings(host: address.host, port: address.port)
+        // A browser keeps up to six connections open.
+        let affordable = (ProcessMetrics.descriptorLimit ?? 0) / 16
+        settings.maximumConnections = min(max(affordable, settings.maximumConnections), 512)
+        settings.pathLimits = [AdminAPI.prefix + "/message/send": 64 << 10]
+        server = try HTTPServer(loop: context.loop, settings: settings) { [unowned self] in admit($0, $1) }
+    }
+
+    var displacedConnections: UInt64 { server?.displacedConnections ?? 0 }
+
+    func close() { server?.close() }
+
+    private func admit(_ request: HTTPRequest, _ reply: HTTPReply) {
+        let host = reply.clientHost
+        if let error = adminGuard.check(request, isLocal: reply.isLocal) {
+            if refusals.shouldLog("\(host) \(error.code)", now: context.loop.now) {
+                context.logger.warning("refused an admin request", ["address": host, "reason": error.message])
+            }
+            var response = error.response
+            if error.status == 401 { response.headers.append(("WWW-Authenticate", "Bearer")) }
+            return reply.send(response)
+        }
+        if AdminGuard.probes.contains(request.path) || adminGuard.scope(of: request) == .admin {
+            return route(request, reply)
+        }
+        guard pendingRequests[host, default: 0] < Self.maximumRequestsPerHost else {
+            let message = "\(Self.maximumRequestsPerHost) requests of \(host) wait for their answers; ask again"
+            return reply.send(AdminError(503, "busy", message).response)
+        }
+        pendingRequests[host, default: 0] += 1
+        reply.onEnd = { [weak self] in
+            self?.pendingRequests[host]? -= 1
+            if self?.pendingRequests[host] == 0 { self?.pendingRequests[host] = nil }
+        }
+        route(request, reply)
+    }
+
+    private func route(_ request: HTTPRequest, _ reply: HTTPReply) {
+        let path = request.path
+        if path.hasPrefix(AdminAPI.prefix + "/"), !PageFiles.has(path) {
+            return api.handle(request, access: adminGuard.access(of: request, isLocal: reply.isLocal), reply.send)
+        }
+        let serve: (@escaping Responder) -> Void
+        switch path {
+        case "/metrics": serve = { [metrics] in metrics?.respond($0) }
+        case "/status": serve = status.respond
+        case "/health/live": serve = { $0(.text("alive\n")) }
+        case "/health/ready": serve = { [status] in $0(status.readiness) }
+        default:
+            guard let file = PageFiles.response(to: request) else {
+                let message = "there is no \(path); the API is below \(AdminAPI.prefix)/"
+                return reply.send(AdminError(404, "not-found", message).response)
+            }
+            serve = { $0(file) }
+        }
+        if request.method == "POST" { return reply.send(AdminError.wrongMethod(path, expected: .get).response) }
+        serve(reply.send)
+    }
+}
+
+extension HTTPReply {
+    /// Whether the caller has a loopback address.
+    fileprivate var isLocal: Bool { Address(clientHost + ":80").map { isLoopbackAddress($0.host) } ?? false }
+}

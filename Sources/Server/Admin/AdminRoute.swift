@@ -1,0 +1,126 @@
+/// One operation of the admin API. `Sources/CPage/files/openapi.json` describes all that callers can reach.
+struct AdminRoute: Sendable {
+    typealias Handler = (inout Parameters, _ respond: @escaping Responder) throws(AdminError) -> Void
+
+    enum Method: String {
+        case get = "GET"
+        /// Needs the admin token. Every operation that changes something or reveals all records must use it.
+        case post = "POST"
+    }
+
+    /// Node that runs the handler.
+    enum Target {
+        /// The node that the caller has asked.
+        case local
+        /// Like `local`, but the handler asks all nodes. Callers share a cached response.
+        case allNodes
+        /// The leader, or this node if the leader does not respond. Callers share a cached response.
+        case preferLeader
+        /// The leader. Without one, the request fails.
+        case leader
+        /// The leader. The response then waits until this node has applied the change, so the caller can read it here.
+        case leaderThenApply
+        /// Any node, but only other nodes may ask.
+        case peer
+    }
+
+    let method: Method
+    let target: Target
+    /// Whether the handler may take long. It then runs as a step of the `ScanScheduler`, unless too many steps wait.
+    let isScan: Bool
+    let handler: @Sendable (AdminResources) -> Handler
+
+    private init(
+        _ method: Method, _ target: Target, isScan: Bool = false,
+        _ handler: @escaping @Sendable (AdminResources) -> Handler
+    ) {
+        (self.method, self.target, self.isScan, self.handler) = (method, target, isScan, handler)
+    }
+
+    /// All routes by their paths, without `AdminAPI.prefix`.
+    static let all: [String: AdminRoute] = [
+        "/access": AdminRoute(.get, .local) { $0.overview.access },
+        "/overview": AdminRoute(.get, .allNodes) { $0.overview.describe },
+        "/node": AdminRoute(.get, .peer) { $0.overview.report },
+        "/digest": AdminRoute(.get, .local) { $0.overview.digest },
+
+        "/connections": AdminRoute(.get, .allNodes, isScan: true) { $0.connections.list },
+        "/clients": AdminRoute(.get, .peer, isScan: true) { $0.connections.listLocal },
+
+        "/topics": AdminRoute(.get, .preferLeader, isScan: true) { $0.topics.list },
+        "/topic": AdminRoute(.get, .preferLeader, isScan: true) { $0.topics.describe },
+        "/topic/create": AdminRoute(.post, .leaderThenApply) { $0.topics.create },
+        "/topic/configure": AdminRoute(.post, .leaderThenApply) { $0.topics.configure },
+        "/topic/grow": AdminRoute(.post, .leaderThenApply) { $0.topics.grow },
+        "/topic/delete": AdminRoute(.post, .leaderThenApply) { $0.topics.delete },
+
+        "/groups": AdminRoute(.get, .preferLeader, isScan: true) { $0.groups.list },
+        "/group": AdminRoute(.get, .preferLeader, isScan: true) { $0.groups.describe },
+        "/group/reset-offsets": AdminRoute(.post, .leaderThenApply) { $0.groups.resetOffsets },
+        "/group/delete": AdminRoute(.post, .leaderThenApply) { $0.groups.delete },
+
+        "/messages": AdminRoute(.get, .local, isScan: true) { $0.messages.search },
+        "/message/send": AdminRoute(.post, .leaderThenApply) { $0.messages.produce },
+        "/trace": AdminRoute(.get, .preferLeader, isScan: true) { $0.messages.trace },
+        "/entry": AdminRoute(.get, .peer) { $0.messages.describeEntry },
+        "/outcome": AdminRoute(.get, .leader) { $0.outcomes.find },
+
+        "/queues": AdminRoute(.get, .preferLeader, isScan: true) { $0.queues.search },
+        "/queue": AdminRoute(.get, .preferLeader, isScan: true) { $0.queues.describe },
+        "/queue/list": AdminRoute(.get, .leader) { $0.queues.list },
+        "/queue/declare": AdminRoute(.post, .leaderThenApply) { $0.queues.declare },
+        "/queue/purge": AdminRoute(.post, .leaderThenApply) { $0.queues.purge },
+        "/queue/delete": AdminRoute(.post, .leaderThenApply) { $0.queues.delete },
+        "/queue/redrive": AdminRoute(.post, .leaderThenApply) { $0.queues.redrive },
+        "/queue/resume-expiry": AdminRoute(.post, .leaderThenApply) { $0.queues.resumeExpiry },
+
+        "/exchanges": AdminRoute(.get, .leader) { $0.exchanges.list },
+        "/exchange": AdminRoute(.get, .leader) { $0.exchanges.describe },
+        "/exchange/declare": AdminRoute(.post, .leaderThenApply) { $0.exchanges.declare },
+        "/exchange/delete": AdminRoute(.post, .leaderThenApply) { $0.exchanges.delete },
+        "/exchange/bind": AdminRoute(.post, .leaderThenApply) { $0.exchanges.bind },
+        "/exchange/unbind": AdminRoute(.post, .leaderThenApply) { $0.exchanges.unbind },
+
+        "/cluster/add": AdminRoute(.post, .leader) { $0.cluster.change },
+        "/cluster/promote": AdminRoute(.post, .leader) { $0.cluster.change },
+        "/cluster/remove": AdminRoute(.post, .leader) { $0.cluster.change },
+        "/cluster/transfer": AdminRoute(.post, .leader) { $0.cluster.change },
+        "/cluster/upgrade": AdminRoute(.post, .leader) { $0.cluster.change },
+
+        "/backup/index": AdminRoute(.post, .leader) { $0.backups.committedIndex },
+        "/backup/begin": AdminRoute(.post, .local) { $0.backups.begin },
+        "/backup/state": AdminRoute(.post, .local) { $0.backups.readState },
+        "/backup/entries": AdminRoute(.post, .local) { $0.backups.readEntries },
+        "/backup/end": AdminRoute(.post, .local) { $0.backups.end },
+    ]
+
+    /// The routes that HTTP callers can reach.
+    static let published = all.filter { $0.value.target != .peer }
+}
+
+/// Handlers of the admin API, one for each kind of resource.
+struct AdminResources {
+    let overview: OverviewResource
+    let connections: ConnectionResource
+    let topics: TopicResource
+    let groups: GroupResource
+    let messages: MessageResource
+    let outcomes: OutcomeResource
+    let queues: QueueResource
+    let exchanges: ExchangeResource
+    let cluster: ClusterResource
+    let backups: BackupResource
+
+    init(_ context: AdminContext, _ status: StatusReporter, _ lags: GroupLagReader) {
+        overview = OverviewResource(context, status)
+        connections = ConnectionResource(context)
+        topics = TopicResource(context)
+        groups = GroupResource(context, lags)
+        messages = MessageResource(context)
+        outcomes = OutcomeResource(context)
+        queues = QueueResource(context)
+        exchanges = ExchangeResource(context)
+        cluster = ClusterResource(context)
+        backups = BackupResource(context)
+    }
+}

@@ -1,0 +1,55 @@
+import HoldfastBytes
+import HoldfastNode
+
+/// Range of rows that a caller asks for, by the parameters `start` and `limit`.
+struct Paging {
+    private let start: Int
+    private let limit: Int
+
+    init(_ parameters: inout Parameters) throws(AdminError) {
+        start = try parameters.integer("start") ?? 0
+        limit = try parameters.integer("limit", in: 1...1000) ?? 100
+    }
+
+    func rows(of count: Int) -> Range<Int> { (0..<count).dropFirst(start).prefix(limit) }
+}
+
+/// Text that a name must contain. The case of ASCII letters is ignored.
+struct NameSearch {
+    let text: ByteString
+
+    init(_ parameters: inout Parameters) throws(AdminError) {
+        text = ByteString(try parameters.text("search")?.bytes.map(Self.lowered) ?? [])
+    }
+
+    private static func lowered(_ byte: UInt8) -> UInt8 { byte &- UInt8(ascii: "A") < 26 ? byte | 0x20 : byte }
+
+    /// `name` is evaluated only if there is a text to look for. Only its first 1024 bytes count.
+    func matches(_ name: @autoclosure () -> String) -> Bool {
+        text.isEmpty || name().utf8.prefix(1024).map(Self.lowered).withUnsafeBytes { $0.contains(bytes: text.bytes) }
+    }
+}
+
+extension AdminHandler {
+    /// Makes one page of a list with `count` items, in steps. `weigh` returns nil for items to leave out. Heavy items
+    /// come first, and equal ones keep their order. `row` returns nil if the item was deleted meanwhile.
+    func makePage(
+        _ count: Int, _ paging: Paging, weigh: @escaping (Int) -> Int64?, row: @escaping (Int) -> Document?,
+        then completion: @escaping (_ total: Int, _ rows: [Document]) -> Void
+    ) {
+        var items: [(position: Int, weight: Int64)] = []
+        scans.run(0..<count) { position in
+            if let weight = weigh(position) { items.append((position, weight)) }
+        } then: { [self] in
+            let (all, wanted) = (items, paging.rows(of: items.count))
+            replica.compute({ all.sorted { $0.weight > $1.weight }[wanted].map { $0.position } }) { [self] positions in
+                var rows: [Document] = []
+                scans.run(positions) { position in
+                    if let document = row(position) { rows.append(document) }
+                } then: {
+                    completion(all.count, rows)
+                }
+            }
+        }
+    }
+}

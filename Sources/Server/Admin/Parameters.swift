@@ -1,0 +1,81 @@
+import HoldfastBytes
+
+/// Parameters of a request to the admin API: the members of a JSON object. Those of a GET request are all strings.
+struct Parameters {
+    /// Path of the request, without the API's prefix.
+    let path: String
+    let body: ByteSlice
+    /// Rights of the caller, as `/access` shows them; empty if another node has forwarded the request.
+    var access: Document = [:]
+    /// Members that were not read yet.
+    private(set) var unread: [(String, JSONValue)]
+
+    init(path: String, body: ByteSlice) throws(AdminError) {
+        (self.path, self.body) = (path, body)
+        unread = try body.jsonMembers()
+    }
+
+    /// Throws if a member was not read.
+    func finish() throws(AdminError) {
+        if let other = unread.first { throw .badRequest("'\(other.0)' is unknown, or given twice") }
+    }
+
+    mutating func take(_ name: String) -> JSONValue? {
+        unread.firstIndex { $0.0 == name }.map { unread.remove(at: $0).1 }
+    }
+
+    /// Name or routing key of at most 255 bytes. `\xNN` stands for one byte.
+    mutating func shortString(_ name: String) throws(AdminError) -> ByteString? {
+        guard let value = take(name) else { return nil }
+        guard let bytes = value.text.map(ByteString.init(escaped:)), bytes.count <= 255 else {
+            throw .badRequest("'\(name)' is not a text of at most 255 bytes")
+        }
+        return bytes
+    }
+
+    mutating func text(_ name: String, maximumBytes: Int = 255) throws(AdminError) -> ByteString? {
+        guard let value = take(name) else { return nil }
+        guard let text = value.text, text.utf8.count <= maximumBytes else {
+            throw .badRequest("'\(name)' is not a text of at most \(maximumBytes) bytes")
+        }
+        return ByteString(text)
+    }
+
+    mutating func put(_ name: String, _ value: JSONValue) { unread.insert((name, value), at: 0) }
+
+    /// Reads a string that must be present and not empty, such as the name of a topic or a group.
+    mutating func required(_ name: String) throws(AdminError) -> String {
+        guard let text = try text(name, maximumBytes: Int(Int16.max)), !text.isEmpty else {
+            throw .badRequest("'\(name)' is missing")
+        }
+        return text.description
+    }
+
+    /// One of `choices`; the first one if the parameter is missing.
+    mutating func choice(_ name: String, _ choices: String...) throws(AdminError) -> String {
+        let text = try text(name)?.description ?? choices[0]
+        if choices.contains(text) { return text }
+        throw .badRequest("'\(name)' is not one of \(choices.joined(separator: ", "))")
+    }
+
+    mutating func flag(_ name: String) throws(AdminError) -> Bool {
+        guard let flag = (take(name) ?? .bool(false)).flag else { throw .badRequest("'\(name)' is not true or false") }
+        return flag
+    }
+
+    mutating func integer(_ name: String, in range: ClosedRange<Int> = 0...Int.max) throws(AdminError) -> Int? {
+        guard let value = take(name) else { return nil }
+        guard let number = value.int.map({ Int($0) }) ?? value.text.flatMap({ Int($0) }), range.contains(number) else {
+            throw .badRequest("'\(name)' is not a number from \(range.lowerBound) to \(range.upperBound)")
+        }
+        return number
+    }
+
+    /// An object whose members are strings or null; empty if the parameter is missing.
+    mutating func stringMap(_ name: String) throws(AdminError) -> [(name: String, value: String?)] {
+        guard case .object(let members) = take(name) ?? .object([]),
+            members.allSatisfy({ $0.1 == .null || $0.1.text != nil })
+        else { throw .badRequest("'\(name)' is not a JSON object of texts") }
+        return members.map { ($0.0, $0.1.text) }
+    }
+}

@@ -1,0 +1,130 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastQueues
+import HoldfastRecords
+import HoldfastSystemIO
+
+/// Helpers for the requests about queues and exchanges. Only the leader knows the consumers, so they run there.
+extension AdminHandler {
+    /// Client id of the operator, who may also use the exclusive queues of clients.
+    var operatorClient: QueueClient { 0 }
+
+    /// Calls `read` as a step of the scans, after a majority has confirmed that this node leads.
+    func readQueues(
+        _ parameters: Parameters, _ respond: @escaping Responder,
+        _ read: @escaping (QueueManager) throws(AdminError) -> Void
+    ) throws(AdminError) {
+        let manager = try queueManager(parameters)
+        afterReadBarrier(manager, respond) { [self] in
+            scans.schedule {
+                guard manager.isOpen else { return respond(AdminError.notReady.response) }
+                respondToErrors(respond) { () throws(AdminError) in try read(manager) }
+            }
+        }
+    }
+
+    /// Logs the request, and calls `change` after a majority has confirmed that this node leads.
+    func changeQueues(
+        _ parameters: Parameters, _ respond: @escaping Responder,
+        _ change: @escaping (QueueManager) throws(AdminError) -> Void
+    ) throws(AdminError) {
+        let manager = try queueManager(parameters)
+        let path = AdminAPI.prefix + parameters.path
+        context.logger.audit("change requested", ["path": path, "parameters": parameters.body.text])
+        afterReadBarrier(manager, respond) {
+            respondToErrors(respond) { () throws(AdminError) in try change(manager) }
+        }
+    }
+
+    /// Makes the completion handler of a queue operation. `document` builds the response from its result.
+    func completion<Value>(
+        _ respond: @escaping Responder, _ document: @escaping (Value) -> Document = { _ in [:] }
+    ) -> QueueAnswer<Value> {
+        { result in
+            switch result {
+            case .success(let value): respond(document(value).response)
+            case .failure(let error): respond(AdminError(error).response)
+            }
+        }
+    }
+
+    /// Builds a document on a worker thread, because the arguments of queues and bindings can make it large.
+    func compute(_ respond: @escaping Responder, _ document: @escaping @Sendable () -> Document) {
+        replica.compute({ document().response }, respond)
+    }
+
+    /// Also checks that all parameters were read.
+    private func queueManager(_ parameters: Parameters) throws(AdminError) -> QueueManager {
+        try parameters.finish()
+        guard replica.level >= .queues else {
+            let message = "queues need cluster level \(ClusterLevel.queues), and the cluster has level "
+                + "\(replica.level); run 'holdfast cluster upgrade'"
+            throw AdminError(409, "level-too-low", message)
+        }
+        guard replica.isLeader else { throw .noLeader(localID) }
+        guard let manager = replica.leader?.queues else { throw .notReady }
+        return manager
+    }
+
+    /// A deposed leader must not answer from an old state.
+    private func afterReadBarrier(
+        _ manager: QueueManager, _ respond: @escaping Responder, _ work: @escaping () -> Void
+    ) {
+        manager.whenStored { [localID] isLeader in isLeader ? work() : respond(AdminError.noLeader(localID).response) }
+    }
+}
+
+extension Parameters {
+    /// Maximum number of rows that one request lists, and of messages that it moves.
+    private static let maximumLimit = 1000
+
+    /// The parameters `name` and `vhost`. The virtual host is "/" unless it is given.
+    mutating func qualifiedName() throws(AdminError) -> QueueName {
+        guard let name = try shortString("name"), !name.isEmpty else { throw .badRequest("'name' is missing") }
+        return QueueName(host: try shortString("vhost") ?? "/", name: name)
+    }
+
+    mutating func limit() throws(AdminError) -> Int {
+        try integer("limit", in: 1...Self.maximumLimit) ?? Self.maximumLimit
+    }
+
+    /// Positions of the requested bindings or exchanges.
+    mutating func rows() throws(AdminError) -> Range<Int> {
+        let start = try integer("start", in: 0...Int(Int32.max)) ?? 0
+        return start..<start + (try limit())
+    }
+
+    mutating func arguments() throws(AdminError) -> FieldTable {
+        guard case .object(let members) = take("arguments") ?? .object([]) else {
+            throw .badRequest("'arguments' is not a JSON object")
+        }
+        var table = FieldTable()
+        for (name, value) in members {
+            let field = ByteString(escaped: name)
+            guard field.count <= 255 else { throw .badRequest("the name of an argument has more than 255 bytes") }
+            switch value {
+            case .bool(let flag): table[field] = .bool(flag)
+            case .integer(let number): table[field] = .int64(number)
+            case .string(let text): table[field] = .text(ByteString(escaped: text))
+            default: throw .badRequest("argument '\(name)' is not a text, a whole number, true or false")
+            }
+        }
+        return table
+    }
+}
+
+extension AdminError {
+    static func missing(_ kind: String, _ name: QueueName) -> AdminError {
+        AdminError(404, "not-found", "no \(kind) '\(name.name.escaped)' in vhost '\(name.host.escaped)'")
+    }
+
+    fileprivate init(_ refusal: QueueError) {
+        switch refusal.kind {
+        case .notFound: self.init(404, "not-found", refusal.text)
+        case .locked, .conflict: self.init(409, "conflict", refusal.text)
+        case .forbidden: self.init(403, "forbidden", refusal.text)
+        case .notLeading: self = .outcomeUnknown
+        }
+    }
+}

@@ -1,0 +1,221 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastSystemIO
+
+/// Partitions of a group and the members that read them. A worker thread builds it, because a group may have many.
+private struct GroupLayout: Sendable {
+    typealias Member = (id: String, document: Document, partitions: [PartitionKey])
+
+    private let names: [UInt32: String]
+    /// Sorted by the names of their topics.
+    let keys: [PartitionKey]
+    private(set) var owners: [PartitionKey: String] = [:]
+    private(set) var members = JSONValue.null
+
+    init(_ keys: [PartitionKey], _ members: [Member], names: [UInt32: String]) {
+        self.names = names
+        self.keys = Set(keys).map { (names[$0.topic] ?? "", $0) }.sorted { $0 < $1 }.map { $0.1 }
+        var rows: [Document] = []
+        for member in members {
+            let id = member.id.abbreviated
+            for key in member.partitions { owners[key] = id }
+            let texts = member.document.members.map { ($0.0, $0.1.text.map { .string($0.abbreviated) } ?? $0.1) }
+            rows.append(Document(texts) + ["id": id, "partitions": member.partitions.map(document(for:))])
+        }
+        self.members = rows.jsonValue
+    }
+
+    func document(for key: PartitionKey) -> Document { ["topic": names[key.topic] ?? "", "partition": key.partition] }
+}
+
+/// Requests about consumer groups. The members are those of the replicated state, so every node knows them.
+final class GroupResource: AdminHandler {
+    let context: AdminContext
+    private let lags: GroupLagReader
+
+    init(_ context: AdminContext, _ lags: GroupLagReader) { (self.context, self.lags) = (context, lags) }
+
+    func describe(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        expandName(in: parameters, respond, then: describeByFullName)
+    }
+
+    func delete(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        expandName(in: parameters, respond, then: deleteByFullName)
+    }
+
+    func resetOffsets(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        expandName(in: parameters, respond, then: resetOffsetsByFullName)
+    }
+
+    /// Replaces the abbreviated name of a group by the full one, and calls `handler`.
+    private func expandName(
+        in parameters: Parameters, _ respond: @escaping Responder, then handler: @escaping AdminRoute.Handler
+    ) {
+        let run = { (parameters: Parameters) in
+            var parameters = parameters
+            respondToErrors(respond) { () throws(AdminError) in try handler(&parameters, respond) }
+        }
+        var expanded = parameters
+        guard let name = expanded.take("name")?.text, broker.group(named: name) == nil, name.mayBeAbbreviated else {
+            return run(parameters)
+        }
+        replica.compute({ [names = broker.groupNames] in names.first { $0.abbreviated == name } }) { full in
+            expanded.put("name", .string(full ?? name))
+            run(expanded)
+        }
+    }
+
+    // MARK: Reads
+
+    func list(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let (paging, search) = (try Paging(&parameters), try NameSearch(&parameters))
+        let isByName = try parameters.choice("sort", "name", "lag") == "name"
+        var only: UInt32?
+        if let name = try parameters.text("topic", maximumBytes: 8000) {
+            only = try topic(named: name.description).number
+        }
+        try parameters.finish()
+        let offsets = { [self] (name: String) in
+            broker.offsets(ofGroup: name).filter { only == nil || $0.key.topic == only }
+        }
+        lags.sortGroupNames { [self] names in
+            makePage(names.count, paging) { [self] position in
+                guard search.matches(names[position]) else { return nil }
+                let own = offsets(names[position])
+                if only != nil, own.isEmpty { return nil }
+                return isByName ? 0 : own.reduce(0) { $0 + (lags.records(behind: $1) ?? 0) }
+            } row: { [self] position in
+                guard let group = broker.group(named: names[position]) else { return nil }
+                let own = offsets(group.name)
+                let topics = Set(own.map { $0.key.topic }).sorted().prefix(10).compactMap(broker.name(ofTopic:))
+                let counts: Document = ["members": group.memberCount, "partitions": own.count, "topics": topics]
+                return listing(of: group) + counts + lags.lag(of: own).document
+            } then: { [self] total, rows in
+                send(["total": total, "groups": rows], respond)
+            }
+        }
+    }
+
+    private func describeByFullName(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let (name, paging) = (try parameters.required("name"), try Paging(&parameters))
+        try parameters.finish()
+        guard let group = broker.group(named: name) else {
+            throw AdminError(404, "not-found", "there is no group '\(name)'")
+        }
+        let (members, offsets) = (members(of: group), broker.offsets(ofGroup: name))
+        let head = listing(of: group) + ["assignor": group.membership?.assignor ?? group.generation.protocolName ?? ""]
+        let keys = offsets.map { $0.key } + members.flatMap { $0.partitions }
+        var names: [UInt32: String] = [:]
+        var sum = GroupLag()
+        scans.run(keys.indices) { [self] position in
+            names[keys[position].topic] = broker.name(ofTopic: keys[position].topic)
+            if position < offsets.count, let lag = lags.lag(of: offsets[position]) { sum = sum + lag }
+        } then: { [self] in
+            replica.compute({ [names] in GroupLayout(keys, members, names: names) }) { [self] layout in
+                let progress = layout.keys[paging.rows(of: layout.keys.count)].map { key in
+                    layout.document(for: key) + self.progress(key, offsets.offset(of: key))
+                        + ["member": layout.owners[key]]
+                }
+                let rest: Document = ["members": layout.members, "total": layout.keys.count, "progress": progress]
+                send(head + sum.document + rest, respond)
+            }
+        }
+    }
+
+    private func progress(_ key: PartitionKey, _ committed: CommittedOffset?) -> Document {
+        let lag = committed.map { lags.lag(of: [$0]) }
+        return [
+            "committed": committed?.offset, "end": broker.partition(key)?.endOffset ?? 0, "lag": lag?.records,
+            "lagMilliseconds": lag?.milliseconds, "committedAt": committed?.committedAt,
+        ]
+    }
+
+    private func listing(of group: ConsumerGroup) -> Document {
+        let kind = group.membership == nil ? group.generation.protocolType : "consumer"
+        let state = firstReport { $0.state(of: group) }
+        return ["name": group.name.abbreviated, "state": state, "protocol": kind.abbreviated]
+    }
+
+    private func members(of group: ConsumerGroup) -> [GroupLayout.Member] {
+        guard let membership = group.membership else {
+            return group.generation.members.map { member in
+                let keys = hub.gateways.flatMap { $0.partitions(inAssignment: member.assignment) }
+                let fields: Document = ["instance": member.instance, "client": member.clientID]
+                return (member.id, fields + ["host": member.clientHost], keys)
+            }
+        }
+        return membership.members.map {
+            let held = $0.held.filter { broker.hasTopic($0.topic) }
+            return ($0.id, ["instance": $0.instance, "client": $0.clientID, "host": $0.clientHost], held)
+        }
+    }
+
+    // MARK: Changes
+
+    private func deleteByFullName(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let name = try parameters.required("name")
+        try beginChange(of: name, parameters)
+        hub.offsets.deleteGroup(name, completion: acknowledge(respond))
+    }
+
+    private func resetOffsetsByFullName(
+        _ parameters: inout Parameters, _ respond: @escaping Responder
+    ) throws(AdminError) {
+        let (group, name) = (try parameters.required("name"), try parameters.required("topic"))
+        let (number, target) = (try parameters.integer("partition"), parameters.take("to"))
+        let (time, isDryRun) = (try parameters.integer("time"), try parameters.flag("dryRun"))
+        guard (target == nil) != (time == nil) else { throw .badRequest("give either 'to' or 'time'") }
+        try beginChange(of: group, parameters)
+        let topic = try topic(named: name)
+        let offsets = try partitions(number, of: topic).map { number throws(AdminError) in
+            CommittedOffset(
+                key: PartitionKey(topic: topic.number, partition: UInt32(number)),
+                offset: try Self.offset(target ?? .string("latest"), in: topic.partitions[number], number))
+        }
+        if isDryRun, broker.group(named: group)?.memberCount ?? 0 > 0 { throw AdminError(.refused(.groupNotEmpty)) }
+        let commit = { [self] (offsets: [CommittedOffset]) in
+            let rows = offsets.map {
+                ["topic": name, "partition": $0.key.partition, "nextOffset": $0.offset] as Document
+            }
+            if isDryRun { return respond((["offsets": rows] as Document).response) }
+            hub.offsets.reset(offsets, group: group, completion: acknowledge(respond, with: ["offsets": rows]))
+        }
+        guard let time else { return commit(offsets) }
+        moveOffsets(offsets, to: Int64(time), respond, then: commit)
+    }
+
+    /// Moves each offset to the first record that is not older than `time`, if there is one.
+    private func moveOffsets(
+        _ offsets: [CommittedOffset], to time: Int64, _ respond: @escaping Responder,
+        then completion: @escaping ([CommittedOffset]) -> Void
+    ) {
+        var moved = offsets
+        // Partitions are searched one at a time, because each search may decompress much data.
+        func search(_ index: Int) {
+            guard index < moved.count else { return completion(moved) }
+            let key = moved[index].key
+            hub.partitions.findOffset(in: key, at: time) { [context] result in
+                switch result {
+                case .success(let offset):
+                    if let offset { moved[index] = CommittedOffset(key: key, offset: offset) }
+                    context.loop.soon { search(index + 1) }
+                case .failure(let error): respond(AdminError(error).response)
+                }
+            }
+        }
+        search(0)
+    }
+
+    private static func offset(
+        _ target: JSONValue, in state: PartitionState, _ number: Int
+    ) throws(AdminError) -> Int64 {
+        let (start, end) = (state.logStartOffset, state.endOffset)
+        if target.text == "earliest" { return start }
+        if target.text == "latest" { return end }
+        guard let offset = target.int else { throw .badRequest("'to' is neither earliest, latest nor an offset") }
+        if (start...end).contains(offset) { return offset }
+        throw .badRequest("partition \(number) has offsets \(start) to \(end), not \(offset)")
+    }
+}

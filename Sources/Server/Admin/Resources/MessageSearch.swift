@@ -1,0 +1,246 @@
+import Glibc
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastNode
+import HoldfastRecords
+
+/// Filter and limits of a request for `/messages`.
+struct MessageQuery: Sendable {
+    /// Largest product of `limit` and `maximumBytes`.
+    private static let maximumResponseBytes = 4 << 20
+
+    let isNewestFirst: Bool
+    let limit: Int
+    /// Size to which keys and values are cut.
+    let maximumBytes: Int
+    /// Earliest timestamp, in milliseconds since 1970.
+    let time: Int64?
+    let key: ByteSlice?
+    private let text: [UInt8]
+
+    init(_ parameters: inout Parameters) throws(AdminError) {
+        isNewestFirst = try parameters.choice("order", "newest", "oldest") == "newest"
+        limit = try parameters.integer("limit", in: 1...200) ?? 50
+        maximumBytes = try parameters.integer("maxBytes", in: 0...Self.maximumResponseBytes / limit) ?? 4096
+        time = try parameters.integer("time").map { Int64($0) }
+        key = try parameters.text("key", maximumBytes: 4096).map { ByteSlice($0.bytes) }
+        text = try parameters.text("contains")?.bytes ?? []
+    }
+
+    /// Whether most records may not match, so that it pays to read many at once.
+    var isSelective: Bool { key != nil || !text.isEmpty }
+
+    /// Stored size up to which the headers of a message are shown.
+    var headerBytes: Int { min((512 << 10) / limit, 256 << 10) }
+
+    func matches(_ message: MessageDocument) -> Bool {
+        let record = message.record
+        guard record.timestamp >= time ?? .min, key == nil || record.key == key else { return false }
+        if text.isEmpty { return true }
+        func hasText(_ bytes: ByteSlice?) -> Bool { bytes?.withUnsafeBytes { $0.contains(bytes: text) } ?? false }
+        // The stored record also has lengths and numbers. So a match in it must be confirmed field by field.
+        guard hasText(message.bytes) else { return false }
+        return hasText(record.key) || hasText(record.value)
+            || message.headers?.contains {
+                hasText($0.value) || $0.name != QueueMessage.envelopeHeader && hasText(ByteSlice(utf8: $0.name))
+            } == true
+    }
+}
+
+/// Finds the newest or the oldest matching messages of some partitions. It scans one partition after the other, and
+/// keeps the best `limit` messages. A worker thread decodes the batches.
+final class MessageSearch {
+    /// Bytes that one search decodes. Each partition gets an equal share, and at least one batch.
+    private static let budget = 16 << 20
+    /// Decoded bytes after which no further partition is begun, because single batches can be very large.
+    private static let limit = 128 << 20
+
+    private let replica: Replica
+    private let query: MessageQuery
+    private let ranges: [(key: PartitionKey, offsets: Range<Int64>)]
+    private let done: (Document) -> Void
+    /// For each partition that was scanned, the part of its range that the answer does not cover.
+    private var remainders: [Range<Int64>] = []
+    private var best: [PartitionScan.Found] = []
+    private var unreadable = 0
+    private var decodedBytes = 0
+
+    init(
+        _ replica: Replica, _ query: MessageQuery, _ ranges: [(key: PartitionKey, offsets: Range<Int64>)],
+        done: @escaping (Document) -> Void
+    ) {
+        self.replica = replica
+        self.query = query
+        self.ranges = ranges
+        self.done = done
+    }
+
+    /// Begins with the next partition.
+    func run() {
+        guard remainders.count < ranges.count else { return done(document) }
+        let (key, offsets) = ranges[remainders.count]
+        var scan = PartitionScan(
+            query: query, key: key, index: remainders.count, rest: offsets, budget: Self.budget / ranges.count,
+            cutoff: best.count == query.limit ? best.last?.rank : nil)
+        if decodedBytes >= Self.limit { return merge(scan) }
+        guard let time = query.time, !offsets.isEmpty else { return proceed(scan) }
+        replica.reader.search(key, reaching: time, from: offsets.lowerBound) { [self] outcome in
+            switch outcome {
+            case .found(let range): scan.skip(before: range.baseOffset)
+            case .none: scan.skip(before: .max)
+            case .unreadable: scan.isFinished = true
+            }
+            proceed(scan)
+        }
+    }
+
+    private func proceed(_ scan: PartitionScan) {
+        var scan = scan
+        scan.skip(before: replica.broker.partition(scan.key)?.logStartOffset ?? .max)
+        if scan.rest.isEmpty || scan.isFinished { return merge(scan) }
+        let count = query.isSelective ? .max : query.limit
+        replica.reader.browse(scan.key, scan.rest, fromEnd: query.isNewestFirst, count: count) { [self, scan] batches in
+            guard let batches, let transactions = replica.broker.partition(scan.key)?.transactions else {
+                unreadable += 1
+                return merge(scan)
+            }
+            let settled = replica.broker.queue(ofTopic: scan.key.topic)?.settled
+            replica.compute({ scan.advanced(over: batches, transactions, settled: settled) }, proceed)
+        }
+    }
+
+    private func merge(_ scan: PartitionScan) {
+        remainders.append(scan.rest)
+        unreadable += scan.unreadable
+        decodedBytes += Self.budget / ranges.count - scan.budget
+        best = (best + scan.found).sorted { $0.rank < $1.rank }
+        // Dropped messages belong to the next request, so each partition's remainder grows to include them.
+        while best.count > query.limit, let dropped = best.popLast() {
+            let rest = remainders[dropped.index]
+            remainders[dropped.index] = query.isNewestFirst
+                ? min(rest.lowerBound, dropped.offset)..<dropped.offset + 1 : dropped.offset..<rest.upperBound
+        }
+        run()
+    }
+
+    private var document: Document {
+        let covered = zip(ranges, remainders).map { range, rest in
+            query.isNewestFirst
+                ? (rest.upperBound, range.offsets.upperBound) : (range.offsets.lowerBound, rest.lowerBound)
+        }
+        return [
+            "messages": best.map { $0.document }, "from": covered.map { "\($0.0)" }.joined(separator: ","),
+            "before": covered.map { "\($0.1)" }.joined(separator: ","), "more": remainders.contains { !$0.isEmpty },
+            "unreadable": unreadable,
+        ]
+    }
+}
+
+/// Progress of a `MessageSearch` in one partition.
+private struct PartitionScan: Sendable {
+    struct Found: Sendable {
+        let index: Int
+        let offset: Int64
+        /// Order among all partitions, lowest first. It follows the timestamps, but never falls within a partition.
+        let rank: Int64
+        let document: Document
+    }
+
+    /// Minimum cost of a batch, in bytes, so that the budget also bounds the number of reads.
+    private static let batchCost = 1024
+    /// Cost of a batch that cannot be decoded. It may have failed only after many megabytes.
+    private static let failureCost = 8 << 20
+
+    let query: MessageQuery
+    let key: PartitionKey
+    /// Position of the partition in the search.
+    let index: Int
+    /// Offsets that were not looked at yet.
+    var rest: Range<Int64>
+    var budget: Int
+    /// Rank from which messages are not needed, because other partitions have enough better ones.
+    let cutoff: Int64?
+    var found: [Found] = []
+    var unreadable = 0
+    var isFinished = false
+
+    mutating func skip(before offset: Int64) {
+        rest = min(max(rest.lowerBound, offset), rest.upperBound)..<rest.upperBound
+    }
+
+    /// Removes `offsets` from `rest`, and all offsets that come before them in the order of the search.
+    private mutating func pass(_ offsets: Range<Int64>) {
+        guard query.isNewestFirst else { return skip(before: offsets.upperBound) }
+        rest = rest.lowerBound..<max(min(rest.upperBound, offsets.lowerBound), rest.lowerBound)
+    }
+
+    func advanced(
+        over batches: BrowsedBatches, _ transactions: PartitionTransactions, settled: OffsetRanges?
+    ) -> PartitionScan {
+        var scan = self
+        let all = batches.split()
+        if all == nil { scan.unreadable += 1 }
+        for (bytes, header) in query.isNewestFirst ? (all ?? []).reversed() : all ?? [] where !scan.isFinished {
+            let offsets = header.baseOffset..<max(header.lastOffset &+ 1, header.baseOffset)
+            guard offsets.overlaps(scan.rest) else { continue }
+            do {
+                if !header.isControl { try scan.take(bytes, header, transactions, settled) }
+            } catch {
+                scan.unreadable += 1
+                scan.budget -= Self.failureCost
+            }
+            scan.budget -= Self.batchCost
+            if !scan.isFinished { scan.pass(offsets) }
+            if scan.budget <= 0 { scan.isFinished = true }
+        }
+        if !scan.isFinished { scan.pass(batches.offsets) }
+        scan.budget -= Self.batchCost
+        if scan.budget <= 0 { scan.isFinished = true }
+        return scan
+    }
+
+    private mutating func take(
+        _ batch: ByteSlice, _ header: RecordBatchHeader, _ transactions: PartitionTransactions, _ settled: OffsetRanges?
+    ) throws {
+        let body = try Compression.records(of: batch, header)
+        budget -= body.count
+        // Headers are decoded only for the messages of the answer: one record can have millions.
+        var records = RecordIterator(header: header, body: body, skipsHeaders: true)
+        var matches: [MessageDocument] = []
+        while let record = try records.next() {
+            let bytes = body.slice(records.extent.lowerBound, records.extent.count)
+            let message = MessageDocument(record: record, bytes: bytes, batch: header, query: query)
+            guard rest.contains(record.offset), settled?.contains(record.offset) != true, query.matches(message)
+            else { continue }
+            if matches.count == 2 * query.limit {
+                if !query.isNewestFirst { break }
+                matches.removeFirst(query.limit)
+            }
+            matches.append(message)
+        }
+        for message in query.isNewestFirst ? matches.reversed() : matches {
+            let record = message.record
+            let rank = max(query.isNewestFirst ? ~record.timestamp : record.timestamp, found.last?.rank ?? .min)
+            if let cutoff, rank >= cutoff { return isFinished = true }
+            let document: Document = ["partition": key.partition] + message.document(transactions)
+            found.append(Found(index: index, offset: record.offset, rank: rank, document: document))
+            pass(record.offset..<record.offset + 1)
+            if found.count == query.limit { return isFinished = true }
+        }
+    }
+}
+
+extension UnsafeRawBufferPointer {
+    /// Whether `wanted` occurs in these bytes. `memchr` is many times faster than the standard library's search.
+    func contains(bytes wanted: [UInt8]) -> Bool {
+        guard let first = wanted.first else { return true }
+        guard var start = baseAddress, count >= wanted.count else { return false }
+        let end = start + (count - wanted.count + 1)
+        while let found = memchr(start, Int32(first), end - start) {
+            if memcmp(found, wanted, wanted.count) == 0 { return true }
+            start = UnsafeRawPointer(found) + 1
+        }
+        return false
+    }
+}

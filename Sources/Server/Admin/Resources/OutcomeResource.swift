@@ -1,0 +1,62 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSystemIO
+
+/// Tells whether a producer's record was committed.
+final class OutcomeResource: AdminHandler {
+    let context: AdminContext
+
+    init(_ context: AdminContext) { self.context = context }
+
+    func find(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let (request, own) = (try OutcomeRequest(parameters), localID)
+        let missing = AdminError(
+            404, "unknown-partition", "there is no partition \(request.partition) of a topic '\(request.topic)'")
+        replica.outcome(
+            topic: request.topic, partition: request.partition, producer: request.producer, sequence: request.sequence,
+            searchBytes: request.searchBytes
+        ) { result in
+            switch result {
+            case .known(let outcome, let commit):
+                let members = outcome.members + [
+                    ("commit", JSONValue.integer(Int64(clamping: commit))), ("leader", .integer(Int64(own.rawValue))),
+                ]
+                respond(.json(JSONValue.object(members).encoded + "\n"))
+            case .unknownPartition: respond(missing.response)
+            case .notLeading: respond(AdminError.noLeader(own).response)
+            }
+        }
+    }
+}
+
+extension RecordOutcome {
+    /// Members of the JSON answer. Unknown values are left out.
+    fileprivate var members: [(String, JSONValue)] {
+        switch self {
+        case .committed(let offset, let entry):
+            [
+                ("outcome", .string("committed")), ("offset", .integer(offset)),
+                ("index", .integer(Int64(clamping: entry.index))), ("term", .integer(Int64(clamping: entry.term))),
+            ]
+        case .committedSomewhere(let offset, let end):
+            [("outcome", .string("committed"))] + (offset.map { [("offset", .integer($0))] } ?? []) + end.members
+        case .pending(let entry):
+            [("outcome", .string("pending"))] + (entry.map { [("index", .integer(Int64(clamping: $0)))] } ?? [])
+        case .never: [("outcome", .string("never"))]
+        case .unknown(let end): [("outcome", .string("unknown"))] + end.members
+        }
+    }
+}
+
+extension SearchEnd {
+    fileprivate var members: [(String, JSONValue)] {
+        switch self {
+        case .deleted(let start): [("reason", .string("deleted")), ("from", .integer(start))]
+        case .bound(let offset): [("reason", .string("search-bytes")), ("from", .integer(offset))]
+        case .unreadable(let offset): [("reason", .string("unreadable")), ("from", .integer(offset))]
+        }
+    }
+}

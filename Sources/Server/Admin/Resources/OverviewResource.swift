@@ -1,0 +1,123 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastQueues
+import HoldfastRaft
+import HoldfastSystemIO
+
+/// Requests about the state of the cluster and of this node.
+final class OverviewResource: AdminHandler {
+    /// The quantiles of the commit time cover one to two such periods, as long as a caller keeps asking.
+    private static let commitPeriod = Duration.seconds(3)
+
+    let context: AdminContext
+    private let status: StatusReporter
+    /// Time of the last change of the leader or of this node's role, in milliseconds since 1970.
+    private var roleSince: Int64
+    /// Two earlier snapshots of the commit times; `newer` was taken at the time `at`.
+    private var commitSnapshots = (older: HistogramSnapshot(), newer: HistogramSnapshot(), at: Instant.zero)
+    private lazy var digests = RequestCoalescer { [unowned self] respond in
+        let applied = replica.appliedIndex
+        let chain = replica.log.chain(at: applied).map { String($0, radix: 16) }
+        replica.compute({ [state = broker] in state.digest() }) { digest in
+            respond((["applied": applied, "chain": chain, "state": String(digest, radix: 16)] as Document).response)
+        }
+    }
+
+    init(_ context: AdminContext, _ status: StatusReporter) {
+        (self.context, self.status) = (context, status)
+        roleSince = context.started.wall
+    }
+
+    func onRoleChange() { roleSince = context.loop.wallMilliseconds }
+
+    func access(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        respond(parameters.access.response)
+    }
+
+    /// Responds with the index of the last applied entry and two hashes: one of the log up to that entry, and one of
+    /// the state after it. Nodes that have applied the same entries give the same response.
+    func digest(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        try parameters.finish()
+        digests.request(respond)
+    }
+
+    /// Responds to another node with this node's part of the overview.
+    func report(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        respond(localReport.response)
+    }
+
+    func describe(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        try parameters.finish()
+        let nodes = nodes
+        context.channel.gather("/node", [:], from: nodes) { [self] documents in
+            let leader = documents.compactMap { $0 }.filter { $0["source"]?["fromLeader"]?.flag == true }
+                .max { $0["source"]?["term"]?.int ?? 0 < $1["source"]?["term"]?.int ?? 0 }
+            // A leader of an older build does not answer, but this node knows of it.
+            // Reports may be a second old, so this node's own role counts more than its report.
+            let known = replica.leaderID.flatMap { node.connectedPeers.contains($0) ? $0.jsonValue : nil }
+            let reported = leader?["source"]?["node"].flatMap { $0 == localID.jsonValue ? nil : $0 }
+            let leaderID = replica.isLeader ? localID.jsonValue : reported ?? known
+            let members = zip(nodes, documents).map { node, document in
+                let follower = leader?["followers"]?.elements.first { $0["node"] == node.jsonValue }
+                return ClusterHealth.Member(
+                    id: node, isConnected: self.node.connectedPeers.contains(node),
+                    isForeign: replica.isForeign(node), report: document,
+                    lag: leaderID == node.jsonValue ? 0 : follower?["lag"]?.int)
+            }
+            let best = leader ?? localReport.jsonValue
+            let health = ClusterHealth(members, leader: leaderID?.int, best: best, spool: context.spool?.document)
+            let connections = documents.reduce(0) { $0 + ($1?["status"]?["connections"]?.int ?? 0) }
+            let rest: Document = [
+                "cluster": "\(node.identity.cluster)", "servedBy": localID, "leader": leaderID,
+                "leaderSince": leaderID == nil ? JSONValue.null : best["since"], "nodes": members.map(row),
+                "counts": Document(best["counts"]) + ["connections": connections], "traffic": best["traffic"],
+                "commits": best["commits"],
+            ]
+            respond((Document(best["source"]) + health.document + rest).response)
+        }
+    }
+
+    private func row(_ member: ClusterHealth.Member) -> Document {
+        let known: Document = [
+            "id": member.id, "reachable": member.isReachable, "voter": isVoter(member.id),
+            "peer": context.peers.endpoint(of: member.id)?.description, "lag": member.lag,
+            "admin": member.report?["admin"],
+        ]
+        return known + Document(member.report?["status"])
+    }
+
+    /// This node's part of the overview.
+    private var localReport: Document {
+        let (broker, inTouch) = (broker, replica.membership.votersInTouch)
+        let lacksVoters = replica.isLeader && inTouch < replica.raft.membership.voters.count
+        let counts: Document = [
+            "topics": broker.topicCount - broker.queueCount, "partitions": broker.partitionCount - broker.queueCount,
+            "queues": broker.queueCount + (replica.leader?.queues?.exclusiveCount ?? 0), "groups": broker.groupCount,
+        ]
+        return [
+            "source": source, "status": status.nodeDocument, "since": roleSince, "followers": status.followersDocument,
+            "counts": counts, "traffic": totalTraffic, "commits": commits(),
+            "queueAlarms": replica.leader?.queues?.alarmsDocument,
+            "damaged": !replica.log.damagedRanges.isEmpty, "admin": "\(context.configuration.adminListen)",
+            "expiryHeld": broker.hold != nil,
+            "blockedTopics": lacksVoters
+                ? broker.topicCount { replica.membership.copiesBeyondMajority($0) > inTouch } : 0,
+        ]
+    }
+
+    private func commits() -> Document {
+        let (all, now) = (context.commitTimes.snapshot(), context.loop.now)
+        if now - commitSnapshots.at >= Self.commitPeriod { commitSnapshots = (commitSnapshots.newer, all, now) }
+        let recent = all.since(commitSnapshots.older)
+        let quantile = { (perMille: UInt64) in
+            recent.count == 0 ? nil : Duration.nanoseconds(recent.quantile(perMille: perMille)).wholeMicroseconds
+        }
+        return [
+            "count": all.count, "sumMicroseconds": all.sum.converted(from: .nanoseconds, to: .microseconds),
+            "medianMicroseconds": quantile(500), "p99Microseconds": quantile(990),
+        ]
+    }
+}

@@ -1,0 +1,141 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastQueues
+import HoldfastRecords
+
+// Queues and exchanges as the admin port shows them.
+
+extension QueueName {
+    fileprivate var members: [(String, JSONValue)] { [("name", name.jsonValue), ("vhost", host.jsonValue)] }
+}
+
+/// Statistics that exist both for one queue and for the sum of all queues.
+protocol QueueStatistics {
+    var ready: Int { get }
+    var unacked: Int { get }
+    var deadLettersWaiting: Int { get }
+    var consumers: Int { get }
+    var counters: QueueCounters { get }
+    var publishedPerSecond: Int { get }
+    var deliveredPerSecond: Int { get }
+    var oldestMilliseconds: Int64? { get }
+}
+
+extension QueueStatistics {
+    var statistics: [(String, JSONValue)] {
+        let gauges = [
+            ("ready", ready), ("unacked", unacked), ("deadLettersWaiting", deadLettersWaiting),
+            ("consumers", consumers),
+            ("publishedPerSecond", publishedPerSecond), ("deliveredPerSecond", deliveredPerSecond),
+        ]
+        let counts = [
+            ("published", counters.published), ("delivered", counters.delivered), ("acked", counters.acked),
+            ("redelivered", counters.redelivered), ("deadLettered", counters.deadLettered),
+            ("dropped", counters.dropped),
+        ]
+        return gauges.map { ($0.0, .integer(Int64($0.1))) } + counts.map { ($0.0, .integer(Int64(clamping: $0.1))) }
+            + [("drops", counters.drops.json), ("oldestMilliseconds", oldestMilliseconds.map { .integer($0) } ?? .null)]
+    }
+}
+
+extension [DropReason: UInt64] {
+    var json: JSONValue {
+        .object(DropReason.allCases.compactMap { reason in self[reason].map { (reason.rawValue, $0.jsonValue) } })
+    }
+}
+
+extension QueueTotals: QueueStatistics {}
+
+extension QueueReport: QueueStatistics {
+    var members: [(String, JSONValue)] { members(with: declaration.arguments) }
+
+    private func members(with arguments: FieldTable) -> [(String, JSONValue)] {
+        declaration.name.members + [
+            ("topic", isExclusive ? .null : .string(declaration.name.topicName)),
+            ("durable", .bool(declaration.isDurable)), ("autoDelete", .bool(declaration.isAutoDelete)),
+            ("exclusive", .bool(isExclusive)), ("arguments", arguments.json),
+            ("alarm", alarm.map { .string("This queue \($0.text). \($0.advice)") } ?? .null),
+        ] + statistics
+    }
+
+    /// Like `members`, with only the first 32 arguments, and without their tables and arrays.
+    var listing: Document {
+        var arguments = FieldTable()
+        arguments.fields = declaration.arguments.fields.prefix(32).filter {
+            $0.value.table == nil && $0.value.array == nil
+        }
+        return Document(members(with: arguments))
+    }
+}
+
+extension QueueManager {
+    /// Alarms of the first queues for the overview, and the number of the other queues that have one.
+    var alarmsDocument: Document {
+        let (count, some) = alarms(limit: 10)
+        let rows = some.map { queue, alarm -> Document in
+            let host = queue.host == "/" ? "" : " in vhost '\(queue.host.escaped)'"
+            let code = if case .failingMessage = alarm { "message-keeps-failing" } else { "dead-letters-wait" }
+            let text = "Queue '\(queue.name.escaped)'\(host) \(alarm.text)."
+            return ["code": code, "text": text, "advice": alarm.advice]
+        }
+        return ["first": rows, "others": count - some.count]
+    }
+}
+
+extension ExchangeDeclaration {
+    var members: [(String, JSONValue)] {
+        name.members + [
+            ("type", .string(type.name)), ("durable", .bool(isDurable)), ("autoDelete", .bool(isAutoDelete)),
+            ("internal", .bool(isInternal)), ("arguments", arguments.json),
+        ]
+    }
+}
+
+extension BindingRequest {
+    var json: JSONValue {
+        .object([
+            ("source", source.name.jsonValue), (target == .queue ? "queue" : "exchange", destination.jsonValue),
+            ("key", key.jsonValue), ("arguments", arguments.json),
+        ])
+    }
+}
+
+extension BindingPage {
+    var document: Document { ["bindings": rows.page(\.json), "bindingCount": total] }
+}
+
+extension Collection {
+    /// Makes rows for the first elements, until the rows take 1 MiB. A single row with large arguments takes 24 KiB.
+    func page(_ row: (Element) -> JSONValue) -> [JSONValue] {
+        var (rows, bytes) = ([JSONValue](), 0)
+        for element in self where bytes < 1 << 20 {
+            rows.append(row(element))
+            bytes += rows[rows.count - 1].encoded.utf8.count
+        }
+        return rows
+    }
+}
+
+extension FieldTable {
+    var json: JSONValue { .object(fields.map { ($0.name.escaped, $0.value.json) }) }
+}
+
+extension FieldValue {
+    fileprivate var json: JSONValue {
+        switch self {
+        case .bool(let flag): .bool(flag)
+        case .int8, .uint8, .int16, .uint16, .int32, .uint32, .int64, .void: integer.map { .integer($0) } ?? .null
+        case .float(let bits): Self.json(Double(Float(bitPattern: bits)))
+        case .double(let bits): Self.json(Double(bitPattern: bits))
+        case .decimal(let scale, let value): Self.json((0..<scale).reduce(Double(value)) { sum, _ in sum / 10 })
+        case .text(let text), .bytes(let text): text.jsonValue
+        case .timestamp(let seconds): .integer(Int64(clamping: seconds))
+        case .array(let values): .array(values.map(\.json))
+        case .table(let table): table.json
+        }
+    }
+
+    /// JSON has no numbers for infinity and NaN.
+    private static func json(_ number: Double) -> JSONValue { number.isFinite ? .double(number) : .string("\(number)") }
+}

@@ -1,0 +1,145 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastQueues
+import HoldfastRecords
+import HoldfastSystemIO
+
+/// Requests about queues.
+final class QueueResource: AdminHandler {
+    /// Maximum number of consumers that the description of a queue lists.
+    private static let maximumSubscribers = 200
+
+    let context: AdminContext
+
+    init(_ context: AdminContext) { self.context = context }
+
+    // MARK: Reads
+
+    /// Lists queues for the page: filtered, sorted, and with abridged arguments.
+    func search(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let (paging, search) = (try Paging(&parameters), try NameSearch(&parameters))
+        let isByName = try parameters.choice("sort", "name", "messages") == "name"
+        try parameters.finish()
+        replica.compute({ [all = replica.leader?.queues?.exclusiveDepths ?? []] in all.sorted { $0.id < $1.id } }) {
+            [self] in
+            listQueues(exclusive: $0, paging, search, isByName: isByName, respond)
+        }
+    }
+
+    private func listQueues(
+        exclusive: [(id: QueueID, name: QueueName, messages: Int64)], _ paging: Paging, _ search: NameSearch,
+        isByName: Bool, _ respond: @escaping Responder
+    ) {
+        let numbers = broker.queueCount > 0 ? broker.topicNumbers : []
+        let name = { [self] (position: Int) -> QueueName? in
+            guard position < numbers.count else { return exclusive[position - numbers.count].name }
+            return broker.queue(ofTopic: numbers[position])?.declaration.name
+        }
+        var messages: Int64 = 0
+        makePage(numbers.count + exclusive.count, paging) { [self] position in
+            let isStored = position < numbers.count
+            guard !isStored || broker.isQueue(topic: numbers[position]) == true,
+                search.matches(name(position).map { $0.host.escaped + " " + $0.name.escaped } ?? "")
+            else { return nil }
+            let count = isStored
+                ? broker.size(ofTopic: numbers[position]).records : exclusive[position - numbers.count].messages
+            messages += count
+            return isByName ? 0 : count
+        } row: { [self] position in
+            name(position).flatMap(replica.report(ofQueue:)).map(\.listing)
+        } then: { [self] total, rows in
+            let drops = replica.leader?.queues?.drops ?? [:]
+            send(["total": total, "messages": messages, "drops": drops.json, "queues": rows], respond)
+        }
+    }
+
+    /// Lists every queue exactly once, with all its arguments. `from` is a cursor: the topic name of the first queue.
+    func list(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let host = try parameters.shortString("vhost")
+        let (from, limit) = (try parameters.text("from", maximumBytes: 2000)?.description ?? "", try parameters.limit())
+        try readQueues(parameters, respond) { [self] manager in
+            let reports = manager.reports(host: host, from: from, limit: limit + 1)
+            compute(respond) {
+                let rows = reports.prefix(limit).page { .object($0.members) }
+                return ["queues": rows, "next": reports.dropFirst(rows.count).first?.declaration.name.topicName]
+            }
+        }
+    }
+
+    func describe(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let (name, rows) = (try parameters.qualifiedName(), try parameters.rows())
+        guard try parameters.choice("consistent", "false", "true") == "true" else {
+            try parameters.finish()
+            return try describe(name, bindings: rows, respond)
+        }
+        try readQueues(parameters, respond) { [self] _ throws(AdminError) in
+            try describe(name, bindings: rows, respond)
+        }
+    }
+
+    private func describe(
+        _ name: QueueName, bindings rows: Range<Int>, _ respond: @escaping Responder
+    ) throws(AdminError) {
+        guard let report = replica.report(ofQueue: name) else { throw .missing("queue", name) }
+        let subscribers = hub.gateways.flatMap { $0.subscribers(of: name, limit: Self.maximumSubscribers) }
+        let subscriberRows = subscribers.map { tag, acknowledges, link -> Document in
+            [
+                "tag": tag, "client": link.summary.name ?? "", "user": link.client.user, "host": link.client.host,
+                "acknowledges": acknowledges,
+            ]
+        }
+        let bytes = broker.topicNumber(named: name.topicName).map { broker.size(ofTopic: $0).bytes }
+        let bindings = replica.leader?.queues?.bindings(to: name, rows: rows) ?? BindingPage()
+        let usage: Document = ["bytes": bytes ?? 0, "subscribers": subscriberRows]
+        compute(respond) { [source] in source + Document(report.members) + usage + bindings.document }
+    }
+
+    // MARK: Changes
+
+    func declare(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let name = try parameters.qualifiedName()
+        guard !name.name.hasPrefix("amq.") else { throw .badRequest("names that begin with 'amq.' are reserved") }
+        let queue = QueueDeclaration(
+            name: name, isDurable: true, isAutoDelete: false, arguments: try parameters.arguments())
+        try changeQueues(parameters, respond) { [self] manager in
+            manager.declare(queue, isExclusive: false, by: operatorClient, completion(respond))
+        }
+    }
+
+    func purge(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let name = try parameters.qualifiedName()
+        try changeQueues(parameters, respond) { [self] manager in
+            manager.purge(queue: name, by: operatorClient, completion(respond) { ["messages": $0] })
+        }
+    }
+
+    func delete(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let name = try parameters.qualifiedName()
+        let (ifUnused, ifEmpty) = (try parameters.flag("ifUnused"), try parameters.flag("ifEmpty"))
+        try changeQueues(parameters, respond) { [self] manager throws(AdminError) in
+            guard manager.report(of: name) != nil else { throw .missing("queue", name) }
+            manager.delete(
+                queue: name, ifUnused: ifUnused, ifEmpty: ifEmpty, by: operatorClient,
+                completion(respond) { ["messages": $0] })
+        }
+    }
+
+    func redrive(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let (name, limit) = (try parameters.qualifiedName(), try parameters.limit())
+        try changeQueues(parameters, respond) { [self] manager in
+            manager.redrive(name, limit: limit, completion(respond) { ["moved": $0.moved, "left": $0.left] })
+        }
+    }
+
+    /// Lets the queues and messages of a restored backup expire again.
+    func resumeExpiry(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        try changeQueues(parameters, respond) { [self] _ in
+            let document: Document = ["wasHeld": broker.hold != nil]
+            hub.propose([Broker.releaseOfHold]) { [self] _ in
+                respond(broker.hold != nil ? AdminError.noLeader(localID).response : document.response)
+            }
+        }
+    }
+}

@@ -1,0 +1,127 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+
+/// Requests about topics.
+final class TopicResource: AdminHandler {
+    private static let partitionCounts = 1...1_000_000
+
+    let context: AdminContext
+
+    init(_ context: AdminContext) { self.context = context }
+
+    // MARK: Reads
+
+    func list(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let (paging, search) = (try Paging(&parameters), try NameSearch(&parameters))
+        let order = try parameters.choice("sort", "name", "records", "bytes")
+        try parameters.finish()
+        let numbers = broker.topicCount > broker.queueCount ? broker.topicNumbers : []
+        var (records, bytes): (Int64, Int64) = (0, 0)
+        makePage(numbers.count, paging) { [self] position in
+            let (broker, number) = (broker, numbers[position])
+            guard broker.isQueue(topic: number) == false, search.matches(broker.name(ofTopic: number) ?? "") else {
+                return nil
+            }
+            let size = broker.size(ofTopic: number)
+            records += size.records
+            bytes += size.bytes
+            return order == "name" ? 0 : order == "bytes" ? size.bytes : size.records
+        } row: { [self] position in
+            guard let topic = broker.topic(number: numbers[position]) else { return nil }
+            let isInternal = firstReport { $0.details(of: topic) }?.isInternal ?? false
+            return summary(of: topic) + ["internal": isInternal, "partitions": topic.partitions.count]
+        } then: { [self] total, rows in
+            send(["total": total, "records": records, "bytes": bytes, "topics": rows], respond)
+        }
+    }
+
+    func describe(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let (name, paging) = (try parameters.required("name"), try Paging(&parameters))
+        try parameters.finish()
+        let topic = try topic(named: name)
+        let replicas = firstReport { $0.replicaPlacement }
+        let common: Document = [
+            "leader": replicas?.leader, "leaderEpoch": replicas?.leaderEpoch, "replicas": replicas?.all,
+            "inSync": replicas?.inSync,
+        ]
+        let partitions = paging.rows(of: topic.partitions.count).map { number -> Document in
+            let state = topic.partitions[number]
+            let own: Document = [
+                "partition": number, "start": state.logStartOffset, "end": state.endOffset, "bytes": state.byteCount,
+            ]
+            return own + common
+        }
+        let all = hub.gateways.flatMap { $0.settings(of: topic) }.map { setting -> Document in
+            ["name": setting.name, "value": setting.value, "default": setting.fallback, "help": setting.help]
+        }
+        let rest: Document = [
+            "total": topic.partitions.count, "partitions": partitions,
+            "settings": Document(topic.overrides.map { ($0.name, .string($0.value)) }), "allSettings": all,
+        ]
+        send(summary(of: topic) + rest, respond)
+    }
+
+    private func summary(of topic: Topic) -> Document {
+        let size = broker.size(ofTopic: topic.number)
+        let id = firstReport { $0.details(of: topic) }?.id
+        return [
+            "name": topic.name, "id": id, "records": size.records, "bytes": size.bytes,
+            "copies": requiredCopies(of: topic), "compacted": topic.settings.compacts,
+            "retentionMilliseconds": topic.settings.deletesOldRecords ? topic.settings.retentionMilliseconds : -1,
+            "traffic": traffic(ofTopic: topic.number),
+        ]
+    }
+
+    // MARK: Changes
+
+    func create(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let name = try parameters.required("name")
+        let count = try parameters.integer("partitions", in: Self.partitionCounts)
+        let settings = try parameters.settings()
+        try beginChange(of: name, parameters)
+        hub.topics.create(
+            name, partitions: count ?? context.configuration.defaultPartitions, configs: settings,
+            completion: acknowledge(respond))
+    }
+
+    func configure(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let (name, settings) = (try parameters.required("name"), try parameters.settings())
+        try beginChange(of: name, parameters)
+        hub.topics.configure(name, settings, completion: acknowledge(respond))
+    }
+
+    func grow(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let name = try parameters.required("name")
+        guard let count = try parameters.integer("partitions", in: Self.partitionCounts) else {
+            throw .badRequest("'partitions' is missing")
+        }
+        try beginChange(of: name, parameters)
+        hub.topics.addPartitions(to: name, total: count, completion: acknowledge(respond))
+    }
+
+    func delete(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let name = try parameters.required("name")
+        if broker.topicNumber(named: name).flatMap(broker.queue(ofTopic:)) != nil {
+            throw AdminError(409, "conflict", "'\(name)' is a queue; use \(AdminAPI.prefix)/queue/delete")
+        }
+        try beginChange(of: name, parameters)
+        hub.topics.delete(name, completion: acknowledge(respond))
+    }
+}
+
+extension Parameters {
+    fileprivate mutating func settings() throws(AdminError) -> [ConfigChange] {
+        try stringMap("settings").map { ConfigChange(name: $0.name, value: $0.value) }
+    }
+}
+
+extension Traffic: JSONConvertible {
+    var jsonValue: JSONValue {
+        let counts: Document = [
+            "messagesIn": recordsIn, "bytesIn": bytesIn, "messagesOut": recordsOut, "bytesOut": bytesOut,
+        ]
+        return counts.jsonValue
+    }
+}

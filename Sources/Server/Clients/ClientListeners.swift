@@ -1,0 +1,170 @@
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastSystemIO
+
+/// Listening sockets for the clients of all protocols.
+final class ClientListeners {
+    private struct Port {
+        let configuration: ListenerConfiguration
+        let gateway: any Gateway
+        /// For a TLS port, it serves the connections that the port's `TLSListener` decrypts.
+        let listener: Listener
+    }
+
+    private var ports: [Port] = []
+    private var tls: [TLSListener] = []
+    private var isClosed = false
+    /// Memory for large length-prefixed requests, shared by all ports.
+    let memory: ReceiveMemory
+    let hosts: HostLimit
+    private let loop: EventLoop
+    private let files: SystemDiskQueue
+    private let hub: GatewayHub
+    private let logger: LineLogger
+    private let maximumConnections: Int
+
+    /// Opens all ports. `gateways` has one element for each protocol of the configuration, in the same order.
+    init(
+        _ configuration: Configuration, _ gateways: [any Gateway], _ hub: GatewayHub, _ loop: EventLoop,
+        files: SystemDiskQueue, logger: LineLogger
+    ) throws(ServerError) {
+        (self.loop, self.files, self.hub, self.logger) = (loop, files, hub, logger)
+        memory = ReceiveMemory(loop: loop, limit: configuration.arrivingRequestBytes)
+        memory.isHeldBack = { [limit = configuration.arrivingRequestBytes] in
+            hub.replica.isCongested || hub.offloadedBytes > limit
+        }
+        maximumConnections = Self.connectionLimit(configuration, logger)
+        hub.maximumWaitingLogins = maximumConnections / 2
+        hosts = HostLimit(maximum: configuration.connectionsPerHost ?? max(maximumConnections / 2, 1), logger: logger)
+        for (client, gateway) in zip(configuration.access.protocols, gateways) {
+            for port in client.listeners {
+                do throws(ServerError) {
+                    let listener = try open(port, for: gateway, configuration.access.tlsFiles)
+                    ports.append(Port(configuration: port, gateway: gateway, listener: listener))
+                } catch {
+                    guard port.isOptional else { throw error }
+                    let advice = "set \(port.setting) to a free address, or to off"
+                    logger.warning("this node has no \(gateway.descriptor.displayName) port; \(advice)", [
+                        "reason": error.description
+                    ])
+                }
+            }
+        }
+        // The plain ports of all protocols share one limit, so that another protocol needs no further open files.
+        let sharing = ports.filter(\.configuration.sharesConnectionLimit).map(\.listener)
+        for listener in sharing {
+            listener.otherConnectionCount = { [others = sharing.filter { $0 !== listener }] in
+                others.reduce(0) { $0 + $1.connectionCount }
+            }
+        }
+    }
+
+    private func open(
+        _ port: ListenerConfiguration, for gateway: any Gateway, _ certificate: TLSFiles?
+    ) throws(ServerError) -> Listener {
+        var connection = ConnectionSettings(receive: .raw)
+        connection.takesTurns = true
+        if case .lengthPrefixed(let maximum) = gateway.descriptor.framing {
+            connection.receive = .frames(maximum: maximum)
+            connection.receiveBuffer = 128 * 1024
+        }
+        var settings = ListenerSettings(
+            host: port.address.host, port: port.address.port, maximumConnections: maximumConnections,
+            connection: connection)
+        guard port.listener.usesTLS, let certificate else {
+            settings.hosts = hosts
+            do throws(SystemError) {
+                return try Listener(
+                    loop: loop, settings: settings, files: files, onAccept: serve(port.listener, gateway, subject: nil))
+            } catch {
+                throw .system(error)
+            }
+        }
+        let decrypted = Listener(adoptingOn: loop, settings: settings, files: files)
+        let arrivals = loop.makeMailbox(of: TLSListener.Arrival.self) { [unowned self] arrivals in
+            for arrival in arrivals {
+                // The handshake was still running when the ports were closed.
+                if isClosed {
+                    arrival.refuse()
+                    continue
+                }
+                let makeHandler = serve(port.listener, gateway, subject: arrival.subject)
+                decrypted.adopt(arrival.descriptor, peer: arrival.peer, makeHandler)
+            }
+        }
+        do throws(TLSFault) {
+            tls.append(try TLSListener(
+                host: port.address.host, port: port.address.port, files: certificate,
+                maximumConnections: maximumConnections, hosts: hosts, logger: logger
+            ) { arrivals.post($0) })
+        } catch {
+            throw .configuration(ConfigurationError(error.description))
+        }
+        return decrypted
+    }
+
+    private func serve(
+        _ listener: ClientListener, _ gateway: any Gateway, subject: String?
+    ) -> (Connection) -> GatewayConnection {
+        { [memory, hub, logger] connection in
+            connection.receiveMemory = memory
+            return GatewayConnection(connection, listener, gateway, hub, subject: subject, logger: logger)
+        }
+    }
+
+    private static func connectionLimit(_ configuration: Configuration, _ logger: LineLogger) -> Int {
+        let wanted = configuration.maximumConnections
+        guard let openFiles = ProcessMetrics.descriptorLimit else { return wanted }
+        let securePorts = configuration.access.listeners.count { !$0.sharesConnectionLimit }
+        let (limit, warning) = clientLimit(wanted: wanted, openFiles: openFiles, securePorts: securePorts)
+        if let warning { logger.warning(warning) }
+        return limit
+    }
+
+    /// Number of clients that each port may have, with a warning if that is less than `wanted`. The process may have
+    /// `openFiles` open files, half of them for the log. A client takes one on the plain port, three on a secure port.
+    static func clientLimit(wanted: Int, openFiles: Int, securePorts: Int) -> (limit: Int, warning: String?) {
+        let filesPerClient = 2 * (1 + 3 * securePorts)
+        let limit = min(wanted, openFiles / filesPerClient)
+        if limit == wanted { return (limit, nil) }
+        let clients = "limited to \(grouped(limit)) clients, not \(grouped(wanted))"
+        let files = "raise open files from \(grouped(openFiles)) to \(grouped(wanted * filesPerClient))"
+        return (limit, "\(clients): \(files) (ulimit -n)")
+    }
+
+    /// Decimal digits of a positive number in groups of three, for example "10,000".
+    private static func grouped(_ number: Int) -> String {
+        let thousand = 1000
+        if number < thousand { return "\(number)" }
+        let last = String(thousand + number % thousand).dropFirst()
+        return "\(grouped(number / thousand)),\(last)"
+    }
+
+    /// Number of open sockets of the gateway's clients.
+    func connectionCount(of gateway: any Gateway) -> Int {
+        ports.reduce(0) { $0 + ($1.gateway === gateway ? $1.listener.connectionCount : 0) }
+    }
+
+    /// Address of the gateway's first port; nil if it has none.
+    func address(of gateway: any Gateway) -> Address? {
+        ports.first { $0.gateway === gateway }?.configuration.address
+    }
+
+    func metrics(of gateway: any Gateway) -> ListenerMetrics {
+        var metrics = ListenerMetrics()
+        metrics.connections = connectionCount(of: gateway)
+        (metrics.arrivingBytes, metrics.waitingConnections) = (memory.usedBytes, memory.waitingCount)
+        return metrics
+    }
+
+    /// Stops accepting connections; open ones stay.
+    func close() {
+        isClosed = true
+        for port in ports { port.listener.close() }
+        for listener in tls { listener.close() }
+    }
+
+    func closeConnections(_ reason: String) {
+        for port in ports { port.listener.closeConnections(reason) }
+    }
+}

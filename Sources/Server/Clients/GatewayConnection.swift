@@ -1,0 +1,102 @@
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastSystemIO
+
+/// Connects the socket of a client with its session in the gateway. Serves clients of every protocol.
+final class GatewayConnection: ConnectionHandler, ClientConnection {
+    private let connection: Connection
+    private let descriptor: GatewayDescriptor
+    private let logger: LineLogger
+    private var hasReceived = false
+    /// Whether the session has closed the connection with its protocol's closing handshake, which is the normal end.
+    private var isClosingInOrder = false
+    private var input: (any ClientInput)?
+
+    /// Largest frame of a client that has not logged in yet, in bytes.
+    private static let maximumFrameBeforeLogin = 64 * 1024
+
+    /// `subject` is that of the client's certificate; nil if it has none.
+    init(
+        _ connection: Connection, _ listener: ClientListener, _ gateway: any Gateway, _ hub: GatewayHub,
+        subject: String?, logger: LineLogger
+    ) {
+        self.connection = connection
+        self.logger = logger
+        descriptor = gateway.descriptor
+        if listener.needsLogin, case .lengthPrefixed(let maximum) = descriptor.framing {
+            connection.maximumFrame = min(maximum, Self.maximumFrameBeforeLogin)
+        }
+        switch descriptor.placement {
+        case .leader: input = hub.openOnLeader(self, by: listener, of: gateway, user: subject)
+        // If the listener needs a login, the login identifies the client, not the subject of its certificate.
+        case .local: input = hub.open(self, by: listener, of: gateway, user: listener.needsLogin ? nil : subject)
+        }
+    }
+
+    func loginSucceeded() {
+        if case .lengthPrefixed(let maximum) = descriptor.framing { connection.maximumFrame = maximum }
+    }
+
+    func connection(_ connection: Connection, received bytes: ByteSlice) {
+        hasReceived = true
+        input?.receive(bytes)
+    }
+
+    func connectionClosed(_ connection: Connection, reason: CloseReason) {
+        input?.connectionEnded()
+        input = nil
+        if case .closedByPeer = reason { return }
+        if isClosingInOrder { return }
+        let text = Self.describe(reason, hasReceived: hasReceived, protocolName: descriptor.displayName)
+        logger.info("client connection closed", ["peer": connection.peer, "reason": text])
+    }
+
+    /// Describes for the log why a connection ended, for example because the client used another protocol.
+    static func describe(_ reason: CloseReason, hasReceived: Bool, protocolName: String) -> String {
+        switch hasReceived ? nil : reason.foreignProtocol {
+        case .http?: "an HTTP client connected to the \(protocolName) port"
+        case .tls?: "a TLS client connected to the plain port"
+        case nil: reason.description
+        }
+    }
+
+    func connectionDrained(_ connection: Connection) {
+        input?.drained()
+    }
+
+    func send(_ pieces: [StoredBytes]) {
+        for piece in pieces {
+            switch piece {
+            case .memory(let slice): connection.send(slice)
+            case .file(let file, let offset, let length):
+                do {
+                    try connection.send(file: file, offset: offset, length: length)
+                } catch {
+                    return connection.close(.fileFailed(error))
+                }
+            }
+        }
+    }
+
+    func setReading(_ enabled: Bool) {
+        if enabled { connection.resumeReading() } else { connection.pauseReading() }
+    }
+
+    func close(reason: String) {
+        if descriptor.shutdown == .closeSessions {
+            isClosingInOrder = true
+            logger.info("closing client connection", ["peer": connection.peer, "reason": reason])
+        } else {
+            logger.warning("closing client connection", ["peer": connection.peer, "reason": reason])
+        }
+        connection.closeAfterFlush()
+    }
+
+    func abort(reason: String) { connection.close(.closedLocally(reason)) }
+
+    var queuedBytes: Int { connection.queuedBytes }
+
+    var clientHost: String { HostLimit.host(of: connection.peer) }
+}

@@ -1,0 +1,54 @@
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastRecords
+import HoldfastSystemIO
+
+/// Settings of one client protocol, and the factory of its gateway. `Protocols.all` lists the conforming types.
+protocol ProtocolConfiguration: Sendable {
+    /// Settings that `--help` lists first, such as the addresses of the listeners.
+    static var listenerSettings: [Setting] { get }
+    /// Settings that `--help` lists after those of the admin port.
+    static var featureSettings: [Setting] { get }
+    /// Name of the main listener, if the nodes advertise its address to clients. A request to add a node may have a
+    /// member of this name, and the setting `NAME-advertise` changes the address.
+    static var advertisedListener: String? { get }
+    /// Decodes what the protocol stores in the headers of a record, for `/messages`. Runs on a worker thread.
+    static func details(of message: MessageDocument, headers: [RecordHeader]) -> MessageDetails
+
+    /// `checksClients` is true if ACLs are enforced, or if an earlier protocol in the list checks its clients.
+    init(_ values: SettingValues, checksClients: Bool) throws(ConfigurationError)
+
+    /// The main listener comes first.
+    var listeners: [ListenerConfiguration] { get }
+    /// Whether the protocol's listeners check who their clients are.
+    var checksClients: Bool { get }
+    /// Host name by which clients know this node; nil if the protocol advertises none.
+    var advertisedHost: String? { get }
+
+    /// Applies the protocol's settings that concern the node itself.
+    func configure(_ node: inout NodeSettings, _ common: Configuration)
+    /// Creates the gateway, which adds itself to `hub`.
+    func makeGateway(_ hub: GatewayHub, _ common: Configuration, _ logger: LineLogger) -> any Gateway
+}
+
+extension ProtocolConfiguration {
+    static var featureSettings: [Setting] { [] }
+    static var advertisedListener: String? { nil }
+    static func details(of message: MessageDocument, headers: [RecordHeader]) -> MessageDetails { MessageDetails() }
+    var advertisedHost: String? { nil }
+    func configure(_ node: inout NodeSettings, _ common: Configuration) {}
+}
+
+/// One port for clients.
+struct ListenerConfiguration: Sendable {
+    /// Name of the setting that gives the listener its host.
+    let setting: String
+    let listener: ClientListener
+    let address: Address
+    /// Whether this is the protocol's main port without TLS. All such ports share one limit on connections.
+    let sharesConnectionLimit: Bool
+    /// Address at which clients are told to connect; nil if the protocol does not advertise addresses.
+    var advertised: Address?
+    /// Whether the node runs without this port if it cannot be opened.
+    var isOptional = false
+}

@@ -1,0 +1,97 @@
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSystemIO
+
+/// Stops a node in order: it accepts no more connections, transfers leadership, closes its clients and flushes its log.
+final class GracefulShutdown {
+    /// Maximum time to wait for another node to take over leadership.
+    private static let transferTimeout = Duration.seconds(3)
+    /// Time to keep connections open after leadership has moved. A producer sends its next request within this time,
+    /// and the response names the new leader. Otherwise, librdkafka may pause for one or two seconds.
+    private static let gracePeriod = Duration.milliseconds(300)
+
+    private let hub: GatewayHub
+    private let listeners: ClientListeners
+    private let loop: EventLoop
+    private let queue: SystemDiskQueue
+    private let logger: LineLogger
+    private let closeOtherPorts: () -> Void
+
+    /// Time of the request to stop; nil while the node serves.
+    private var startedAt: Instant?
+    private var wasLeader = false
+    /// Time until which a former leader redirects its clients; nil if it has not begun to.
+    private var redirectDeadline: Instant?
+    /// Time until which clients may finish the closing handshake; nil until their sessions are closed.
+    private var closeDeadline: Instant?
+    /// Whether clients and peers are disconnected, so that the log receives nothing more.
+    private var isDisconnected = false
+
+    /// `closeOtherPorts` closes the admin port and the links to the other nodes.
+    init(
+        _ hub: GatewayHub, _ listeners: ClientListeners, _ loop: EventLoop, _ queue: SystemDiskQueue,
+        _ logger: LineLogger, closeOtherPorts: @escaping () -> Void
+    ) {
+        (self.hub, self.listeners, self.loop, self.queue, self.logger) = (hub, listeners, loop, queue, logger)
+        self.closeOtherPorts = closeOtherPorts
+    }
+
+    var hasBegun: Bool { startedAt != nil }
+
+    func begin() {
+        guard startedAt == nil else { return }
+        startedAt = loop.now
+        wasLeader = hub.replica.isLeader
+        logger.info("stopping", ["leader": wasLeader ? "yes" : "no"])
+        listeners.close()
+        hub.node.beginHandOver()
+    }
+
+    /// Takes the next step of the shutdown if it is due, and stops the event loop after the last one.
+    func tick() {
+        guard let startedAt else { return }
+        let replica = hub.replica
+        let isTimedOut = loop.now - startedAt > Self.transferTimeout
+        replica.syncLog()
+        guard redirectClients() || isTimedOut || replica.raft.membership.voters.count == 1 else { return }
+        guard queue.pendingBatches == 0 || isTimedOut else { return }
+        if !isDisconnected {
+            guard closeSessions() else { return }
+            isDisconnected = true
+            listeners.closeConnections("shutting down")
+            closeOtherPorts()
+            replica.saveFlushedMark()
+        }
+        guard queue.pendingBatches == 0 || isTimedOut else { return }
+        loop.stop()
+    }
+
+    /// Returns whether another node leads, and clients have had time to learn of it.
+    private func redirectClients() -> Bool {
+        if hub.replica.isLeader || hub.replica.isHandingOver { return false }
+        if redirectDeadline == nil, wasLeader, hasClients(.redirectClients) {
+            redirectDeadline = loop.now + Self.gracePeriod
+        }
+        return loop.now >= redirectDeadline ?? .zero
+    }
+
+    /// Begins the closing handshake of the protocols that have one. Returns whether it has ended.
+    private func closeSessions() -> Bool {
+        if closeDeadline == nil {
+            closeDeadline = loop.now + Self.gracePeriod
+            for gateway in gateways(.closeSessions) { hub.dismissClients(of: gateway) }
+        }
+        return !hasClients(.closeSessions) || loop.now >= closeDeadline ?? .zero
+    }
+
+    private func gateways(_ shutdown: GatewayDescriptor.Shutdown) -> [any Gateway] {
+        hub.gateways.filter { $0.descriptor.shutdown == shutdown }
+    }
+
+    private func hasClients(_ shutdown: GatewayDescriptor.Shutdown) -> Bool {
+        gateways(shutdown).contains { listeners.connectionCount(of: $0) > 0 }
+    }
+}

@@ -1,0 +1,69 @@
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSystemIO
+
+/// Rebuilds the log of a node without peers, such as a spool, without its damaged data: no other node has a copy.
+/// The node does so by itself only if that data is no longer needed.
+struct LogRebuild {
+    let disk: any Disk
+    let configuration: Configuration
+    let logger: LineLogger
+
+    /// Writes a marker, so that the next start rebuilds the log. The marker is needed because a start checks only the
+    /// newest entries. Returns false if a rebuild cannot repair `fault`, or if the marker cannot be written.
+    func schedule(after fault: NodeFault, of replica: Replica) -> Bool {
+        let alone = Membership(voters: [configuration.node.rawValue])
+        guard case .noCopyLeft = fault, replica.raft.membership == alone else { return false }
+        do {
+            try disk.replace(ClusterImage.damageMarker, with: [], directory: "")
+            return true
+        } catch {
+            logger.error("the damage cannot be noted for the next start", ["failure": error.description])
+            return false
+        }
+    }
+
+    /// Completes a rebuild that a crash has interrupted, and runs one that the last process has scheduled.
+    func resume() throws(ServerError) {
+        let isMarked = try translatingErrors {
+            try ClusterImage.finishInterrupted(on: disk)
+            return try disk.list("").contains { $0.name == ClusterImage.damageMarker }
+        }
+        if isMarked { try run() }
+    }
+
+    /// Rebuilds the log, and restarts the process. Returns only if the node has peers. Throws if data would be
+    /// lost that the operator has not given up.
+    func run() throws(ServerError) {
+        try translatingErrors {
+            let (settings, entropy) = (configuration.nodeSettings.log, SystemEntropy())
+            logger.warning("the log is damaged, and no other node has a copy; all needed entries are checked")
+            let survivor = try Survivor(disk, settings: settings, entropy: entropy, mayLoseEnd: false)
+            guard survivor.isAlone else { return }
+            let damage = survivor.image.damage
+            for line in damage.lines { logger.log(damage.isHarmless ? .warning : .error, "damage", ["finding": line]) }
+            guard damage.isHarmless || configuration.givesUpDamage else {
+                let advice = configuration.spoolBytes != nil
+                    ? "start the spool once with --give-up-damaged" : "run 'holdfast recover' with --give-up-damaged"
+                throw BackupError("needed data is damaged, and nothing was changed. To go on without it, \(advice)")
+            }
+            let identity = NodeIdentity(
+                cluster: survivor.identity.cluster, node: survivor.identity.node,
+                membership: Membership(voters: survivor.voters))
+            try survivor.image.install(on: disk, as: identity, settings: settings, entropy: entropy)
+            logger.warning("the log was written anew without the damaged data; the node starts again")
+            // The old files take their space until this process closes them.
+            restartProcess()
+        }
+    }
+
+    private func translatingErrors<Value>(_ body: () throws -> Value) throws(ServerError) -> Value {
+        do {
+            return try body()
+        } catch {
+            throw .damage("\(configuration.data): \(error)")
+        }
+    }
+}

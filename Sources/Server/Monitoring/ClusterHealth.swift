@@ -1,0 +1,137 @@
+import HoldfastBytes
+import HoldfastPorts
+
+/// Derives the cluster's health from the reports of all nodes. Red means that clients are refused now. Yellow means
+/// that they are served, but an operator should act.
+struct ClusterHealth {
+    struct Member {
+        let id: NodeID
+        let isConnected: Bool
+        /// Whether the node at this member's address belongs to another cluster with the same id.
+        var isForeign = false
+        /// The node's report for the overview; nil if it does not answer.
+        let report: JSONValue?
+        /// Log entries that the node's disk lacks, according to the leader.
+        let lag: Int64?
+
+        var isReachable: Bool { report != nil }
+    }
+
+    /// Lag from which a follower counts as behind. Under load, a few hundred entries are in flight at any time.
+    private static let largeLag: Int64 = 10_000
+    private static let largeClockDifferenceMilliseconds: Int64 = 10_000
+
+    private var alarms: [Document] = []
+    private var colour = "green"
+    private var summary: String
+
+    /// `best` is the leader's report, or else that of this node. `spool` is the status of a spool, if this node is one.
+    init(_ members: [Member], leader: Int64?, best: JSONValue, spool: JSONValue?) {
+        let nodes = members.count == 1 ? "the only node is" : "all \(members.count) nodes are"
+        summary = "Everything is all right: \(nodes) up."
+        if leader == nil {
+            let count = members.count { $0.isReachable }
+            let advice = 2 * count > members.count
+                ? "An election takes a few seconds. If it takes longer, check the network between the nodes."
+                : "Start the missing nodes: a majority must be up, and this node reaches \(count) of \(members.count). "
+                    + "If they run, check the network. If they are lost for good, read 'holdfast help recover'; "
+                    + "that can lose acknowledged messages."
+            raise("red", "no-leader", nil, "No node leads, so clients can neither write nor read.", advice)
+        }
+        if let spool { check(spool: spool) }
+        if best["status"]?["intakeStopped"]?.flag == true, spool == nil {
+            raise(
+                "red", "intake-stopped", nil, "Messages are refused, because disks are low on space.",
+                "Free disk space, shorten the retention of large topics, or delete topics.")
+        }
+        if let count = best["blockedTopics"]?.int, count > 0 {
+            raise(
+                "red", "too-few-copies", nil,
+                "\(count == 1 ? "1 topic refuses" : "\(count) topics refuse") acks=all, because too few nodes answer.",
+                "Start the missing nodes, or lower min.insync.replicas of these topics.")
+        }
+        for member in members { check(member, time: best["source"]?["time"]?.int ?? 0, hasLeader: leader != nil) }
+        if best["expiryHeld"]?.flag == true {
+            raise(
+                "yellow", "expiry-held", nil, "The queues and messages of the restored backup do not expire.",
+                "When the consumers have read what they need, run 'holdfast queue resume-expiry'.")
+        }
+        for alarm in best["queueAlarms"]?["first"]?.elements ?? [] {
+            raise("yellow", alarm["code"]?.text ?? "", nil, alarm["text"]?.text ?? "", alarm["advice"]?.text ?? "")
+        }
+        if let count = best["queueAlarms"]?["others"]?.int, count > 0 {
+            raise(
+                "yellow", "more-queues", nil, "\(count) more queues have an alarm.",
+                "Look for the member 'alarm' in 'holdfast queue list --json'.")
+        }
+    }
+
+    var document: Document { ["health": colour, "summary": summary, "alarms": alarms] }
+
+    private mutating func check(spool: JSONValue) {
+        let waiting = "\(spool["waiting"]?["records"]?.int ?? 0) records wait on this machine's disk."
+        summary = "This is a spool, and it delivers to its cluster. \(waiting)"
+        if spool["full"]?.flag == true {
+            raise(
+                "red", "spool-full", nil, "This spool is full, so producers are refused.",
+                "Bring the cluster back, or raise --max-bytes.")
+        }
+        for problem in spool["problems"]?.elements ?? [] {
+            raise("yellow", "spool-waits", nil, "This spool cannot deliver. \(waiting)", problem.text ?? "")
+        }
+        if let count = spool["refused"]?["records"]?.int, count > 0 {
+            raise(
+                "yellow", "spool-refused", nil, "The cluster has refused \(count) records of this spool.",
+                "Read them in the topic \(spool["refused"]?["topic"]?.text ?? ""), then delete that topic.")
+        }
+    }
+
+    private mutating func check(_ member: Member, time: Int64, hasLeader: Bool) {
+        let id = member.id
+        if member.isForeign {
+            return raise(
+                "yellow", "other-cluster", id, "Node \(id) has the data of another cluster with the same id.",
+                "It may be left from an earlier restore. Stop it, empty its directory, and restore it again.")
+        }
+        guard let report = member.report, let status = report["status"] else {
+            // Only a leader can remove a node.
+            let removal = hasLeader
+                ? " Only if its data is lost for good, run 'holdfast cluster remove --node \(id)'." : ""
+            let advice = member.isConnected
+                ? "It is connected, so it hangs or runs an older build. Read its log."
+                : "Start it, or check the network." + removal
+            return raise("yellow", "node-down", id, "Node \(id) does not answer.", advice)
+        }
+        if status["disk"]?["low"]?.flag == true {
+            raise("yellow", "disk-low", id, "Node \(id) is low on disk space.", "Free space on its data disk.")
+        }
+        if status["rejoining"]?.flag == true || status["oldCopy"]?.flag == true {
+            raise(
+                "yellow", "rejoining", id, "Node \(id) may have lost entries, and fetches them again.",
+                "Keep all other nodes running until it has caught up.")
+        } else if let lag = member.lag, lag >= Self.largeLag {
+            raise(
+                "yellow", "behind", id, "Node \(id) is \(lag) log entries behind.",
+                "After a restart, wait. If the lag keeps growing, check its disk and its network.")
+        }
+        if report["damaged"]?.flag == true {
+            raise(
+                "yellow", "damaged", id, "Node \(id) has damaged log entries.",
+                "It fetches copies from the other nodes. Check its disk.")
+        }
+        let own = report["source"]?["time"]?.int ?? time
+        let difference = (own &- time).magnitude
+        if difference >= Self.largeClockDifferenceMilliseconds {
+            let seconds = difference.converted(from: .milliseconds, to: .seconds)
+            raise(
+                "yellow", "clock", id, "The clock of node \(id) differs by \(seconds) seconds.",
+                "Synchronise the clocks of all machines.")
+        }
+    }
+
+    /// The first alarm sets the colour and the summary.
+    private mutating func raise(_ level: String, _ code: String, _ node: NodeID?, _ text: String, _ advice: String) {
+        if alarms.isEmpty { (colour, summary) = (level, level == "red" ? text : text + " Clients are still served.") }
+        alarms.append(["level": level, "code": code, "node": node, "text": text, "advice": advice])
+    }
+}

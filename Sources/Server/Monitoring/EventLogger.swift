@@ -1,0 +1,144 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastQueues
+import HoldfastRaft
+import HoldfastSystemIO
+
+/// Writes the node's events to the operator's log.
+struct EventLogger {
+    private static let oldCopyAdvice = "this node neither votes nor acknowledges until the other nodes answer"
+
+    let logger: LineLogger
+    let replica: Replica
+    let configuration: Configuration
+
+    /// Logs the state in which the node was found at its start.
+    func logRecovery() {
+        logger.info("recovered", [
+            "first": replica.log.firstIndex, "last": replica.log.lastIndex, "term": replica.term,
+            "applied": replica.appliedIndex, "topics": replica.broker.topicCount,
+        ])
+        if replica.isOldCopy {
+            logger.warning("the data directory is a copy and may be out of date; \(Self.oldCopyAdvice)")
+        } else if replica.raft.isRejoining {
+            logger.warning(
+                "acknowledged entries may be lost, for example because the machine has crashed: rejoining",
+                ["losses": replica.raft.lossCount])
+        }
+    }
+
+    func log(_ change: RoleChange) {
+        logger.info("role changed", [
+            "role": "\(change.role)", "term": change.term, "leader": change.leader.map { "\($0)" } ?? "none",
+        ])
+    }
+
+    func log(_ notice: QueueNotice) {
+        let (name, host) = (notice.name?.name.escaped ?? "(others)", notice.name?.host.escaped ?? "")
+        switch notice.kind {
+        case .dropped(.unroutable):
+            logger.warning(
+                "messages have reached no queue, and are dropped",
+                ["exchange": name, "vhost": host, "count": notice.count])
+        case .dropped(let reason):
+            // Many applications purge and delete queues routinely.
+            logger.log(
+                reason == .purged || reason == .deleted ? .info : .warning, "messages dropped",
+                ["queue": name, "vhost": host, "reason": reason.rawValue, "count": notice.count])
+        case .diverted(let target, let problem):
+            logger.warning(
+                "dead letters set aside",
+                ["queue": name, "vhost": host, "to": target.escaped, "reason": problem.rawValue, "count": notice.count])
+        case .alarm(let alarm):
+            logger.warning("a queue needs attention", ["queue": name, "vhost": host, "reason": "it " + alarm.text])
+        }
+    }
+
+    func log(_ event: ReplicaEvent) {
+        switch event {
+        case .admitting(let term): logger.info("taking requests as leader", ["term": term])
+        case .snapshotWritten(let index, let bytes):
+            logger.info("snapshot written", ["index": index, "bytes": bytes])
+        case .snapshotReceived(let index, let bytes):
+            logger.info("snapshot received", ["index": index, "bytes": bytes])
+        case .jobFailed(let failure): logger.error("background disk work failed", ["failure": failure.description])
+        case .prefixDeleted(let from, let before):
+            logger.info("log prefix deleted", ["from": from, "before": before])
+        case .indexDamaged(let first):
+            logger.error("segment index was unreadable; it is written again", ["segment": first])
+        case .damageFound(let first, let last):
+            logger.error("entries are damaged; copies are fetched from other nodes", ["first": first, "last": last])
+        case .repaired(let first, let last, let peer):
+            logger.info("damaged entries repaired", ["first": first, "last": last, "from": peer])
+        case .readableAgain(let index): logger.info("damaged entry can be read again", ["index": index])
+        case .repairRefused(let first, let last, let peer):
+            logger.error("copies of damaged entries do not fit the log", ["first": first, "last": last, "from": peer])
+        case .fileDamaged(let name): logger.error("file was damaged; it is written again", ["file": name])
+        case .chainDiffers(let peer, let index):
+            logger.error(
+                "log differs from a peer's; stop both nodes and compare them with 'holdfast verify'",
+                ["peer": peer, "index": index])
+        case .unreadable(let first): logger.error("entry cannot be read for a peer", ["index": first])
+        case .diskLow(let space) where configuration.spoolBytes != nil:
+            logger.error("the spool is full; raise --max-bytes, or free disk space", ["free": space.free])
+        case .diskLow(let space):
+            logger.error("disk is low on space; free some, or lower min-free-bytes", [
+                "free": space.free, "total": space.total, "minimum": configuration.minimumFreeBytes,
+            ])
+        case .diskHasRoom(let space): logger.info("disk has room again", ["free": space.free, "total": space.total])
+        case .intakeStopped(let low):
+            let nodes = low.map { "\($0)" }.joined(separator: ",")
+            logger.error("records are refused until disks have room", ["low": nodes])
+        case .intakeResumed: logger.info("records are taken again")
+        case .handingOverForSpace(let peer):
+            logger.warning("leadership goes to a node with room on its disk", ["to": peer])
+        case .handingOverForSlowDisk(let peer, let bytes):
+            logger.warning("this disk is slow: leadership goes to another node", ["to": peer, "unflushed": bytes])
+        case .cleaned(let key, let offset):
+            logger.info("partition compacted", ["topic": key.topic, "partition": key.partition, "through": offset])
+        case .rewritten(let bytes): logger.info("records moved out of old segments", ["bytes": bytes])
+        case .replacementRefused(let keys):
+            logger.info("records were changed while they were being moved", ["partitions": keys.count])
+        case .rejoined:
+            logger.info("node has rejoined: it has all committed entries again", ["applied": replica.appliedIndex])
+        case .oldCopy(let peer, isLate: true):
+            logger.error(
+                "the data directory is an older copy, and was in use before that was known; acknowledged records may "
+                    + "be lost", ["known-by": peer])
+        case .oldCopy(let peer, _):
+            logger.warning("the data directory is an older copy; \(Self.oldCopyAdvice)", ["known-by": peer])
+        case .termLearned(let term): logger.info("the other nodes have answered: rejoining", ["term": term])
+        case .followerLostEntries(let peer, let acknowledged, let last):
+            logger.warning(
+                "a follower has lost entries that it had acknowledged; it must rejoin",
+                ["peer": peer, "acknowledged": acknowledged, "last": last])
+        case .strangerRefused(let peer):
+            logger.error("peer uses another data directory than before; its messages are ignored", ["peer": peer])
+        case .foreignerRefused(let peer):
+            logger.error("peer belongs to another cluster with this id, such as an earlier restore", ["peer": peer])
+        case .awaitingMembership: logger.warning("not a member yet: add this node with 'holdfast cluster add'")
+        case .knownWithOtherData:
+            logger.error(
+                "the cluster knows this node's id with another data directory; remove that member first: "
+                    + "'holdfast cluster remove --node \(configuration.node)'")
+        }
+    }
+
+    func log(_ event: PeerEvent) {
+        switch event {
+        case .connected(let peer): logger.info("peer connected", ["peer": peer])
+        case .disconnected(let peer): logger.info("peer disconnected", ["peer": peer])
+        case .rejectedFrame(let peer, let error):
+            logger.warning("peer frame rejected", ["peer": peer, "reason": error.description])
+        case .refusedTerm(let peer, let term):
+            logger.error(
+                "a peer's term is more than 2^32 ahead; its messages are ignored",
+                ["peer": peer, "term": term, "own": replica.term])
+        case .unknownGroup(let peer, let group):
+            logger.warning("peer frame for an unknown group", ["peer": peer, "group": group])
+        }
+    }
+}

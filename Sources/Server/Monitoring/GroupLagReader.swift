@@ -1,0 +1,97 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
+import HoldfastSystemIO
+
+/// Lag of a consumer group, summed over some of its partitions.
+struct GroupLag {
+    var end: Int64 = 0
+    var records: Int64 = 0
+    /// Age of the oldest unread batch; nil if the age in one of the partitions is not known yet.
+    var milliseconds: Int64? = 0
+
+    static func + (left: GroupLag, right: GroupLag) -> GroupLag {
+        let oldest = left.milliseconds.flatMap { age in right.milliseconds.map { max($0, age) } }
+        return GroupLag(end: left.end + right.end, records: left.records + right.records, milliseconds: oldest)
+    }
+
+    var document: Document {
+        ["committed": end - records, "end": end, "lag": records, "lagMilliseconds": milliseconds]
+    }
+}
+
+/// Computes the lag of consumer groups from the state that this node has applied. It never waits for the disk.
+final class GroupLagReader: AdminHandler {
+    private struct BatchPosition: Hashable {
+        let key: PartitionKey
+        let offset: Int64
+    }
+
+    /// Maximum number of concurrent disk reads.
+    private static let maximumPendingReads = 16
+    private static let maximumMarkers = 100_000
+
+    let context: AdminContext
+    private var pendingReads = 0
+    /// Whether the batch at a group's next offset is a transaction marker. Only batches of that size are listed.
+    private var markers: [BatchPosition: Bool] = [:]
+
+    init(_ context: AdminContext) { self.context = context }
+
+    /// Calls `completion` with the names of all groups. A worker thread sorts them.
+    func sortGroupNames(_ completion: @escaping ([String]) -> Void) {
+        replica.compute({ [names = broker.groupNames] in Set(names).sorted() }, completion)
+    }
+
+    /// Number of offsets between a committed offset and the partition's end; nil if there is no such partition.
+    ///
+    /// A consumer commits the offset after its last record. In a transactional topic a marker is there, which does not
+    /// count: otherwise the group would seem to fall behind whenever the producers pause.
+    func records(behind offset: CommittedOffset) -> Int64? {
+        guard let partition = broker.partition(offset.key) else { return nil }
+        let next = max(offset.offset, partition.logStartOffset)
+        guard next < partition.endOffset else { return 0 }
+        return partition.endOffset - next - (isMarker(BatchPosition(key: offset.key, offset: next)) ? 1 : 0)
+    }
+
+    /// Whether the batch is a transaction marker. If it is not in memory, this begins to read it for the next
+    /// caller, and returns false.
+    private func isMarker(_ position: BatchPosition) -> Bool {
+        if let known = markers[position] { return known }
+        var ranges: [StoredRange] = []
+        _ = replica.reader.locate(position.key, from: position.offset, maximumBytes: 0, into: &ranges)
+        guard let range = ranges.first, range.length == RecordBatch.markerBytes, pendingReads < Self.maximumPendingReads
+        else { return false }
+        if markers.count >= Self.maximumMarkers { markers = [:] }
+        pendingReads += 1
+        replica.reader.read(range) { [self] batch in
+            pendingReads -= 1
+            markers[position] = batch.map { RecordBatchFields($0).isControl }
+        }
+        return markers[position] ?? false
+    }
+
+    func lag(of offsets: [CommittedOffset]) -> GroupLag {
+        offsets.compactMap(lag(of:)).reduce(GroupLag(), +)
+    }
+
+    /// Lag in one partition; nil if there is no such partition.
+    func lag(of offset: CommittedOffset) -> GroupLag? {
+        guard let count = records(behind: offset), let end = broker.partition(offset.key)?.endOffset else { return nil }
+        let age = count > 0 ? age(ofBatchAt: end - count, offset.key) : 0
+        return GroupLag(end: end, records: count, milliseconds: age)
+    }
+
+    /// Age in milliseconds. If the index is on disk, this begins to read it for the next caller, and returns nil.
+    private func age(ofBatchAt offset: Int64, _ key: PartitionKey) -> Int64? {
+        var ranges: [StoredRange] = []
+        let outcome = replica.reader.locate(key, from: offset, maximumBytes: 0, into: &ranges)
+        if case .missing(let position) = outcome, pendingReads < Self.maximumPendingReads {
+            pendingReads += 1
+            replica.reader.loadRows(key, at: position) { [self] _ in pendingReads -= 1 }
+        }
+        // Records without a timestamp have -1.
+        return ranges.first.map { $0.maxTimestamp < 0 ? 0 : max(context.loop.wallMilliseconds - $0.maxTimestamp, 0) }
+    }
+}

@@ -1,0 +1,60 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+
+/// Metrics of consumer groups. A worker thread formats them, because there may be very many.
+struct GroupMetrics: Sendable {
+    fileprivate typealias PartitionLag = (topic: String, partition: UInt32, lag: GroupLag)
+
+    /// In `lags`, the partitions of a topic are adjacent.
+    fileprivate var groups: [(name: String, members: Int, lags: [PartitionLag])] = []
+
+    func add(to page: inout MetricsPage) {
+        let labels = groups.map { "group=\"\(MetricsPage.escaped(ByteString($0.name)))\"" }
+        for (group, labels) in zip(groups, labels) {
+            page.gauge("holdfast_group_members", "members of a consumer group", group.members, labels: labels)
+        }
+        var sums: [(labels: String, lag: GroupLag)] = []
+        for (group, labels) in zip(groups, labels) {
+            for (topic, partition, lag) in group.lags {
+                let labels = "\(labels),topic=\"\(topic)\""
+                page.gauge(
+                    "holdfast_group_lag", "records of a partition that a group has not yet committed", lag.records,
+                    labels: "\(labels),partition=\"\(partition)\"")
+                sums.append((labels, sums.last?.labels == labels ? sums.removeLast().lag + lag : lag))
+            }
+        }
+        for (labels, lag) in sums {
+            page.gauge("holdfast_group_topic_lag", "sum of a group's lag in a topic", lag.records, labels: labels)
+        }
+        for (labels, lag) in sums {
+            guard let age = lag.milliseconds else { continue }
+            let seconds = age.converted(from: .milliseconds, to: .seconds)
+            page.gauge("holdfast_group_topic_lag_seconds", "age of the oldest unread batch", seconds, labels: labels)
+        }
+    }
+}
+
+extension GroupLagReader {
+    /// Measures the first groups by name, on the leader only: the state of another node may be older.
+    func measureGroups(_ completion: @escaping (GroupMetrics) -> Void) {
+        guard replica.isLeader else { return completion(GroupMetrics()) }
+        sortGroupNames { [self] all in
+            // A name is repeated for each partition, and may have 32 KiB.
+            let names = all.lazy.filter { $0.utf8.count <= 255 }.prefix(context.configuration.groupsInMetrics)
+            var metrics = GroupMetrics()
+            metrics.groups = names.compactMap(broker.group(named:)).map { ($0.name, $0.memberCount, []) }
+            let offsets = metrics.groups.map { broker.offsets(ofGroup: $0.name) }
+            let allOffsets = offsets.indices.lazy.flatMap { group in offsets[group].lazy.map { (group, $0) } }
+            scans.run(allOffsets) { [self] group, offset in
+                guard let lag = lag(of: offset), let topic = broker.name(ofTopic: offset.key.topic) else {
+                    return
+                }
+                metrics.groups[group].lags.append((topic, offset.key.partition, lag))
+            } then: {
+                completion(metrics)
+            }
+        }
+    }
+}

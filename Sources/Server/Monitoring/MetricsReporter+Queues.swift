@@ -1,0 +1,61 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastQueues
+
+extension MetricsReporter {
+    /// Adds the metrics of the queues, on the leader only. Sums cover all queues; only the first have their own series.
+    func addQueueMetrics(_ totals: QueueTotals?, to page: inout MetricsPage) {
+        guard let totals, let manager = replica.leader?.queues else { return }
+        page.gauge("holdfast_queues", "queues in all virtual hosts", totals.queues)
+        let isHeld = broker.hold != nil
+        page.gauge("holdfast_expiry_held", "1 while the queues of a restored backup do not expire", isHeld ? 1 : 0)
+        page.gauge("holdfast_queues_with_alarm", "queues that need attention", manager.alarms(limit: 0).count)
+        page.add(queues: [("", totals)], prefix: "holdfast_queues")
+        // Exclusive queues have random names and short lives. Each would leave its series in Prometheus.
+        let reports = manager.reports(
+            host: nil, from: "", limit: context.configuration.queuesInMetrics, withExclusive: false)
+        let series = reports.map { report -> (String, any QueueStatistics) in
+            let name = report.declaration.name
+            let (host, queue) = (MetricsPage.escaped(name.host), MetricsPage.escaped(name.name))
+            return ("vhost=\"\(host)\",queue=\"\(queue)\"", report)
+        }
+        page.add(queues: series, prefix: "holdfast_queue")
+    }
+}
+
+extension MetricsPage {
+    fileprivate mutating func add(queues: [(labels: String, statistics: any QueueStatistics)], prefix: String) {
+        func gauges(_ name: String, _ help: String, _ value: (any QueueStatistics) -> Int) {
+            for queue in queues { gauge("\(prefix)_\(name)", help, value(queue.statistics), labels: queue.labels) }
+        }
+        func counters(_ name: String, _ help: String, _ value: (QueueCounters) -> UInt64) {
+            for queue in queues {
+                counter("\(prefix)_\(name)_total", help, value(queue.statistics.counters), labels: queue.labels)
+            }
+        }
+        gauges("ready", "messages that wait for a consumer") { $0.ready }
+        gauges("unacked", "messages that consumers hold, or that wait to become dead letters") { $0.unacked }
+        gauges("dead_letters_waiting", "messages that wait to become dead letters") { $0.deadLettersWaiting }
+        gauges("consumers", "subscribed consumers") { $0.consumers }
+        gauges("oldest_unacked_seconds", "age of the oldest message that is not acked") {
+            Int(clamping: ($0.oldestMilliseconds ?? 0).converted(from: .milliseconds, to: .seconds))
+        }
+        counters("published", "messages stored under this leader") { $0.published }
+        counters("delivered", "deliveries by this leader") { $0.delivered }
+        counters("acked", "messages acked under this leader") { $0.acked }
+        counters("redelivered", "deliveries with the flag redelivered") { $0.redelivered }
+        counters("dead_lettered", "messages moved as dead letters") { $0.deadLettered }
+        counters("dropped", "messages removed without an ack, for any reason") { $0.dropped }
+        for queue in queues {
+            // The sums have all reasons from the start, so that an alert sees the first drop.
+            let drops = queue.statistics.counters.drops
+            for reason in DropReason.allCases where queue.labels.isEmpty || drops[reason] != nil {
+                counter(
+                    "\(prefix)_drops_total", "messages removed without an ack, by reason", drops[reason] ?? 0,
+                    labels: (queue.labels.isEmpty ? "" : queue.labels + ",") + "reason=\"\(reason.rawValue)\"")
+            }
+        }
+    }
+}

@@ -1,0 +1,178 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastQueues
+import HoldfastRaft
+import HoldfastSystemIO
+import Synchronization
+
+/// Serves `/metrics` in Prometheus text format 0.0.4. Each gateway adds the metrics of its protocol.
+final class MetricsReporter: AdminHandler {
+    let context: AdminContext
+    private let lags: GroupLagReader
+    private let queues: QueueTotalsReader
+    private let diskQueue: SystemDiskQueue
+    private unowned let port: AdminPort
+    private lazy var requests = RequestCoalescer { [unowned self] in compute($0) }
+
+    init(
+        _ context: AdminContext, _ lags: GroupLagReader, _ queues: QueueTotalsReader, disk: SystemDiskQueue,
+        port: AdminPort
+    ) {
+        (self.context, self.lags, self.queues, diskQueue) = (context, lags, queues, disk)
+        self.port = port
+    }
+
+    func respond(_ respond: @escaping Responder) { requests.request(respond) }
+
+    private func compute(_ respond: @escaping Responder) {
+        lags.measureGroups { [self] groups in
+            queues.read { [self] totals in
+                replica.compute({ [page = makePage(totals)] in
+                    var page = page
+                    groups.add(to: &page)
+                    return page.response
+                }, respond)
+            }
+        }
+    }
+
+    /// Makes the page with all metrics except those of groups.
+    private func makePage(_ queues: QueueTotals?) -> MetricsPage {
+        var page = MetricsPage()
+        let status = node.status
+        for role in [Role.follower, .preCandidate, .candidate, .leader] {
+            page.gauge(
+                "holdfast_role", "1 for the role this node has", status.role == role ? 1 : 0,
+                labels: "role=\"\(role)\"")
+        }
+        page.gauge("holdfast_term", "current Raft term", status.term)
+        page.gauge("holdfast_leader", "node id of the leader, 0 if unknown", status.leader?.rawValue ?? 0)
+        page.gauge(
+            "holdfast_cluster_level", "cluster level: version of the formats that the cluster writes",
+            replica.level.rawValue)
+        page.gauge("holdfast_ready", "1 when the node can serve", status.isReady ? 1 : 0)
+        page.gauge(
+            "holdfast_rejoining", "1 while the node may lack entries that it has acknowledged",
+            status.isRejoining ? 1 : 0)
+        page.counter(
+            "holdfast_relaxed_entries_total", "entries written whose acknowledgement did not wait for fsync",
+            replica.metrics.relaxedEntries)
+        page.gauge("holdfast_last_index", "index of the last log entry", status.lastIndex)
+        page.gauge("holdfast_flushed_index", "index of the last entry fsynced on this node", status.flushedIndex)
+        page.gauge("holdfast_commit_index", "index of the last entry known to be committed", status.commitIndex)
+        page.gauge("holdfast_applied_index", "index of the last applied entry", status.appliedIndex)
+        for follower in status.followers {
+            let lag = status.lastIndex - min(follower.matchedIndex, status.lastIndex)
+            page.gauge(
+                "holdfast_follower_lag_entries", "entries a follower has not fsynced", lag,
+                labels: "node=\"\(follower.node)\"")
+        }
+        addDiskMetrics(to: &page)
+        addSpaceMetrics(status, to: &page)
+        addNodeMetrics(to: &page)
+        addClientMetrics(to: &page)
+        addReplicationMetrics(to: &page)
+        addTopicMetrics(to: &page)
+        addQueueMetrics(queues, to: &page)
+        context.spool?.addMetrics(to: &page)
+        page.histogram(
+            "holdfast_loop_turn_seconds", "duration of one turn of the event loop", context.loop.turnTimes.snapshot(),
+            .seconds)
+        page.gauge(
+            "holdfast_loop_longest_turn_microseconds", "longest turn of the event loop since the start",
+            context.loop.turnTimes.snapshot().quantile(perMille: 1000).converted(from: .nanoseconds, to: .microseconds))
+        page.gauge(
+            "holdfast_start_time_seconds", "start time of the process, since 1970",
+            context.started.wall.converted(from: .milliseconds, to: .seconds))
+        page.gauge("holdfast_resident_bytes", "resident memory", ProcessMetrics.residentBytes ?? 0)
+        page.gauge("holdfast_open_descriptors", "open file descriptors", ProcessMetrics.openDescriptors ?? 0)
+        return page
+    }
+
+    private func addDiskMetrics(to page: inout MetricsPage) {
+        let disk = diskQueue.metrics
+        page.gauge("holdfast_unflushed_bytes", "memory for entries that wait for the disk", replica.unflushedBytes)
+        page.histogram("holdfast_fsync_seconds", "duration of fdatasync", disk.syncTimes.snapshot(), .seconds)
+        page.histogram("holdfast_write_bytes", "size of one write to the log", disk.writeBytes.snapshot(), .bytes)
+        page.counter(
+            "holdfast_direct_writes_total", "writes that bypassed the page cache",
+            disk.directWrites.load(ordering: .relaxed))
+        page.histogram(
+            "holdfast_commit_group_batches", "batches made durable by one fsync", disk.batchesPerBurst.snapshot(),
+            .counts)
+        page.histogram(
+            "holdfast_commit_seconds", "time from proposing an entry to applying it on the leader",
+            context.commitTimes.snapshot(), .seconds)
+    }
+
+    private func addSpaceMetrics(_ status: NodeStatus, to page: inout MetricsPage) {
+        page.gauge(
+            "holdfast_intake_stopped", "1 on a leader that refuses records because disks are low on space",
+            status.isIntakeStopped ? 1 : 0)
+        guard let disk = status.diskSpace else { return }
+        page.gauge("holdfast_disk_low", "1 when free disk space is below min-free-bytes", disk.isLow ? 1 : 0)
+        page.gauge("holdfast_disk_free_bytes", "free space on the data disk", disk.space.free)
+        page.gauge("holdfast_disk_total_bytes", "size of the data disk", disk.space.total)
+        page.gauge("holdfast_disk_minimum_bytes", "the setting min-free-bytes", context.configuration.minimumFreeBytes)
+    }
+
+    private func addNodeMetrics(to page: inout MetricsPage) {
+        let counts = replica.metrics
+        page.counter("holdfast_proposed_entries_total", "entries proposed as leader", counts.proposedEntries)
+        page.counter("holdfast_proposed_bytes_total", "payload bytes proposed as leader", counts.proposedBytes)
+        page.counter("holdfast_applied_entries_total", "entries applied", counts.appliedEntries)
+        page.counter("holdfast_cold_reads_total", "reads of entries no longer in memory", counts.coldReads)
+        page.counter("holdfast_damaged_entries_total", "entries found damaged", counts.damagedEntries)
+        page.counter("holdfast_repaired_entries_total", "entries replaced by a peer's copy", counts.repairedEntries)
+        page.counter("holdfast_scrubbed_entries_total", "entries checked in the background", counts.scrubbedEntries)
+        page.counter(
+            "holdfast_verified_bytes_total", "bytes of entries checked before they were sent", counts.verifiedBytes)
+        page.counter("holdfast_rewritten_files_total", "damaged files written again", counts.rewrittenFiles)
+        page.counter("holdfast_indexes_written_total", "indexes of sealed segments written", counts.indexesWritten)
+        page.counter("holdfast_index_lookups_total", "reads of an index file", counts.indexLookUps)
+        page.counter("holdfast_snapshots_written_total", "state snapshots written", counts.snapshotsWritten)
+        page.counter("holdfast_outcome_queries_total", "queries about a record's outcome", counts.outcomeQueries)
+        page.counter("holdfast_role_changes_total", "changes of role or leader", counts.roleChanges)
+        page.counter(
+            "holdfast_refused_peers_total", "connections refused at the peer port",
+            context.peers.links.refusedConnections)
+        page.counter(
+            "holdfast_refused_admin_requests_total", "admin requests with a wrong token, host or origin",
+            port.refusals.count)
+        page.counter("holdfast_rejected_peer_frames_total", "undecodable frames from peers", node.rejectedFrames)
+        page.counter(
+            "holdfast_lost_log_lines_total", "log lines dropped because the reader was too slow",
+            context.logger.lostLines)
+        page.counter(
+            "holdfast_left_out_log_lines_total", "log lines suppressed by rate limiting", context.logger.leftOutLines)
+        page.gauge("holdfast_connected_peers", "links to other nodes that are up", node.connectedPeers.count)
+    }
+
+    private func addClientMetrics(to page: inout MetricsPage) {
+        page.gauge("holdfast_unread_answer_bytes", "responses that clients have not read yet", hub.unreadBytes)
+        for (reason, count) in [
+            ("silent", hub.metrics.closedSilent), ("unread", hub.metrics.closedUnread),
+            ("host", context.listeners.hosts.refusedConnections),
+            ("admin", port.displacedConnections), ("login", hub.metrics.closedBeforeLogin),
+        ] {
+            page.counter(
+                "holdfast_dropped_connections_total", "client connections closed because of a limit", count,
+                labels: "reason=\"\(reason)\"")
+        }
+        page.gauge("holdfast_quotas", "entities with quotas", broker.quotas.entries.count)
+        page.gauge("holdfast_acls", "access control rules", broker.acls.count)
+        for gateway in hub.gateways { gateway.report(to: &page, listeners: context.listeners.metrics(of: gateway)) }
+    }
+
+    private func addReplicationMetrics(to page: inout MetricsPage) {
+        guard replica.isLeader else { return }
+        let inTouch = replica.membership.votersInTouch
+        page.gauge("holdfast_voters_in_touch", "voters that respond to the leader, including itself", inTouch)
+        page.gauge(
+            "holdfast_topics_under_min_isr", "topics that refuse acks=all because too few nodes respond",
+            broker.topicCount { replica.membership.copiesBeyondMajority($0) > inTouch })
+    }
+}

@@ -1,0 +1,136 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastQueues
+import HoldfastRaft
+import HoldfastSystemIO
+
+/// Describes this node for `/status` and `/health/ready`.
+final class StatusReporter: AdminHandler {
+    /// Maximum number of topics, and of groups, that `/status` lists.
+    private static let maximumRows = 1000
+    /// Maximum number of queues that `/status` lists.
+    private static let maximumQueues = 20
+
+    let context: AdminContext
+    private let lags: GroupLagReader
+    private let queues: QueueTotalsReader
+    private lazy var requests = RequestCoalescer { [unowned self] respond in
+        listGroups { [self] groups in
+            queues.read { [self] totals in
+                replica.compute({ [document = document(totals, groups: groups)] in document.response }, respond)
+            }
+        }
+    }
+
+    init(_ context: AdminContext, _ lags: GroupLagReader, _ queues: QueueTotalsReader) {
+        (self.context, self.lags, self.queues) = (context, lags, queues)
+    }
+
+    func respond(_ respond: @escaping Responder) { requests.request(respond) }
+
+    /// Tells load balancers whether clients can use this node. With low disk space, it still counts as ready: consumers
+    /// read from it, and it must accept requests that free space.
+    var readiness: HTTPResponse {
+        let status = node.status
+        var text = status.isReady ? "ready" : "not ready"
+        if let disk = status.diskSpace, disk.isLow {
+            text += "; disk low: \(disk.space.free) of \(disk.space.total) bytes are free"
+        }
+        if status.isIntakeStopped { text += "; no records are taken until disks have room" }
+        return .text(text + "\n", status: status.isReady ? 200 : 503)
+    }
+
+    /// State of this node, as both `/status` and the API show it.
+    var nodeDocument: Document {
+        let status = node.status
+        let disk = status.diskSpace.map { disk -> Document in
+            [
+                "free": disk.space.free, "total": disk.space.total, "minimum": context.configuration.minimumFreeBytes,
+                "low": disk.isLow,
+            ]
+        }
+        let state: Document = [
+            "role": "\(status.role)", "term": status.term, "leader": status.leader, "ready": status.isReady,
+            "rejoining": status.isRejoining, "version": Version.text, "level": replica.level.rawValue,
+            "maxLevel": node.settings.levels.upperBound.rawValue, "oldCopy": replica.isOldCopy, "disk": disk,
+            "intakeStopped": status.isIntakeStopped, "first": status.firstIndex, "last": status.lastIndex,
+            "flushed": status.flushedIndex, "commit": status.commitIndex, "applied": status.appliedIndex,
+        ]
+        let addresses = hub.gateways.map {
+            ($0.descriptor.name, (context.listeners.address(of: $0)?.description).jsonValue)
+        }
+        let process: Document = [
+            "connections": hub.connectionCount, "resident": ProcessMetrics.residentBytes ?? 0,
+            "uptimeMilliseconds": (context.loop.now - context.started.monotonic).wholeMilliseconds,
+        ]
+        return state + Document(addresses.sorted { $0.0 < $1.0 }) + process
+    }
+
+    /// The other members as the leader sees them; empty on other nodes.
+    var followersDocument: [Document] {
+        let status = node.status
+        return status.followers.map { follower in
+            [
+                "node": follower.node, "matched": follower.matchedIndex,
+                "lag": status.lastIndex - min(follower.matchedIndex, status.lastIndex),
+                "connected": follower.isConnected,
+            ]
+        }
+    }
+
+    private func document(_ queues: QueueTotals?, groups: [Document]) -> Document {
+        let (status, broker) = (node.status, broker)
+        let topics = firstTopics(limit: Self.maximumRows).compactMap(broker.topic(number:)).map { topic -> Document in
+            let size = broker.size(ofTopic: topic.number)
+            return [
+                "name": topic.name, "partitions": topic.partitions.count, "records": size.records, "bytes": size.bytes,
+                "copies": requiredCopies(of: topic), "leaderAcks": topic.settings.allowsLeaderAcks,
+                "flush": topic.settings.flushesLater ? "async" : "sync",
+            ]
+        }
+        let identity: Document = ["cluster": "\(node.identity.cluster)", "node": status.node]
+        let rest: Document = [
+            "snapshot": status.snapshotIndex, "lastTerm": replica.log.lastTerm, "voters": status.voters,
+            "learners": status.learners, "configuration": status.configurationIndex, "member": status.isMember,
+            "inTouch": replica.membership.votersInTouch, "followers": followersDocument, "topics": topics,
+            "topicCount": broker.topicCount - broker.queueCount, "groups": groups, "groupCount": broker.groupCount,
+            "queues": queuesDocument(queues), "spool": context.spool?.document,
+        ]
+        return identity + nodeDocument + rest
+    }
+
+    /// Totals of all queues, and the first queues by name; nil on a node that does not lead.
+    private func queuesDocument(_ totals: QueueTotals?) -> Document? {
+        guard let totals, let manager = replica.leader?.queues else { return nil }
+        let first = manager.reports(host: nil, from: "", limit: Self.maximumQueues).map { Document($0.members) }
+        let count: Document = ["count": totals.queues]
+        let rest: Document = ["first": first, "alarms": manager.alarmsDocument, "expiryHeld": broker.hold != nil]
+        return count + Document(totals.statistics) + rest
+    }
+
+    /// Calls `completion` with the first groups by name.
+    private func listGroups(_ completion: @escaping ([Document]) -> Void) {
+        guard broker.groupCount > 0 else { return completion([]) }
+        lags.sortGroupNames { [self] names in
+            let groups = names.prefix(Self.maximumRows).compactMap(broker.group(named:))
+            let offsets = groups.map { broker.offsets(ofGroup: $0.name) }
+            let allOffsets = offsets.indices.lazy.flatMap { group in offsets[group].lazy.map { (group, $0) } }
+            var sums = [Int64](repeating: 0, count: groups.count)
+            scans.run(allOffsets) { [self] group, offset in
+                sums[group] += lags.records(behind: offset) ?? 0
+            } then: {
+                completion(groups.enumerated().map { index, group in
+                    [
+                        "name": group.name.abbreviated,
+                        "generation": group.membership?.epoch ?? group.generation.number,
+                        "members": group.memberCount, "partitions": offsets[index].count, "lag": sums[index],
+                    ]
+                })
+            }
+        }
+    }
+}

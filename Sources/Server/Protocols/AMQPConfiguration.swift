@@ -1,0 +1,59 @@
+import HoldfastAMQPGateway
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastSystemIO
+
+/// Settings for RabbitMQ clients.
+struct AMQPConfiguration: ProtocolConfiguration {
+    static let listenerSettings = [
+        Setting("amqp-listen", "HOST:PORT|off", "address for RabbitMQ clients", "127.0.0.1:5672"),
+        Setting("amqp-tls-listen", "HOST:PORT|off", "address for RabbitMQ clients with TLS", "off"),
+        Setting(
+            "amqp-login", "true|false",
+            "check the passwords of RabbitMQ clients (default: true if Kafka clients are checked)"),
+        Setting("amqp-remote-guests", "true|false", "without amqp-login, serve other machines, too", "false"),
+        Setting("amqp-vhosts", "NAME;...|*", "virtual hosts that RabbitMQ clients may open", "/"),
+        Setting("amqp-max-message-bytes", "BYTES", "largest body of a RabbitMQ client's message", "16777216"),
+    ]
+
+    private(set) var listeners: [ListenerConfiguration] = []
+    private var settings = AMQPSettings()
+    private let maximumMessageBytes: Int
+
+    /// If other ports check their clients, AMQP needs logins by default. Otherwise it would bypass those checks.
+    init(_ values: SettingValues, checksClients: Bool) throws(ConfigurationError) {
+        let needsLogin = values.isGiven("amqp-login") ? try values.boolean("amqp-login") : checksClients
+        maximumMessageBytes = try values.integer("amqp-max-message-bytes", in: 1024...(32 << 20))
+        settings.allowsRemoteGuests = try values.boolean("amqp-remote-guests")
+        let hosts = try values.text("amqp-vhosts")
+        settings.virtualHosts = hosts == "*" ? nil : Set(hosts.split(separator: ";").map { ByteString(String($0)) })
+        if needsLogin, settings.allowsRemoteGuests {
+            throw ConfigurationError(
+                "amqp-remote-guests is true, but AMQP clients must log in; remove it, or set amqp-login to false")
+        }
+        for (setting, kind) in [("amqp-listen", AMQPListener.plain), ("amqp-tls-listen", .tls)]
+        where try values.text(setting) != "off" {
+            // The default address is optional: another node or a RabbitMQ on this machine may have taken it.
+            listeners.append(ListenerConfiguration(
+                setting: setting, listener: kind.listener(needsLogin: needsLogin), address: try values.address(setting),
+                sharesConnectionLimit: kind == .plain, isOptional: !values.isGiven(setting)))
+        }
+    }
+
+    var checksClients: Bool { listeners.contains { $0.listener.needsLogin } }
+
+    func configure(_ node: inout NodeSettings, _ common: Configuration) {
+        node.maximumQueueMessageBytes = maximumMessageBytes
+        let entryBytes = max(node.maximumQueueEntryBytes, 2 * maximumMessageBytes)
+        node.maximumQueueEntryBytes = min(entryBytes, common.maximumRequestBytes)
+    }
+
+    func makeGateway(_ hub: GatewayHub, _ common: Configuration, _ logger: LineLogger) -> any Gateway {
+        var settings = settings
+        settings.isSpool = common.spoolBytes != nil
+        let gateway = AMQPGateway(hub, settings: settings)
+        gateway.onWarning = { logger.warning("error of an AMQP client", ["host": $0, "reason": $1]) }
+        return gateway
+    }
+}

@@ -1,0 +1,26 @@
+import HoldfastNode
+import HoldfastPorts
+import HoldfastSystemIO
+
+package enum ServerError: Error, CustomStringConvertible {
+    case system(SystemError)
+    case disk(DiskFailure)
+    /// Fault of the node, and its data directory: the fault names only paths relative to this directory.
+    case node(NodeFault, data: String)
+    case configuration(ConfigurationError)
+    /// Reason why a node without peers cannot get past damage in its log.
+    case damage(String)
+
+    package var description: String {
+        switch self {
+        case .system(let error): "\(error)"
+        case .disk(let failure) where failure.isMissing:
+            "data: \(failure.path) does not exist; check the path and that its disk is mounted "
+                + "('holdfast help format' tells how to prepare a new directory)"
+        case .disk(let failure): "\(failure)"
+        case .node(let fault, let data): "\(data): \(fault)"
+        case .configuration(let error): "\(error)"
+        case .damage(let reason): reason
+        }
+    }
+}
