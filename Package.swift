@@ -37,7 +37,7 @@ let package = Package(
         .target(name: "SystemIO", dependencies: ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"]),
         .target(name: "CPage", exclude: ["files"]),
         .target(name: "CPageAccess", dependencies: ["CPage"]),
-        .target(name: "Server", dependencies: ["CPageAccess", "Digests", "Compression", "SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "KafkaWire", "Node", "LogStore", "Broker", "Records", "Raft", "Ports", "Bytes"]),
+        .target(name: "Server", dependencies: ["CPageAccess", "Digests", "Compression", "SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "Node", "LogStore", "Broker", "Records", "Raft", "Ports", "Bytes"]),
         .target(name: "HoldfastClient", dependencies: ["KafkaWire", "Records", "Compression", "SystemIO", "Digests", "Bytes"]),
         .target(name: "Spool", dependencies: ["Server", "HoldfastClient", "SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "KafkaWire", "AMQPWire", "Node", "LogStore", "Broker", "Compression", "Records", "Raft", "Ports", "Bytes"]),
         .target(name: "SimulatedIO", dependencies: ["Bytes", "Ports", "LogStore"]),

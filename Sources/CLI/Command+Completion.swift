@@ -14,7 +14,7 @@ extension Command {
             The script itself calls 'holdfast completion SHELL -- WORD...' with the words typed so far. The command then
             prints the candidates for the last word, one per line.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let shell = try arguments.choice("shell", Shell.self)
         guard !arguments.operands.isEmpty else {
             try Output.printAll(shell.script)

@@ -35,7 +35,7 @@ extension Command {
               3. 'holdfast serve' starts the node.
               4. 'holdfast cluster add' adds it again. It then copies all data from the other nodes.
             """
-    ) { typed throws(CommandFailure) in
+    ) { typed throws(CommandError) in
         let arguments = try addingConfiguration(to: typed)
         let path = try arguments.text("data")
         let (identity, peers) = try identity(arguments, cluster: try clusterID(arguments))
@@ -55,7 +55,7 @@ extension Command {
             try Node.format(
                 disk, identity: identity, settings: LogStoreSettings(segmentBytes: UInt64(segmentBytes)),
                 entropy: SystemEntropy())
-        } catch let failure as CommandFailure {
+        } catch let failure as CommandError {
             throw failure
         } catch let fault as NodeFault {
             guard case .badIdentity(let reason) = fault else { throw .failed("\(path): \(fault)") }
@@ -64,12 +64,12 @@ extension Command {
             throw .failed("\(path): \(error)")
         }
         try Output.printAll("formatted \(path) for node \(identity.node) of cluster \(identity.cluster)\n\(origin)\n")
-        warnOfOtherOwner(path)
+        warnAboutOtherOwner(path)
         return 0
     }
 
     /// Adds the flags for which the file in `--config` has a value. Flags on the command line win.
-    private static func addingConfiguration(to arguments: Arguments) throws(CommandFailure) -> Arguments {
+    private static func addingConfiguration(to arguments: Arguments) throws(CommandError) -> Arguments {
         guard let file = arguments.given("config") else { return arguments }
         var words: [String] = []
         do throws(ConfigurationError) {
@@ -88,7 +88,7 @@ extension Command {
     }
 
     /// Warns if the directory belongs to another user, whose node could not open the new files.
-    private static func warnOfOtherOwner(_ path: String) {
+    private static func warnAboutOtherOwner(_ path: String) {
         var details = stat()
         guard stat(path, &details) == 0, details.st_uid != 0, details.st_uid != geteuid() else { return }
         Console.error(
@@ -99,8 +99,8 @@ extension Command {
     /// Key for a new node, and a sentence that tells the user where it comes from.
     typealias ChosenKey = (key: ClusterKey, origin: String)
 
-    static func givenKey(_ arguments: Arguments) throws(CommandFailure) -> ChosenKey? {
-        let variable = Environment.variables[ClusterChoice.variable("key-file")].flatMap { $0.isEmpty ? nil : $0 }
+    static func givenKey(_ arguments: Arguments) throws(CommandError) -> ChosenKey? {
+        let variable = Environment.variables[ClusterSelection.variable("key-file")].flatMap { $0.isEmpty ? nil : $0 }
         if let file = arguments.given("key-file") ?? variable {
             return (try KeyFile.read(file), "copied the cluster key from \(file)")
         }
@@ -118,7 +118,7 @@ extension Command {
         return (.random(), "created the cluster key \(own); give all other nodes a copy of it (--key-file)")
     }
 
-    static func clusterID(_ arguments: Arguments) throws(CommandFailure) -> ClusterID {
+    static func clusterID(_ arguments: Arguments) throws(CommandError) -> ClusterID {
         let text = try arguments.text("cluster-id")
         guard let cluster = ClusterID(text) else {
             throw .usage("--cluster-id '\(text)' is not a UUID (32 hexadecimal digits)")
@@ -129,7 +129,7 @@ extension Command {
     /// Identity of the new node, and the addresses in `--peers`.
     static func identity(
         _ arguments: Arguments, cluster: ClusterID
-    ) throws(CommandFailure) -> (NodeIdentity, [Address]) {
+    ) throws(CommandError) -> (NodeIdentity, [Address]) {
         let node = NodeID(UInt32(try arguments.integer("node-id", in: 1...Int(Int32.max))))
         if arguments.has("join") {
             if arguments.has("peers") { throw .usage("give --join or --peers, not both") }
@@ -140,7 +140,7 @@ extension Command {
             peers = try SettingValues.parseAddresses(try arguments.text("peers"), setting: "--peers")
         } catch let error as ConfigurationError {
             throw .usage(error.description)
-        } catch let error as CommandFailure {
+        } catch let error as CommandError {
             throw error
         } catch {
             throw .failed("\(error)")

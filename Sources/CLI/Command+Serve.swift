@@ -14,7 +14,7 @@ extension Command {
             Every flag can also be an environment variable or a line of the configuration file: --node-id 1 is
             HOLDFAST_NODE_ID=1 or 'node-id = 1'. Flags override the environment, and the environment overrides the file.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let configuration: Configuration
         do throws(ConfigurationError) {
             let values = try SettingValues(
@@ -31,7 +31,7 @@ extension Command {
     }
 
     static func readConfiguration(_ path: String) throws(ConfigurationError) -> String {
-        do throws(CommandFailure) {
+        do throws(CommandError) {
             return try TextFile.read(path)
         } catch {
             throw ConfigurationError("config file \(path): \(error.reason)")
@@ -40,7 +40,7 @@ extension Command {
 
     /// Environment without the variables of the other commands. A node would refuse them as unknown settings.
     private static var nodeEnvironment: [String: String] {
-        let others = ClusterChoice.variables
+        let others = ClusterSelection.variables
         return Environment.variables.filter { !others.contains($0.key) }
     }
 }

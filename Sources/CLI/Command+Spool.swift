@@ -10,16 +10,17 @@ extension Command {
     private static let spoolAdmin = "127.0.0.1:8181"
 
     static let spool = Command(
-        "spool", "take messages on this machine while the cluster is away, and deliver them later",
+        "spool", "store messages on this machine while the cluster is unreachable, and deliver them later",
         flags: [
             Flag("data", "DIR", "directory for the messages; created if missing", need: .required),
             Flag("listen", "HOST:PORT", "address for Kafka producers, on loopback", default: "127.0.0.1:9192"),
-            Flag(switch: "through", "acknowledge when the cluster has a record, unless the cluster is away"),
-            Flag("away-ms", "MS", "time without progress after which the cluster counts as away", default: "3000"),
+            Flag(switch: "through", "acknowledge when the cluster has a record, unless the cluster is unreachable"),
+            Flag(
+                "away-ms", "MS", "time without progress that counts as an outage", default: "3000"),
             Flag("max-bytes", "BYTES", "disk space for the messages", default: "\(10 << 30)"),
             Flag("default-partitions", "N", "partitions of a new topic that the cluster does not have", default: "1"),
             Flag("auto-create-topics", "true|false", "create the topics that producers ask for", default: "true"),
-            Flag("to-amqp", "HOST:PORT,...", "AMQP addresses of the cluster; needed to take RabbitMQ clients"),
+            Flag("to-amqp", "HOST:PORT,...", "AMQP addresses of the cluster; needed to accept RabbitMQ clients"),
             Flag("amqp-listen", "HOST:PORT", "address for RabbitMQ publishers, on loopback", default: "127.0.0.1:5772"),
             Flag("amqp-vhosts", "NAME;...", "virtual hosts that RabbitMQ clients may open", default: "/"),
             Flag("accept-cluster", "UUID", "deliver to this cluster, although the spool has delivered to another"),
@@ -33,14 +34,14 @@ extension Command {
 
             An acknowledgement means: the record is fsynced on this machine's disk. If that disk is lost before the
             record is delivered, the record is lost. With --through, it means: the cluster has stored or refused the
-            record. But from when the cluster is away until the spool has caught up, the local disk acknowledges.
+            record. From an outage until the spool has caught up, the local disk acknowledges.
 
             Consumers with isolation.level=read_committed get each record once, in the order of its partition. Records
-            that the cluster refuses for good stay in the spool's topic holdfast.spool.dead, with the reason.
+            that the cluster refuses permanently stay in the spool's topic holdfast.spool.dead, with the reason.
 
             example: holdfast spool --to node1:9092,node2:9092,node3:9092 --data /var/lib/holdfast-spool
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let settings = try spoolSettings(arguments)
         var node = try spoolNode(arguments, settings)
         node.givesUpDamage = arguments.has("give-up-damaged")
@@ -53,7 +54,7 @@ extension Command {
         }
     }
 
-    private static func spoolSettings(_ arguments: Arguments) throws(CommandFailure) -> SpoolSettings {
+    private static func spoolSettings(_ arguments: Arguments) throws(CommandError) -> SpoolSettings {
         guard arguments.has("bootstrap") || arguments.has("context") else {
             throw .usage("--to is required: the Kafka addresses of the cluster")
         }
@@ -88,7 +89,7 @@ extension Command {
     /// Settings of the spool's node. It stays on loopback, because its clients get the spool's rights unchecked.
     private static func spoolNode(
         _ arguments: Arguments, _ spool: SpoolSettings
-    ) throws(CommandFailure) -> Configuration {
+    ) throws(CommandError) -> Configuration {
         for flag in ["listen", "amqp-listen"] {
             let text = try arguments.text(flag)
             guard let address = Address(text) else { throw .usage("--\(flag) '\(text)' is not HOST:PORT") }
@@ -119,7 +120,7 @@ extension Command {
             Flag("admin-listen", "HOST:PORT", "the spool's admin address", default: spoolAdmin, alias: "admin"), .json,
         ],
         details: "The exit code is 0 if the spool delivers and is not full, otherwise 1."
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let address = try arguments.addresses("admin-listen")[0]
         let report = ClusterStatus.ask([address], token: nil, timeoutMilliseconds: 5_000)[0]
         if case .unreachable(_, let reason) = report { throw .failed("no spool answers: \(reason)") }

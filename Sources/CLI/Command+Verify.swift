@@ -14,7 +14,7 @@ extension Command {
             Give the directories of several nodes to compare them: logs that end at the same entry must have the same
             checksum. DIR may also be a directory that 'holdfast backup' has written.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         guard !arguments.operands.isEmpty else { throw .usage("name at least one directory; see --help") }
         var intact: [(path: String, summary: LogVerifier.Summary)] = []
         for path in arguments.operands where try !verifyBackup(path) {
@@ -25,7 +25,7 @@ extension Command {
         }
         Progress.show(nil)
         var output = Output()
-        for (path, summary) in intact { try output.write("\(path): \(words(summary))\n") }
+        for (path, summary) in intact { try output.write("\(path): \(describe(summary))\n") }
         try output.flush()
         for (position, log) in intact.enumerated() {
             for other in intact[..<position] where other.summary.lastIndex == log.summary.lastIndex {
@@ -45,7 +45,7 @@ extension Command {
         var path: String { disk.root == "/" ? "/\(name)" : "\(disk.root)/\(name)" }
     }
 
-    private static func logs(in path: String) throws(CommandFailure) -> [GroupLog] {
+    private static func logs(in path: String) throws(CommandError) -> [GroupLog] {
         // `SystemDisk` would create a missing directory, so check first that it exists.
         guard let directory = opendir(path) else {
             throw .failed("\(path): \(String(cString: strerror(errno)))")
@@ -66,7 +66,7 @@ extension Command {
         return [log]
     }
 
-    private static func group(_ path: String) throws(CommandFailure) -> GroupLog? {
+    private static func group(_ path: String) throws(CommandError) -> GroupLog? {
         let slash = path.lastIndex(of: "/")
         let parent = slash.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
         let name = slash.map { String(path[path.index(after: $0)...]) } ?? path
@@ -78,7 +78,7 @@ extension Command {
         }
     }
 
-    private static func check(_ log: GroupLog) throws(CommandFailure) -> LogVerifier.Summary {
+    private static func check(_ log: GroupLog) throws(CommandError) -> LogVerifier.Summary {
         switch LogVerifier().verify(log.disk, directory: log.name) {
         case .intact(let summary): return summary
         case .damaged(let problem): throw .failed("\(log.disk.root)/\(problem)")
@@ -87,7 +87,7 @@ extension Command {
 
     private static func name(_ path: String) -> Substring { path.split(separator: "/").last ?? "" }
 
-    private static func words(_ summary: LogVerifier.Summary) -> String {
+    private static func describe(_ summary: LogVerifier.Summary) -> String {
         let digits = String(summary.chain, radix: 16)
         let chain = String(repeating: "0", count: 16 - digits.count) + digits
         return "\(summary.entryCount) entries (\(summary.firstIndex) to \(summary.lastIndex)), "

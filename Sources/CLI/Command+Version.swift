@@ -4,7 +4,7 @@ import HoldfastServer
 extension Command {
     static let version = Command(
         "version", "print the version and the cluster levels that it supports"
-    ) { _ throws(CommandFailure) in
+    ) { _ throws(CommandError) in
         try Output.printAll("holdfast \(Version.text)\ncluster \(Version.levels)\n")
         return 0
     }

@@ -7,7 +7,7 @@ import HoldfastSystemIO
 extension KeyFile {
     /// Key file of a data directory of `cluster` that is beside `directory` and belongs to this user; nil if there is
     /// none. Directories that cannot be read do not count.
-    static func ofSibling(of directory: String, cluster: ClusterID) throws(CommandFailure) -> String? {
+    static func ofSibling(of directory: String, cluster: ClusterID) throws(CommandError) -> String? {
         let parent = try TextFile.absolutePath(directory + "/..")
         guard let stream = opendir(parent) else { return nil }
         defer { closedir(stream) }
@@ -16,7 +16,10 @@ extension KeyFile {
             let name = String(cString: UnsafeRawPointer(start).assumingMemoryBound(to: CChar.self))
             let sibling = parent + "/" + name
             let file = sibling + "/" + ClusterKey.fileName
-            if name != ".", name != "..", isOwn(sibling), isOwn(file), clusterID(of: sibling) == cluster { return file }
+            if name != ".", name != "..", isOwnedByUser(sibling), isOwnedByUser(file), clusterID(of: sibling) == cluster
+            {
+                return file
+            }
         }
         return nil
     }

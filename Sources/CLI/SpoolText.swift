@@ -4,8 +4,8 @@ import HoldfastCLICore
 /// Text of `holdfast spool status`, made from the member "spool" of `/status`.
 enum SpoolText {
     static func page(_ spool: JSONValue) -> String {
-        func count(_ value: JSONValue?) -> String { Figures.grouped(Int(value?.int ?? 0)) }
-        func size(_ value: JSONValue?) -> String { Figures.bytes(value?.int ?? 0) }
+        func count(_ value: JSONValue?) -> String { NumberText.grouped(Int(value?.int ?? 0)) }
+        func size(_ value: JSONValue?) -> String { NumberText.bytes(value?.int ?? 0) }
         let (waiting, refused) = (spool["waiting"] ?? .null, spool["refused"] ?? .null)
         if waiting == .null { return "the spool is starting, and does not know yet what waits\n" }
         var rows = [["cluster", state(spool) + (spool["cluster"]?.text.map { " (id \($0))" } ?? "")]]
@@ -21,12 +21,12 @@ enum SpoolText {
         rows.append(["delivering", "\(count(spool["recordsPerSecond"])) records a second"])
         let fullness = spool["full"]?.flag == true ? "; FULL: producers are refused and try again" : ""
         rows.append(["files", "\(size(spool["logBytes"])) of \(size(spool["maxBytes"]))\(fullness)"])
-        let place = refused["records"]?.int == 0 ? "" : ", in the spool's topic \(refused["topic"]?.text ?? "")"
-        rows.append(["refused", "\(count(refused["records"])) records\(place)"])
+        let location = refused["records"]?.int == 0 ? "" : ", in the spool's topic \(refused["topic"]?.text ?? "")"
+        rows.append(["refused", "\(count(refused["records"])) records\(location)"])
         if let reason = refused["lastReason"]?.text { rows.append(["last refusal", reason]) }
         if refused["records"]?.int != 0 {
-            let place = "\(refused["topic"]?.text ?? "") --bootstrap \(spool["listen"]?.text ?? "")"
-            rows.append(["to read them", "holdfast consume \(place)"])
+            let location = "\(refused["topic"]?.text ?? "") --bootstrap \(spool["listen"]?.text ?? "")"
+            rows.append(["to read them", "holdfast consume \(location)"])
         }
         rows += spool["names"]?.elements.map { ["progress is in", $0.text ?? ""] } ?? []
         return TextTable(rows: rows).text

@@ -4,7 +4,7 @@ import HoldfastNode
 /// so they wire the parts alike and call them in the same order.
 package final class NodeRuntime {
     package let node: Node
-    /// Nil until `serveClients` is called.
+    /// Hub of the gateways; nil until `serveClients` is called.
     package private(set) var hub: GatewayHub?
     /// Called when the node's role or its leader has changed, after the gateways have been told.
     package var onRoleChange: RoleChangeHandler?
@@ -33,7 +33,7 @@ package final class NodeRuntime {
         return hub
     }
 
-    /// Call it every `NodeSettings.tickMilliseconds`.
+    /// Advances the timers of the node and its gateways. Call it every `NodeSettings.tickMilliseconds`.
     package func tick() {
         ticks += 1
         node.tick()

@@ -38,7 +38,7 @@ package final class HoldfastServer {
             try SystemDisk(root: configuration.data, creating: false)
         }
         let queue = try Self.system { () throws(SystemError) in try SystemDiskQueue(loop: loop, disk: disk) }
-        queue.onDeletionFailed = { logger.warning("a file stays until the next start", ["error": "\($0)"]) }
+        queue.onDeletionFailed = { logger.warning("a file cannot be deleted until the next start", ["error": "\($0)"]) }
         try LogRebuild(disk: disk, configuration: configuration, logger: logger).resume()
         let identity = try Self.identity(disk, configuration, logger)
         let key = try configuration.readKey()
@@ -141,10 +141,10 @@ package final class HoldfastServer {
         let rebuild = LogRebuild(disk: disk, configuration: configuration, logger: logger)
         if fault.isCuredByStart || rebuild.schedule(after: fault, of: hub.replica) {
             if shutdown.hasBegun {
-                logger.info("stopped; the next start cures the fault", ["fault": fault.description])
+                logger.info("stopped; the next start repairs the fault", ["fault": fault.description])
                 endProcess(code: 0)
             }
-            logger.warning("node begins again", ["data": configuration.data, "reason": fault.description])
+            logger.warning("node restarts", ["data": configuration.data, "reason": fault.description])
             restartProcess()
         }
         logger.error("node stops", ["data": configuration.data, "fault": fault.description])
@@ -163,7 +163,7 @@ extension HoldfastServer {
         do throws(SystemError) {
             try ProcessMetrics.raiseDescriptorLimit()
         } catch {
-            logger.warning("the limit of open files stays as it is", ["reason": error.description])
+            logger.warning("the limit of open files cannot be raised", ["reason": error.description])
         }
         return loop
     }

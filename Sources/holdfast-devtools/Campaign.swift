@@ -23,7 +23,7 @@ struct Campaign: Sendable {
         init(first: UInt64) { state = Mutex((first, CampaignReport())) }
     }
 
-    func run() throws(CommandFailure) -> Int32 {
+    func run() throws(CommandError) -> Int32 {
         let start = SystemClock.now
         func seconds() -> Double { (SystemClock.now - start).fractional(.seconds) }
         let shared = Shared(first: seeds.lowerBound)
@@ -76,7 +76,7 @@ struct Campaign: Sendable {
         }
     }
 
-    private func conclude(_ report: CampaignReport, seconds: Double) throws(CommandFailure) -> Int32 {
+    private func conclude(_ report: CampaignReport, seconds: Double) throws(CommandError) -> Int32 {
         var output = Output()
         try output.write(report.summary(seconds: seconds, jobs: jobs))
         for failure in report.failures.sorted(by: { $0.seed < $1.seed }) {

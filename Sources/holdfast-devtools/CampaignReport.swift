@@ -44,8 +44,8 @@ struct CampaignReport {
 
     func progress(of total: UInt64, seconds: Double) -> String {
         let failed = failures.isEmpty ? "" : ":" + failures.map { " \($0.seed)" }.joined()
-        return "\(runs) of \(total) seeds, \(Figures.fixed(Double(runs) / max(seconds, 0.001), 1)) per second, "
-            + "\(Figures.fixed(speed(in: seconds), 0)) simulated seconds per second, "
+        return "\(runs) of \(total) seeds, \(NumberText.fixed(Double(runs) / max(seconds, 0.001), 1)) per second, "
+            + "\(NumberText.fixed(speed(in: seconds), 0)) simulated seconds per second, "
             + "\(failures.count) failed" + failed
     }
 
@@ -55,14 +55,14 @@ struct CampaignReport {
         let sorted = recoveries.sorted()
         let rate = speed(in: seconds)
         return TextTable(rows: rows).text + "\n" + TextTable(rows: [
-            ["seeds", Figures.grouped(runs)],
-            ["seeds with queues", Figures.grouped(queueRuns)],
-            ["events", Figures.grouped(events)],
+            ["seeds", NumberText.grouped(runs)],
+            ["seeds with queues", NumberText.grouped(queueRuns)],
+            ["events", NumberText.grouped(events)],
             ["event hash", String(eventHash, radix: 16)],
-            ["simulated seconds", Figures.grouped(Int(Duration.microseconds(simulated).wholeSeconds))],
-            ["simulated seconds per second and job", Figures.fixed(rate / Double(jobs), 0)],
-            ["elections", Figures.grouped(elections)],
-            ["acknowledged values", Figures.grouped(acknowledged)],
+            ["simulated seconds", NumberText.grouped(Int(Duration.microseconds(simulated).wholeSeconds))],
+            ["simulated seconds per second and job", NumberText.fixed(rate / Double(jobs), 0)],
+            ["elections", NumberText.grouped(elections)],
+            ["acknowledged values", NumberText.grouped(acknowledged)],
             ["nodes stopped by damaged data", "\(lostNodes)"],
             ["recovery after the last fault, median", Self.milliseconds(sorted, 50)],
             ["recovery after the last fault, 99 %", Self.milliseconds(sorted, 99)],

@@ -13,7 +13,7 @@ extension Command {
             The first entry creates the topic '\(LogFiller.topic)'. Each other entry has one record of one byte.
             'cluster/bench --sections long-log' uses this command to measure the start of a node.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let path = try arguments.text("data")
         let count = try arguments.integer("entries", in: 100...10_000_000_000)
         let filler: LogFiller?

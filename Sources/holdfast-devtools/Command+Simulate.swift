@@ -28,7 +28,7 @@ extension Command {
             The exit code is 1 if a seed fails. The output then has the command that repeats it. The exit code is also 1
             if a kind of fault never took effect in \(Campaign.seedsForCoverage) seeds or more.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         if arguments.has("queues"), arguments.has("spool") { throw .usage("give --queues or --spool, not both") }
         if arguments.has("link-graphs") { return try linkGraphs() }
         if arguments.has("link-graph") {
@@ -46,7 +46,7 @@ extension Command {
         }
     }
 
-    private static func linkGraphs() throws(CommandFailure) -> Int32 {
+    private static func linkGraphs() throws(CommandError) -> Int32 {
         var failures = 0
         for number in 0..<LinkGraphRun.count {
             Progress.show("\(number) of \(LinkGraphRun.count) link graphs")
@@ -59,12 +59,12 @@ extension Command {
         return failures == 0 ? 0 : 1
     }
 
-    private static func number(_ text: String) throws(CommandFailure) -> UInt64 {
+    private static func number(_ text: String) throws(CommandError) -> UInt64 {
         guard let number = UInt64(text) else { throw .usage("'\(text)' is no seed: a number from 0 to 2^64 - 1") }
         return number
     }
 
-    private static func range(_ text: String) throws(CommandFailure) -> ClosedRange<UInt64> {
+    private static func range(_ text: String) throws(CommandError) -> ClosedRange<UInt64> {
         let sides = text.split(separator: ".", omittingEmptySubsequences: false)
         guard sides.count == 3, sides[1].isEmpty, let first = UInt64(sides[0]), let last = UInt64(sides[2]),
             first <= last, last < UInt64.max
@@ -72,7 +72,7 @@ extension Command {
         return first...last
     }
 
-    private static func replay(graph number: Int) throws(CommandFailure) -> Int32 {
+    private static func replay(graph number: Int) throws(CommandError) -> Int32 {
         let transcript = Transcript()
         let violation = LinkGraphRun(number: number).run { transcript.add($0, $1, $2, $3) }
         if let failure = transcript.failure { throw failure }
@@ -80,7 +80,7 @@ extension Command {
         return violation == nil ? 0 : 1
     }
 
-    private static func replay(_ seed: UInt64, _ arguments: Arguments) throws(CommandFailure) -> Int32 {
+    private static func replay(_ seed: UInt64, _ arguments: Arguments) throws(CommandError) -> Int32 {
         let transcript = Transcript()
         let plan = SimulationPlan(seed: seed, withQueues: arguments.has("queues"))
         let result =
@@ -94,7 +94,7 @@ extension Command {
 
 /// Prints the events of one simulation in columns.
 private final class Transcript {
-    private(set) var failure: CommandFailure?
+    private(set) var failure: CommandError?
 
     func add(_ time: UInt64, _ who: String, _ what: String, _ detail: String) {
         guard failure == nil else { return }

@@ -39,7 +39,7 @@ struct ClusterStatusTests {
             billing  2        2           41
 
             leader: node 1, term 4; 2 of 3 nodes answered
-            no records are taken: disks are low on space
+            records are refused: disks are low on space
 
             """))
         let json = try JSONValue(parsing: status.json.encoded)

@@ -12,14 +12,14 @@ struct CommandLineTests {
             Flag("count", "N", "how many", default: "3"), Flag("name", "NAME", "whose", need: .required),
             Flag("config", "K=V", "more", need: .repeated), Flag(switch: "loud", "be loud"),
         ]
-    ) { _ throws(CommandFailure) in 0 }
+    ) { _ throws(CommandError) in 0 }
 
-    private func parse(_ words: String...) throws(CommandFailure) -> Arguments {
+    private func parse(_ words: String...) throws(CommandError) -> Arguments {
         try Arguments(words, for: Self.sample)
     }
 
     private func refusal(_ words: String...) -> String? {
-        do throws(CommandFailure) {
+        do throws(CommandError) {
             _ = try Arguments(words, for: Self.sample)
             return nil
         } catch {
@@ -50,31 +50,31 @@ struct CommandLineTests {
         #expect(refusal("--name", "x", "--name", "y") == "--name is given twice")
         #expect(refusal("--name", "x", "--loud=yes") == "--loud takes no value")
         let arguments = try parse("--name", "x", "--count", "many")
-        #expect(throws: CommandFailure.usage("--count 'many' is not a number from 0 to 10")) {
+        #expect(throws: CommandError.usage("--count 'many' is not a number from 0 to 10")) {
             try arguments.integer("count", in: 0...10)
         }
     }
 
     @Test func addressListsAreParsed() throws {
-        let command = Command("c", "", flags: [Flag("to", "A", "")]) { _ throws(CommandFailure) in 0 }
+        let command = Command("c", "", flags: [Flag("to", "A", "")]) { _ throws(CommandError) in 0 }
         let good = try Arguments(["--to", "a:1,[::1]:2"], for: command)
         #expect(try good.addresses("to").map(\.description) == ["a:1", "[::1]:2"])
         let bad = try Arguments(["--to", "a:1,b"], for: command)
-        #expect(throws: CommandFailure.usage("--to: 'b' is not HOST:PORT")) { try bad.addresses("to") }
+        #expect(throws: CommandError.usage("--to: 'b' is not HOST:PORT")) { try bad.addresses("to") }
     }
 
     @Test func anOperandCanAlsoBeGivenAsAFlag() throws {
         let command = Command(
             "c", "", operands: "[REST]...",
             flags: [Flag("topic", "NAME", "the topic", need: .required, isOperand: true, alias: "name")]
-        ) { _ throws(CommandFailure) in 0 }
+        ) { _ throws(CommandError) in 0 }
         for words in [["t", "a=b"], ["--topic", "t", "a=b"], ["a=b", "--name=t"]] {
             let arguments = try Arguments(words, for: command)
             #expect(try arguments.text("topic") == "t" && arguments.operands == ["a=b"])
         }
-        #expect(throws: CommandFailure.usage("NAME is missing: the topic")) { try Arguments([], for: command) }
-        let single = Command("c", "", flags: command.flags) { _ throws(CommandFailure) in 0 }
-        #expect(throws: CommandFailure.usage("unexpected argument 'u'")) { try Arguments(["t", "u"], for: single) }
+        #expect(throws: CommandError.usage("NAME is missing: the topic")) { try Arguments([], for: command) }
+        let single = Command("c", "", flags: command.flags) { _ throws(CommandError) in 0 }
+        #expect(throws: CommandError.usage("unexpected argument 'u'")) { try Arguments(["t", "u"], for: single) }
     }
 
     @Test func listingsHaveJSONAndClusterCommandsHaveContextAndTimeout() {
@@ -101,7 +101,7 @@ struct CommandLineTests {
             #expect(tool.overview.contains(command.name))
         }
         #expect(try tool.help(for: ["topic"]).contains("topic describe"))
-        #expect(throws: CommandFailure.self) { try tool.help(for: ["nonsense"]) }
+        #expect(throws: CommandError.self) { try tool.help(for: ["nonsense"]) }
     }
 
     /// Texts that a newcomer reads first must name the task, not the mechanism behind it.
@@ -115,9 +115,9 @@ struct CommandLineTests {
 
     @Test func theExitCodeTellsFailuresFromWrongArguments() {
         let commands = [
-            Command("fine", "") { _ throws(CommandFailure) in 0 },
-            Command("bad", "") { _ throws(CommandFailure) in throw .failed("no") },
-            Command("shut", "") { _ throws(CommandFailure) in throw .outputClosed },
+            Command("fine", "") { _ throws(CommandError) in 0 },
+            Command("bad", "") { _ throws(CommandError) in throw .failed("no") },
+            Command("shut", "") { _ throws(CommandError) in throw .outputClosed },
         ]
         let tool = CommandLineTool(program: "test", title: "", commands: commands)
         #expect(tool.run(["fine"]) == 0)
@@ -147,13 +147,13 @@ struct CommandLineTests {
     }
 
     @Test func numbersAreRoundedAndGrouped() {
-        #expect(Figures.fixed(1234.5678, 2) == "1234.57")
-        #expect(Figures.fixed(0.004, 2) == "0.00")
-        #expect(Figures.fixed(-2.5, 1) == "-2.5")
-        #expect(Figures.fixed(3, 0) == "3")
-        #expect(Figures.grouped(1_234_567) == "1,234,567")
-        #expect(Figures.grouped(-999) == "-999")
-        #expect(Figures.milliseconds(.nanoseconds(1_500_000)) == "1.500 ms")
+        #expect(NumberText.fixed(1234.5678, 2) == "1234.57")
+        #expect(NumberText.fixed(0.004, 2) == "0.00")
+        #expect(NumberText.fixed(-2.5, 1) == "-2.5")
+        #expect(NumberText.fixed(3, 0) == "3")
+        #expect(NumberText.grouped(1_234_567) == "1,234,567")
+        #expect(NumberText.grouped(-999) == "-999")
+        #expect(NumberText.milliseconds(.nanoseconds(1_500_000)) == "1.500 ms")
     }
 
     @Test func tableColumnsAreAligned() {

@@ -11,8 +11,8 @@ struct BackupRun {
     private static let partBytes = 64 << 20
     private static let partTime = Duration.seconds(1)
 
-    /// Failure after which another node or a later attempt can succeed.
-    private struct Interruption: Error {
+    /// Error after which another node or a later attempt can succeed.
+    private struct RetriableError: Error {
         let reason: String
         var isReached = true
     }
@@ -21,8 +21,8 @@ struct BackupRun {
     private var writer: BackupWriter
     private let bytesPerSecond: Int?
     private let session = SystemEntropy().next()
-    /// Log index that includes everything acknowledged before this run; nil until the leader has told it.
-    private var leastIndex: UInt64?
+    /// Log index that includes everything acknowledged before this run; nil until the leader has reported it.
+    private var minimumIndex: UInt64?
 
     init(_ nodes: AdminNodes, _ writer: BackupWriter, bytesPerSecond: Int?) {
         self.nodes = nodes
@@ -33,14 +33,14 @@ struct BackupRun {
     mutating func run() throws -> BackupManifest {
         nodes.restart()
         while true {
-            var failures: [Interruption] = []
+            var failures: [RetriableError] = []
             for node in nodes.addresses {
                 do {
                     let manifest = try copy(from: node)
                     Progress.show("verifying the backup")
                     try writer.finish(manifest)
                     return manifest
-                } catch let failure as Interruption {
+                } catch let failure as RetriableError {
                     failures.append(failure)
                 }
             }
@@ -51,16 +51,16 @@ struct BackupRun {
     }
 
     private mutating func copy(from node: Address) throws -> BackupManifest {
-        guard let index = try leastIndex ?? UInt64(ask(node, "index").text) else {
-            throw CommandFailure.failed("\(node) is not the admin port of a Holdfast node")
+        guard let index = try minimumIndex ?? UInt64(ask(node, "index").text) else {
+            throw CommandError.failed("\(node) is not the admin port of a Holdfast node")
         }
-        leastIndex = index
+        minimumIndex = index
         let manifest = try BackupManifest(decoding: try ask(node, "begin", ["index": index]))
         var state: [ByteSlice] = []
         var offset = 0
         while offset < manifest.stateLength {
             let piece = try ask(node, "state", ["offset": UInt64(offset)])
-            if piece.isEmpty { throw Interruption(reason: "\(node) sent an incomplete state") }
+            if piece.isEmpty { throw RetriableError(reason: "\(node) sent an incomplete state") }
             state.append(piece)
             offset += piece.count
         }
@@ -92,7 +92,7 @@ struct BackupRun {
             } catch {
                 // The entries before a failure are kept: the next node may have damage among them.
                 if !pieces.isEmpty { try writer.store(range.lowerBound..<next, pieces) }
-                throw error is DecodeError ? Interruption(reason: "\(node) sent damaged entries: \(error)") : error
+                throw error is DecodeError ? RetriableError(reason: "\(node) sent damaged entries: \(error)") : error
             }
             pieces.append(piece)
             bytes += piece.count
@@ -118,11 +118,11 @@ struct BackupRun {
                 token: nodes.token, connectMilliseconds: nodes.connectMilliseconds, timeoutMilliseconds: 15_000,
                 maximum: LogEntry.maximumPayload + (1 << 20))
         } catch {
-            throw Interruption(reason: error.description, isReached: error.wasConnected)
+            throw RetriableError(reason: error.description, isReached: error.wasConnected)
         }
         if response.status == 200 { return response.body }
-        let words = ClusterChange.problem(response).words
-        if response.status >= 500 { throw Interruption(reason: words) }
-        throw CommandFailure.failed("\(node): \(words)")
+        let message = AdminErrorResponse(response).message
+        if response.status >= 500 { throw RetriableError(reason: message) }
+        throw CommandError.failed("\(node): \(message)")
     }
 }

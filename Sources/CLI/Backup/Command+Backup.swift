@@ -20,14 +20,14 @@ extension Command {
 
             'holdfast verify DIR' checks a backup, and 'holdfast restore' makes a new cluster from it.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let path = try arguments.text("to")
         let rate = arguments.has("bytes-per-second")
             ? try arguments.integer("bytes-per-second", in: 1024...(1 << 40)) : nil
         let nodes = try AdminNodes(arguments)
         // The files hold all records, and the hashes of all passwords.
         umask(0o077)
-        let manifest = try working(on: path) {
+        let manifest = try namingErrors(with: path) {
             Progress.show("checking \(path)")
             let writer = try BackupWriter(try SystemDisk(root: path))
             if writer.entryCount > 0 { Console.error("continuing: \(writer.entryCount) entries are copied already") }
@@ -39,10 +39,10 @@ extension Command {
     }
 
     /// Verifies the backup in `path` and prints the result. Returns false if `path` holds no backup.
-    static func verifyBackup(_ path: String) throws(CommandFailure) -> Bool {
+    static func verifyBackup(_ path: String) throws(CommandError) -> Bool {
         guard let directory = opendir(path) else { return false }
         closedir(directory)
-        return try working(on: path) {
+        return try namingErrors(with: path) {
             let disk = try SystemDisk(root: path, creating: false, exclusive: false)
             guard try BackupFiles.exists(on: disk) else { return false }
             Progress.show("checking \(path)")
@@ -53,18 +53,18 @@ extension Command {
         }
     }
 
-    private static func report(verified manifest: BackupManifest, in path: String) throws(CommandFailure) {
+    private static func report(verified manifest: BackupManifest, in path: String) throws(CommandError) {
         Progress.show(nil)
         try Output.printAll(
             "\(path): complete and verified backup of cluster \(manifest.cluster) at entry \(manifest.last.index)\n")
     }
 
     /// Runs `body`, and names `path` in its errors.
-    static func working<Value>(on path: String, _ body: () throws -> Value) throws(CommandFailure) -> Value {
+    static func namingErrors<Value>(with path: String, _ body: () throws -> Value) throws(CommandError) -> Value {
         do {
             return try body()
         } catch {
-            throw error as? CommandFailure ?? .failed("\(path): \(error)")
+            throw error as? CommandError ?? .failed("\(path): \(error)")
         }
     }
 }

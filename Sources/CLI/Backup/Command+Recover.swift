@@ -18,11 +18,11 @@ extension Command {
             NewDirectory.giveUpFlag, NewDirectory.segmentFlag,
         ] + Flag.adminCluster,
         details: """
-            Use this only if half of the voters or more are gone for good. Acknowledged records may be lost.
+            Use this only if half of the voters or more are lost permanently. Acknowledged records may be lost.
               1. Stop one surviving node. Let the other survivors run.
               2. Run this command on its machine. --admin lists all other nodes, also the lost ones. The command refuses
                  if a majority answers, or a node with a newer log.
-              3. Run it again with --accept-loss. The log is copied, so the disk needs room for it.
+              3. Run it again with --accept-loss. The log is copied, so the disk needs space for it.
               4. Stop the other survivors, and start this node as before. It is now a cluster of one, with a new id.
               5. Add empty nodes with 'holdfast format --join' and 'holdfast cluster add'.
 
@@ -31,10 +31,10 @@ extension Command {
 
             If the command is interrupted, run it again. The exit code is 0 only if the node was recovered.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let path = try arguments.text("data")
         let directory = try NewDirectory(arguments)
-        let identity = try working(on: path) {
+        let identity = try namingErrors(with: path) {
             let disk = try openStopped(path)
             guard let pending = try ClusterImage.pendingIdentity(on: disk) else {
                 return try recover(disk, directory, arguments)
@@ -68,12 +68,12 @@ extension Command {
         let key = try ClusterKey.read(inDirectory: disk.root)
         Progress.show("reading \(disk.root)")
         let survivor = try Survivor(disk, settings: directory.settings, entropy: entropy)
-        try requireBest(survivor, key: key, arguments)
+        try checkOtherNodes(survivor, key: key, arguments)
         try Output.printAll(losses(survivor.image.state))
-        try NewDirectory.judge(
+        try NewDirectory.check(
             survivor.image.damage, arguments, advice: "If another node is left, run both: they repair each other")
         guard arguments.has("accept-loss") else {
-            throw CommandFailure.failed("nothing was changed; add --accept-loss to recover from this node")
+            throw CommandError.failed("nothing was changed; add --accept-loss to recover from this node")
         }
         let node = survivor.identity.node
         let identity = NodeIdentity(
@@ -88,31 +88,31 @@ extension Command {
         do {
             try directory.write(survivor.image, to: target, as: identity)
         } catch LogStoreError.disk(let failure) where failure.errno == ENOSPC {
-            throw CommandFailure.failed("\(target.root) has no room for a copy of the log; use --to with another disk")
+            throw CommandError.failed("\(target.root) has no space for a copy of the log; use --to with another disk")
         }
         return identity
     }
 
-    /// Asks the other nodes and prints their answers. Throws if they speak against the recovery.
-    private static func requireBest(_ survivor: Survivor, key: ClusterKey?, _ arguments: Arguments) throws {
+    /// Asks the other nodes and prints their answers. Throws if the answers forbid the recovery.
+    private static func checkOtherNodes(_ survivor: Survivor, key: ClusterKey?, _ arguments: Arguments) throws {
         let own = survivor.identity
         let voters = survivor.voters.filter { $0 != own.node.rawValue }
         if voters.isEmpty, survivor.isDamaged { return }
         if voters.isEmpty { throw BackupError("node \(own.node) is alone in cluster \(own.cluster); start it") }
-        let choice = try ClusterChoice(arguments, .admin)
-        let addresses = try choice.addresses()
-        // Silence at default addresses says nothing about this cluster.
+        let selection = try ClusterSelection(arguments, .admin)
+        let addresses = try selection.addresses()
+        // The addresses must be explicit: no answer at the default ones says nothing about this cluster.
         guard arguments.has("admin") || arguments.has("context"), Set(addresses.map { "\($0)" }).count >= voters.count
         else {
             let names = voters.map { "\($0)" }.joined(separator: ", ")
-            throw CommandFailure.usage("--admin must list the admin addresses of nodes \(names), also of lost ones")
+            throw CommandError.usage("--admin must list the admin addresses of nodes \(names), also of lost ones")
         }
         let others = OtherNodes(
-            of: survivor, at: addresses, token: try key.map { AdminToken(.read, key: $0) } ?? choice.adminToken(),
-            timeoutMilliseconds: try choice.timeoutMilliseconds() ?? 5_000)
+            of: survivor, at: addresses, token: try key.map { AdminToken(.read, key: $0) } ?? selection.adminToken(),
+            timeoutMilliseconds: try selection.timeoutMilliseconds() ?? 5_000)
         let end = "whose log ends at entry \(survivor.image.last) of term \(survivor.lastTerm)"
         try Output.printAll((["this is node \(own.node), \(end)"] + others.lines).joined(separator: "\n") + "\n")
-        if !others.objections.isEmpty { throw CommandFailure.failed(others.objections.joined(separator: "\n")) }
+        if !others.objections.isEmpty { throw CommandError.failed(others.objections.joined(separator: "\n")) }
     }
 
     private static func losses(_ state: Broker) -> String {

@@ -29,22 +29,22 @@ extension Command {
             Its queues and messages do not expire until you run 'holdfast queue resume-expiry'.
             To replace a single node of a working cluster, use 'holdfast format --join' instead.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let (source, path) = (try arguments.text("from"), try arguments.text("data"))
         let directory = try NewDirectory(arguments)
         let given = try givenKey(arguments)
-        let backup = try working(on: source) {
+        let backup = try namingErrors(with: source) {
             try BackupFiles(try SystemDisk(root: source, creating: false, exclusive: false))
         }
         Progress.show("checking \(source)")
-        var image = try working(on: source, backup.image)
-        try NewDirectory.judge(image.damage, arguments, advice: "Another copy of the backup may be intact")
+        var image = try namingErrors(with: source, backup.image)
+        try NewDirectory.check(image.damage, arguments, advice: "Another copy of the backup may be intact")
         if arguments.has("keep-records") { image.state.keepOldRecords() }
         let held = image.state.holdExpiry()
         let changes = (image.state.hold ?? "") + image.damage.lines.joined()
         let cluster = try newCluster(arguments, from: backup.manifest, changes: changes)
         let (identity, peers) = try identity(arguments, cluster: cluster)
-        let origin = try working(on: "\(source) to \(path)") {
+        let origin = try namingErrors(with: "\(source) to \(path)") {
             let disk = try SystemDisk(root: path)
             let pending = try ClusterImage.pendingIdentity(on: disk)
             if pending?.cluster == identity.cluster, pending?.node == identity.node {
@@ -58,29 +58,29 @@ extension Command {
             return chosen.origin
         }
         try Output.printAll("restored \(path) for node \(identity.node) of cluster \(identity.cluster)\n\(origin)\n")
-        warnOfRetention(image.state)
-        warnOfHold(held)
+        warnAboutRetention(image.state)
+        warnAboutPausedExpiry(held)
         return 0
     }
 
     /// Id of the new cluster. The default depends on everything that must be equal on all its nodes. So nodes that were
-    /// restored from different backups refuse each other. `changes` stands for what the restore changes by itself.
+    /// restored from different backups refuse each other. `changes` describes what the restore alters.
     private static func newCluster(
         _ arguments: Arguments, from manifest: BackupManifest, changes: String
-    ) throws(CommandFailure) -> ClusterID {
+    ) throws(CommandError) -> ClusterID {
         if arguments.has("cluster-id") {
             let given = try clusterID(arguments)
             if given == manifest.cluster { throw .usage("--cluster-id \(given) is the old cluster's; leave it out") }
             return given
         }
         let peers = try arguments.text("peers").split(separator: ",").sorted()
-        let words = peers.joined(separator: ",") + "\(arguments.has("keep-records"))" + changes
-        let flags = CRC32C.checksum(ByteSlice(utf8: words))
+        let inputs = peers.joined(separator: ",") + "\(arguments.has("keep-records"))" + changes
+        let flags = CRC32C.checksum(ByteSlice(utf8: inputs))
         return ClusterID(
             high: manifest.cluster.high ^ manifest.last.chain, low: manifest.cluster.low &+ UInt64(flags) &+ 1)
     }
 
-    private static func warnOfHold(_ queues: [QueueName]) {
+    private static func warnAboutPausedExpiry(_ queues: [QueueName]) {
         if queues.isEmpty { return }
         let names = queues.prefix(20).map(\.topicName).joined(separator: ", ")
         let more = queues.count > 20 ? " and \(queues.count - 20) more" : ""
@@ -89,7 +89,7 @@ extension Command {
                 + "'holdfast queue resume-expiry'")
     }
 
-    private static func warnOfRetention(_ state: Broker) {
+    private static func warnAboutRetention(_ state: Broker) {
         let now = SystemClock.wallMilliseconds
         let names = state.topics.filter {
             state.retention(ofTopic: $0.number, at: now) != state.retention(ofTopic: $0.number, at: nil)

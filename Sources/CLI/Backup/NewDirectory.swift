@@ -11,14 +11,14 @@ struct NewDirectory {
 
     let settings: LogStoreSettings
 
-    init(_ arguments: Arguments) throws(CommandFailure) {
+    init(_ arguments: Arguments) throws(CommandError) {
         let bytes = try arguments.integer("segment-bytes", in: (1 << 20)...(1 << 31))
         settings = LogStoreSettings(segmentBytes: UInt64(bytes))
         do throws(SystemError) {
             // A log keeps all its segments open.
             try ProcessMetrics.raiseDescriptorLimit()
         } catch {
-            Console.error("the limit of open files stays as it is: \(error)")
+            Console.error("the limit of open files cannot be raised: \(error)")
         }
     }
 
@@ -27,13 +27,13 @@ struct NewDirectory {
         if try disk.list("").contains(where: { names.contains($0.name) }) || BackupFiles.exists(on: disk)
             || ClusterImage.pendingIdentity(on: disk) != nil
         {
-            throw CommandFailure.failed("\(disk.root) holds a node or a backup already; choose an empty directory")
+            throw CommandError.failed("\(disk.root) holds a node or a backup already; choose an empty directory")
         }
     }
 
     /// Prints what is damaged. Throws if something is lost, unless the operator gives it up.
-    /// `advice` names another way.
-    static func judge(_ damage: LogDamage, _ arguments: Arguments, advice: String) throws(CommandFailure) {
+    /// `advice` suggests an alternative.
+    static func check(_ damage: LogDamage, _ arguments: Arguments, advice: String) throws(CommandError) {
         Progress.show(nil)
         for line in damage.lines { Console.error(line) }
         if damage.isHarmless || arguments.has("give-up-damaged") { return }

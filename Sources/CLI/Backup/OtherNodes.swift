@@ -23,8 +23,8 @@ struct OtherNodes {
                 let response = try BlockingHTTP.get(
                     host: address.host, port: address.port, path: "/status", token: token,
                     timeoutMilliseconds: timeoutMilliseconds)
-                guard response.status == 200 else { throw BackupError(ClusterChange.problem(response).words) }
-                try judge(try JSONValue(parsing: response.body.text), at: address)
+                guard response.status == 200 else { throw BackupError(AdminErrorResponse(response).message) }
+                try check(try JSONValue(parsing: response.body.text), at: address)
             } catch let error as BlockingError where !error.wasConnected {
                 lines.append("\(address): no answer (\(error))")
             } catch {
@@ -41,7 +41,7 @@ struct OtherNodes {
         }
     }
 
-    private mutating func judge(_ status: JSONValue, at address: Address) throws(BackupError) {
+    private mutating func check(_ status: JSONValue, at address: Address) throws(BackupError) {
         guard let node = status["node"]?.int, let cluster = status["cluster"]?.text, let last = status["last"]?.int,
             let term = status["lastTerm"]?.int
         else { throw BackupError("the answer is not that of a Holdfast node") }

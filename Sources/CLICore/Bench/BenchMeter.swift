@@ -29,18 +29,18 @@ final class BenchMeter {
         let now = SystemClock.now
         guard now - lastReport.at >= .seconds(1) else { return }
         let rate = Double(records - lastReport.records) / (now - lastReport.at).fractional(.seconds)
-        let elapsed = Figures.fixed((now - started).fractional(.seconds), 0)
-        Progress.show(
-            "\(elapsed) s: \(Figures.grouped(records)) records \(verb), now \(Figures.grouped(Int(rate))) records/s")
+        let elapsed = NumberText.fixed((now - started).fractional(.seconds), 0)
+        let (total, perSecond) = (NumberText.grouped(records), NumberText.grouped(Int(rate)))
+        Progress.show("\(elapsed) s: \(total) records \(verb), now \(perSecond) records/s")
         lastReport = (now, records)
     }
 
     /// Throughput and a table of latencies. A megabyte is 10^6 bytes. Only values count, not keys and headers.
     func summary(of what: String) -> String {
         let took = max(SystemClock.now - started, .nanoseconds(1)).fractional(.seconds)
-        let rate = Figures.grouped(Int(Double(records) / took))
-        let megabytes = Figures.fixed(Double(bytes) / took / Self.megabyte, 1)
-        let line = "\(Figures.grouped(records)) records \(verb) in \(Figures.fixed(took, 2)) s: "
+        let rate = NumberText.grouped(Int(Double(records) / took))
+        let megabytes = NumberText.fixed(Double(bytes) / took / Self.megabyte, 1)
+        let line = "\(NumberText.grouped(records)) records \(verb) in \(NumberText.fixed(took, 2)) s: "
             + "\(rate) records/s, \(megabytes) MB/s\n"
         let snapshot = latencies.snapshot()
         let columns: [(String, UInt64)] = [
@@ -49,7 +49,7 @@ final class BenchMeter {
             ("max", snapshot.maximum),
         ]
         return line + "\n" + TextTable(rows: [
-            [what] + columns.map(\.0), ["latency"] + columns.map { Figures.milliseconds(.nanoseconds($0.1)) },
+            [what] + columns.map(\.0), ["latency"] + columns.map { NumberText.milliseconds(.nanoseconds($0.1)) },
         ]).text
     }
 }

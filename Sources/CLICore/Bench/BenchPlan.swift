@@ -9,7 +9,7 @@ struct BenchPlan {
     let records: Int
     let size: Int
     let cluster: KafkaCluster
-    let acks: AcksChoice
+    let acks: AcksOption
     let inFlight: Int
     let batchBytes: Int
 
@@ -24,17 +24,17 @@ struct BenchPlan {
         Flag("partitions", "N", "number of partitions, if the topic is created", default: "1"),
     ] + Flag.kafkaCluster
 
-    init(_ arguments: Arguments) throws(CommandFailure) {
+    init(_ arguments: Arguments) throws(CommandError) {
         mode = try arguments.choice("mode", Mode.self)
         topic = try arguments.text("topic")
         partitions = Int32(try arguments.integer("partitions", in: 1...10_000))
         records = try arguments.integer("records", in: 1...1_000_000_000_000)
         size = try arguments.integer("size", in: 0...(64 << 20))
         cluster = try KafkaCluster(arguments)
-        acks = try arguments.choice("acks", AcksChoice.self)
+        acks = try arguments.choice("acks", AcksOption.self)
         batchBytes = try arguments.integer("batch", in: 1...(64 << 20))
-        let usual = mode == .pipeline ? 1000 : 5
-        inFlight = arguments.has("in-flight") ? try arguments.integer("in-flight", in: 1...1_000_000) : usual
+        let defaultInFlight = mode == .pipeline ? 1000 : 5
+        inFlight = arguments.has("in-flight") ? try arguments.integer("in-flight", in: 1...1_000_000) : defaultInFlight
     }
 
     var producerSettings: ProducerSettings {

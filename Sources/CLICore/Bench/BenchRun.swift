@@ -7,7 +7,7 @@ import HoldfastSystemIO
 struct BenchRun {
     let plan: BenchPlan
 
-    func run() throws(CommandFailure) -> String {
+    func run() throws(CommandError) -> String {
         switch plan.mode {
         case .consume: return try consume()
         case .produce, .latency, .pipeline:
@@ -16,10 +16,10 @@ struct BenchRun {
         }
     }
 
-    private func createTopic() throws(CommandFailure) {
+    private func createTopic() throws(CommandError) {
         let admin = try plan.cluster.admin()
-        do throws(CommandFailure) {
-            try Command.asking { () throws(HoldfastError) in
+        do throws(CommandError) {
+            try Command.withProgress { () throws(HoldfastError) in
                 try admin.createTopic(plan.topic, partitions: plan.partitions)
             }
         } catch {
@@ -41,12 +41,12 @@ struct BenchRun {
 
     // MARK: Producing
 
-    private func produce() throws(CommandFailure) -> String {
+    private func produce() throws(CommandError) -> String {
         let meter = BenchMeter("produced")
         let tally = DeliveryTally()
         let settings = plan.producerSettings
-        let times = SendTimes(room: plan.pendingLimit(settings))
-        let producer = try Command.asking { () throws(HoldfastError) in
+        let times = SendTimes(capacity: plan.pendingLimit(settings))
+        let producer = try Command.withProgress { () throws(HoldfastError) in
             try HoldfastProducer(bootstrap: plan.cluster.bootstrap, settings: settings) { delivery in
                 tally.count(delivery)
                 guard delivery.isDelivered else { return }
@@ -61,8 +61,8 @@ struct BenchRun {
                 producer.poll(timeoutMilliseconds: 100)
                 meter.report()
             }
-            times.note(UInt64(number), SystemClock.now)
-            try Command.reporting { () throws(HoldfastError) in
+            times.record(UInt64(number), SystemClock.now)
+            try Command.translatingErrors { () throws(HoldfastError) in
                 _ = try producer.send(topic: plan.topic, key: nil, value: value)
             }
             if number % 256 == 0 { meter.report() }
@@ -78,10 +78,10 @@ struct BenchRun {
 
     // MARK: Consuming
 
-    private func consume() throws(CommandFailure) -> String {
+    private func consume() throws(CommandError) -> String {
         var settings = plan.cluster.consumerSettings
         settings.maximumPartitionBytes = max(plan.batchBytes, 4 << 20)
-        let consumer = try Command.asking { () throws(HoldfastError) in
+        let consumer = try Command.withProgress { () throws(HoldfastError) in
             let consumer = try HoldfastConsumer(bootstrap: plan.cluster.bootstrap, settings: settings)
             try consumer.assign(topic: plan.topic)
             return consumer
@@ -89,12 +89,12 @@ struct BenchRun {
         let meter = BenchMeter("consumed")
         while meter.records < plan.records {
             let asked = SystemClock.now
-            let batches = try Command.reporting { () throws(HoldfastError) in
+            let batches = try Command.translatingErrors { () throws(HoldfastError) in
                 try consumer.pollBatches(timeoutMilliseconds: 500)
             }
             if !batches.isEmpty { meter.record(latency: SystemClock.now - asked) }
             for part in batches {
-                try Command.reporting { () throws(HoldfastError) in
+                try Command.translatingErrors { () throws(HoldfastError) in
                     try part.forEachRecord(limit: settings.maximumDecompressedBytes) { record in
                         if meter.records < plan.records { meter.count(bytes: record.value?.count ?? 0) }
                     }
@@ -128,8 +128,8 @@ extension Delivery {
 private final class SendTimes {
     private var ring: [Instant]
 
-    init(room: Int) { ring = [Instant](repeating: .zero, count: room + 1) }
+    init(capacity: Int) { ring = [Instant](repeating: .zero, count: capacity + 1) }
 
-    func note(_ ticket: UInt64, _ time: Instant) { ring[Int(ticket % UInt64(ring.count))] = time }
+    func record(_ ticket: UInt64, _ time: Instant) { ring[Int(ticket % UInt64(ring.count))] = time }
     subscript(ticket: UInt64) -> Instant { ring[Int(ticket % UInt64(ring.count))] }
 }

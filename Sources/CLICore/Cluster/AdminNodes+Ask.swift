@@ -3,7 +3,7 @@ import HoldfastSystemIO
 
 extension AdminNodes {
     /// Encodes text for the query of a URL. Every byte except letters and digits becomes %XX.
-    static func encoded(_ text: String) -> String {
+    static func percentEncoded(_ text: String) -> String {
         let digits = Array("0123456789ABCDEF")
         return text.utf8.reduce(into: "") { encoded, byte in
             let scalar = Unicode.Scalar(byte)
@@ -17,7 +17,7 @@ extension AdminNodes {
 
     /// Asks the nodes in turn until one answers or the time limit is over. With a `body`, the request is a change. It
     /// is not repeated if it may have been carried out.
-    mutating func ask(_ path: String, posting body: JSONValue? = nil) throws(CommandFailure) -> JSONValue {
+    mutating func ask(_ path: String, posting body: JSONValue? = nil) throws(CommandError) -> JSONValue {
         restart()
         var last = "no node answers"
         Progress.show("waiting for the cluster")
@@ -29,12 +29,12 @@ extension AdminNodes {
                     let response = try send(Self.apiPrefix + path, body, to: admin)
                     isReached = true
                     if response.status == 200 { return try Self.document(response) }
-                    let problem = ClusterChange.problem(response)
-                    last = problem.words
-                    let mayBeDone = body != nil && ClusterChange.uncertain.contains(problem.code)
+                    let failure = AdminErrorResponse(response)
+                    last = failure.message
+                    let mayBeDone = body != nil && failure.isOutcomeUnknown
                     if response.status < 500 || mayBeDone { throw .badResponse(last) }
                 } catch {
-                    if case .badResponse(let words) = error { throw .failed(words) }
+                    if case .badResponse(let message) = error { throw .failed(message) }
                     if body != nil, error.wasConnected { throw .failed("\(error); the change may have been made") }
                     isReached = isReached || error.wasConnected
                     last = error.description

@@ -7,31 +7,31 @@ package struct AdminNodes {
     package static let apiPrefix = "/api/v1"
 
     /// Default time limit if nodes answer but cannot execute the request yet.
-    private static let usualMilliseconds = 10_000
+    private static let defaultTimeoutMilliseconds = 10_000
     /// Default time limit if no node can be reached.
-    private static let reachMilliseconds = 5_000
+    private static let defaultUnreachableMilliseconds = 5_000
     private static let retryDelay = Duration.milliseconds(100)
 
     package let addresses: [Address]
     /// Token to send with every request; nil if the user has none.
     package let token: AdminToken?
-    /// Longest time to connect to one node: the time limit for unreachable nodes, divided by the number of nodes.
+    /// Maximum time to connect to one node: the time limit for unreachable nodes, divided by the number of nodes.
     package let connectMilliseconds: Int
-    private let choice: ClusterChoice
-    private let patience: Duration
-    private let reachPatience: Duration
+    private let selection: ClusterSelection
+    private let timeout: Duration
+    private let unreachableTimeout: Duration
     private var startedAt = SystemClock.now
     private var reachedAt = SystemClock.now
 
-    package init(_ arguments: Arguments) throws(CommandFailure) {
-        choice = try ClusterChoice(arguments, .admin)
-        addresses = try choice.addresses()
-        token = try choice.adminToken()
-        let given = try choice.timeoutMilliseconds()
-        let reach = given ?? Self.reachMilliseconds
+    package init(_ arguments: Arguments) throws(CommandError) {
+        selection = try ClusterSelection(arguments, .admin)
+        addresses = try selection.addresses()
+        token = try selection.adminToken()
+        let given = try selection.timeoutMilliseconds()
+        let reach = given ?? Self.defaultUnreachableMilliseconds
         connectMilliseconds = max(reach / addresses.count, 1)
-        patience = .milliseconds(given ?? Self.usualMilliseconds)
-        reachPatience = .milliseconds(reach)
+        timeout = .milliseconds(given ?? Self.defaultTimeoutMilliseconds)
+        unreachableTimeout = .milliseconds(reach)
     }
 
     /// Starts the time limits again, for the next request.
@@ -41,11 +41,11 @@ package struct AdminNodes {
     }
 
     /// Waits before a retry, or throws `reason` if the time is over. `isReached` tells whether a node got the request.
-    package mutating func pause(_ reason: String, isReached: Bool) throws(CommandFailure) {
+    package mutating func pause(_ reason: String, isReached: Bool) throws(CommandError) {
         let now = SystemClock.now
         if isReached { reachedAt = now }
-        if now - startedAt >= patience { throw isReached ? .failed(reason) : choice.unreachable(reason) }
-        if now - reachedAt >= reachPatience { throw choice.unreachable(reason) }
+        if now - startedAt >= timeout { throw isReached ? .failed(reason) : selection.unreachable(reason) }
+        if now - reachedAt >= unreachableTimeout { throw selection.unreachable(reason) }
         Progress.show("waiting for the cluster")
         Progress.note(reason)
         SystemClock.sleep(for: Self.retryDelay)

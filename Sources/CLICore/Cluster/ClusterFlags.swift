@@ -1,8 +1,8 @@
 import HoldfastClient
 
 extension Flag {
-    static let kafkaCluster = about([
-        Flag("bootstrap", "HOST:PORT,...", "Kafka addresses of some nodes", default: ClusterChoice.Port.kafka.local),
+    static let kafkaCluster = clusterFlags([
+        Flag("bootstrap", "HOST:PORT,...", "Kafka addresses of some nodes", default: ClusterSelection.Port.kafka.local),
         context,
         Flag(switch: "tls", "connect with TLS; the other TLS flags do so, too"),
         Flag("tls-ca", "FILE", "certificates of trusted authorities, PEM [those of the operating system]"),
@@ -18,14 +18,14 @@ extension Flag {
     ])
 
     /// Like `kafkaCluster`, for a spool: it has no default cluster, and never gives up.
-    package static let spoolCluster = about(
+    package static let spoolCluster = clusterFlags(
         [Flag("bootstrap", "HOST:PORT,...", "Kafka addresses of some nodes", alias: "to")])
         + kafkaCluster.filter { $0.name != "bootstrap" && $0.name != "timeout" }
-        + about([Flag("timeout", "SECONDS", "longest wait for an answer; the spool then connects again [10]")])
+        + clusterFlags([Flag("timeout", "SECONDS", "longest wait for an answer; the spool then connects again [10]")])
 
     /// Flags for commands that use the admin ports of a cluster. These ports have no TLS.
-    package static let adminCluster = about([
-        Flag("admin", "HOST:PORT,...", "admin addresses of the nodes", default: ClusterChoice.Port.admin.local),
+    package static let adminCluster = clusterFlags([
+        Flag("admin", "HOST:PORT,...", "admin addresses of the nodes", default: ClusterSelection.Port.admin.local),
         context, adminTimeout, Flag("timeout-ms", "MS", "like --timeout, in milliseconds"),
         Flag("key-file", "FILE", "the file cluster.key in the data directory of a node; needed for changes"),
         Flag("token-file", "FILE", "file with the output of 'holdfast token', instead of --key-file"),
@@ -34,10 +34,10 @@ extension Flag {
     private static let context = Flag("context", "NAME", "a cluster saved with 'holdfast context add'")
     private static let adminTimeout = Flag("timeout", "SECONDS", "give up after this time")
 
-    private static func about(_ flags: [Flag]) -> [Flag] {
+    private static func clusterFlags(_ flags: [Flag]) -> [Flag] {
         flags.map { flag in
             var flag = flag
-            flag.isAboutCluster = true
+            flag.isClusterFlag = true
             return flag
         }
     }

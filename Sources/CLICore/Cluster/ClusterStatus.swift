@@ -12,6 +12,7 @@ package enum NodeReport: Sendable {
     }
 }
 
+/// State of the cluster for `holdfast status`, combined from the reports of all nodes.
 package struct ClusterStatus {
     let nodes: [NodeReport]
     /// Node that a majority of the asked nodes name as leader, in the same term; nil if there is none.
@@ -44,7 +45,7 @@ package struct ClusterStatus {
 
     private var topics: [JSONValue] { best?["topics"]?.elements ?? [] }
     private var groups: [JSONValue] { best?["groups"]?.elements ?? [] }
-    /// Figures of the queues; null if the leader has not answered.
+    /// Statistics of the queues; null if the leader has not answered.
     private var queues: JSONValue { best?["queues"] ?? .null }
 
     // MARK: For programs
@@ -106,13 +107,13 @@ package struct ClusterStatus {
 
     /// The first queues, and the sums of all if there are more.
     private var queueTable: String {
-        let concerns = QueueText.concerns(queues)
-        guard case .object(let totals) = queues, let count = queues["count"]?.int, count > 0 else { return concerns }
+        let warnings = QueueText.warnings(queues)
+        guard case .object(let totals) = queues, let count = queues["count"]?.int, count > 0 else { return warnings }
         let first = queues["first"]?.elements ?? []
-        guard count > first.count else { return "\n" + QueueText.table(ofQueues: first) + concerns }
+        guard count > first.count else { return "\n" + QueueText.table(ofQueues: first) + warnings }
         let sums = JSONValue.object([("name", .string("(all \(count))"))] + totals)
         return "\n" + QueueText.table(ofQueues: first + [sums]) + "'holdfast queue list' shows every queue\n"
-            + concerns
+            + warnings
     }
 
     private var summary: String {
@@ -122,7 +123,7 @@ package struct ClusterStatus {
         }
         let isStopped = best?["intakeStopped"]?.flag == true
         return "leader: node \(leader), term \(term); \(answered) of \(nodes.count) nodes answered"
-            + (isStopped ? "\nno records are taken: disks are low on space" : "") + upgradeAdvice
+            + (isStopped ? "\nrecords are refused: disks are low on space" : "") + upgradeAdvice
     }
 
     /// Line that names the next step of an upgrade; empty if no node supports a higher level than the cluster has.
@@ -160,7 +161,7 @@ package struct ClusterStatus {
     /// Free space on the node's disk, with "(low)" if that is less than `min-free-bytes`.
     private func free(of document: JSONValue) -> String {
         guard let disk = document["disk"], let free = disk["free"]?.int else { return "-" }
-        return Figures.bytes(free) + (disk["low"]?.flag == true ? " (low)" : "")
+        return NumberText.bytes(free) + (disk["low"]?.flag == true ? " (low)" : "")
     }
 
     /// Number of log entries that the node does not have on disk yet, according to the leader.

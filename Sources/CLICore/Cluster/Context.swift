@@ -2,7 +2,8 @@
 struct Context: Equatable {
     /// The cluster that `cluster/up` starts. This context exists even if the file of contexts does not have it.
     static let local = Context(
-        name: "local", values: ["bootstrap": ClusterChoice.Port.kafka.local, "admin": ClusterChoice.Port.admin.local])
+        name: "local",
+        values: ["bootstrap": ClusterSelection.Port.kafka.local, "admin": ClusterSelection.Port.admin.local])
 
     /// Names of the settings that a context can have, in the order in which the file lists them.
     static let settings: [String] = {
@@ -18,7 +19,7 @@ struct Context: Equatable {
         !text.isEmpty && text.allSatisfy { $0.isLetter || $0.isNumber || "-_.".contains($0) }
     }
 
-    func password() throws(CommandFailure) -> String? {
+    func password() throws(CommandError) -> String? {
         if let file = values["password-file"] { return try Password.read(file: file) }
         return values["password"]
     }

@@ -13,7 +13,7 @@ package struct ContextFile {
     private(set) var chosen: String?
     private let path: String
 
-    /// Stands for a file that is missing or empty: only the context `local` exists.
+    /// Creates the contents of a missing or empty file: only the context `local` exists.
     init(path: String) { self.path = path }
 
     // MARK: Contexts
@@ -22,27 +22,27 @@ package struct ContextFile {
     var all: [Context] { (contexts.contains { $0.name == Context.local.name } ? [] : [.local]) + contexts }
 
     var chosenContext: Context? {
-        get throws(CommandFailure) { try chosen.map { name throws(CommandFailure) in try context(name) } }
+        get throws(CommandError) { try chosen.map { name throws(CommandError) in try context(name) } }
     }
 
-    func context(_ name: String) throws(CommandFailure) -> Context {
+    func context(_ name: String) throws(CommandError) -> Context {
         if let context = all.first(where: { $0.name == name }) { return context }
         throw missing(name)
     }
 
-    private func missing(_ name: String) -> CommandFailure {
+    private func missing(_ name: String) -> CommandError {
         let names = all.map { "'\($0.name)'" }.joined(separator: ", ")
         return .failed("there is no context '\(name)' in \(path), only \(names)")
     }
 
-    mutating func add(_ context: Context) throws(CommandFailure) {
+    mutating func add(_ context: Context) throws(CommandError) {
         guard !contexts.contains(where: { $0.name == context.name }) else {
             throw .failed("context '\(context.name)' exists; 'holdfast context remove \(context.name)' deletes it")
         }
         contexts.append(context)
     }
 
-    mutating func remove(_ name: String) throws(CommandFailure) {
+    mutating func remove(_ name: String) throws(CommandError) {
         guard contexts.contains(where: { $0.name == name }) else {
             throw name == Context.local.name ? .failed("context 'local' cannot be removed") : missing(name)
         }
@@ -50,17 +50,17 @@ package struct ContextFile {
         if chosen == name { chosen = nil }
     }
 
-    mutating func choose(_ name: String) throws(CommandFailure) {
+    mutating func choose(_ name: String) throws(CommandError) {
         _ = try context(name)
         chosen = name
     }
 
     // MARK: Text
 
-    init(parsing text: String, path: String) throws(CommandFailure) {
+    init(parsing text: String, path: String) throws(CommandError) {
         self.path = path
         for (position, line) in text.split(separator: "\n", omittingEmptySubsequences: false).enumerated() {
-            do throws(CommandFailure) {
+            do throws(CommandError) {
                 try read(line)
             } catch {
                 throw .failed("\(path), line \(position + 1): \(error.reason)")
@@ -71,7 +71,7 @@ package struct ContextFile {
         }
     }
 
-    private mutating func read(_ line: Substring) throws(CommandFailure) {
+    private mutating func read(_ line: Substring) throws(CommandError) {
         let content = Self.trimmed(line)
         if content.isEmpty || content.hasPrefix("#") { return }
         if content.hasPrefix("[") {
@@ -122,7 +122,7 @@ package struct ContextFile {
 
 extension ContextFile {
     /// Path of the file with the user's contexts, by the XDG Base Directory Specification.
-    private static func standardPath() throws(CommandFailure) -> String {
+    private static func standardPath() throws(CommandError) -> String {
         let environment = Environment.variables
         if let folder = environment["XDG_CONFIG_HOME"], folder.hasPrefix("/") { return folder + "/holdfast/contexts" }
         guard let home = environment["HOME"], !home.isEmpty else {
@@ -132,9 +132,9 @@ extension ContextFile {
     }
 
     /// The user's contexts; none if there is no file.
-    static func read() throws(CommandFailure) -> ContextFile {
+    static func read() throws(CommandError) -> ContextFile {
         let path: String
-        do throws(CommandFailure) {
+        do throws(CommandError) {
             path = try standardPath()
         } catch {
             // Services often run without HOME, and so have no contexts.
@@ -146,7 +146,7 @@ extension ContextFile {
             throw .failed("\(path): \(String(cString: strerror(errno)))")
         }
         let text: String
-        do throws(CommandFailure) {
+        do throws(CommandError) {
             text = try TextFile.read(path)
         } catch {
             throw .failed("\(path): \(error.reason)")
@@ -159,7 +159,7 @@ extension ContextFile {
     }
 
     /// Changes the user's contexts. A new file replaces the old one in a single step, and only the user can read it.
-    static func update(_ change: (inout ContextFile) throws(CommandFailure) -> Void) throws(CommandFailure) {
+    static func update(_ change: (inout ContextFile) throws(CommandError) -> Void) throws(CommandError) {
         let path = try standardPath()
         var file = try read()
         try change(&file)
@@ -167,12 +167,12 @@ extension ContextFile {
         for end in folder.indices.dropFirst() where folder[end] == "/" { mkdir(String(folder[..<end]), 0o755) }
         // Ignore errors: if a folder is missing, writing the file fails and names the reason.
         mkdir(String(folder), 0o700)
-        let draft = path + ".\(getpid())"
-        do throws(CommandFailure) {
-            try TextFile.write(file.text, to: draft, mode: 0o600)
-            guard rename(draft, path) == 0 else { throw .failed(String(cString: strerror(errno))) }
+        let temporary = path + ".\(getpid())"
+        do throws(CommandError) {
+            try TextFile.write(file.text, to: temporary, mode: 0o600)
+            guard rename(temporary, path) == 0 else { throw .failed(String(cString: strerror(errno))) }
         } catch {
-            unlink(draft)
+            unlink(temporary)
             throw .failed("\(path) cannot be written: \(error.reason)")
         }
     }

@@ -7,11 +7,11 @@ package struct KafkaCluster {
     /// Value of `--timeout`; nil if it is not given.
     package let timeoutMilliseconds: Int?
 
-    package init(_ arguments: Arguments) throws(CommandFailure) {
-        let choice = try ClusterChoice(arguments, .kafka)
-        bootstrap = try choice.addresses().map { BrokerAddress(host: $0.host, port: $0.port) }
-        settings = try choice.clientSettings()
-        timeoutMilliseconds = try choice.timeoutMilliseconds()
+    package init(_ arguments: Arguments) throws(CommandError) {
+        let selection = try ClusterSelection(arguments, .kafka)
+        bootstrap = try selection.addresses().map { BrokerAddress(host: $0.host, port: $0.port) }
+        settings = try selection.clientSettings()
+        timeoutMilliseconds = try selection.timeoutMilliseconds()
     }
 
     var producerSettings: ProducerSettings {
@@ -27,7 +27,9 @@ package struct KafkaCluster {
         return consumer
     }
 
-    func admin() throws(CommandFailure) -> HoldfastAdmin {
-        try Command.asking { () throws(HoldfastError) in try HoldfastAdmin(bootstrap: bootstrap, settings: settings) }
+    func admin() throws(CommandError) -> HoldfastAdmin {
+        try Command.withProgress { () throws(HoldfastError) in
+            try HoldfastAdmin(bootstrap: bootstrap, settings: settings)
+        }
     }
 }

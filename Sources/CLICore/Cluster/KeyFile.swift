@@ -3,7 +3,7 @@ import HoldfastSystemIO
 
 /// Finds and reads files with a cluster key or an admin token.
 package enum KeyFile {
-    package static func read(_ path: String) throws(CommandFailure) -> ClusterKey {
+    package static func read(_ path: String) throws(CommandError) -> ClusterKey {
         do throws(KeyFileError) {
             return try ClusterKey(file: path)
         } catch {
@@ -11,8 +11,8 @@ package enum KeyFile {
         }
     }
 
-    static func readToken(_ path: String) throws(CommandFailure) -> AdminToken {
-        do throws(CommandFailure) {
+    static func readToken(_ path: String) throws(CommandError) -> AdminToken {
+        do throws(CommandError) {
             guard let token = AdminToken(try TextFile.read(path).filter { !$0.isWhitespace }) else {
                 throw .failed("not a token")
             }
@@ -27,7 +27,8 @@ package enum KeyFile {
     static func ofLocalCluster(at addresses: [Address], environment: [String: String]) -> String? {
         guard addresses.allSatisfy({ isLoopbackAddress($0.host) }) else { return nil }
         let roots = environment["CLUSTER_ROOT"].map { [$0] } ?? [".", repository].map { $0 + "/.cluster" }
-        return roots.flatMap { root in addresses.map { "\(root)/.keys/127.0.0.1:\($0.port)" } }.first(where: isOwn)
+        return roots.flatMap { root in addresses.map { "\(root)/.keys/127.0.0.1:\($0.port)" } }.first(
+            where: isOwnedByUser)
     }
 
     /// Folder in which this program was built, if it still is below `.build`.
@@ -38,7 +39,7 @@ package enum KeyFile {
     }
 
     /// Whether `path` is readable and belongs to this user. Another user must not be able to choose the key.
-    package static func isOwn(_ path: String) -> Bool {
+    package static func isOwnedByUser(_ path: String) -> Bool {
         var details = stat()
         return lstat(path, &details) == 0 && details.st_uid == geteuid() && access(path, R_OK) == 0
     }

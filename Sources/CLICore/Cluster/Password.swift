@@ -4,9 +4,9 @@ import HoldfastBytes
 /// Reads passwords from files, standard input or the terminal, but not from arguments, which other users can see.
 enum Password {
     /// First line of a file.
-    static func read(file: String) throws(CommandFailure) -> String {
+    static func read(file: String) throws(CommandError) -> String {
         let text: String
-        do throws(CommandFailure) {
+        do throws(CommandError) {
             text = try TextFile.read(file)
         } catch {
             throw .failed("password file \(file): \(error.reason)")
@@ -18,7 +18,7 @@ enum Password {
     }
 
     /// First line of standard input. If that is a terminal, asks `question` first.
-    static func readInput(_ question: String) throws(CommandFailure) -> String {
+    static func readInput(_ question: String) throws(CommandError) -> String {
         if let answer = ask(question) { return answer }
         var input = LineInput()
         var lines = try input.next()

@@ -2,12 +2,12 @@ import HoldfastSystemIO
 
 extension Arguments {
     /// Addresses in the value of a flag: "host:port,host:port", at least one.
-    package func addresses(_ name: String) throws(CommandFailure) -> [Address] {
+    package func addresses(_ name: String) throws(CommandError) -> [Address] {
         try Self.addresses(try text(name), "--\(name)")
     }
 
     /// Parses a list of addresses. Errors use `name` to say where `text` comes from.
-    package static func addresses(_ text: String, _ name: String) throws(CommandFailure) -> [Address] {
+    package static func addresses(_ text: String, _ name: String) throws(CommandError) -> [Address] {
         var found: [Address] = []
         for part in text.split(separator: ",") {
             guard let address = Address(String(part.filter { !$0.isWhitespace })) else {

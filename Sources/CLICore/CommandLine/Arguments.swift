@@ -7,7 +7,7 @@ package struct Arguments: Sendable {
     private let values: [String: [String]]
     private let defaults: [String: String]
 
-    package init(_ words: [String], for command: Command) throws(CommandFailure) {
+    package init(_ words: [String], for command: Command) throws(CommandError) {
         var operands: [String] = []
         var values: [String: [String]] = [:]
         var rest = words[...]
@@ -47,7 +47,7 @@ package struct Arguments: Sendable {
         defaults = command.flags.reduce(into: [:]) { $0[$1.name] = $1.defaultValue }
     }
 
-    private static func flag(_ word: String, of command: Command) throws(CommandFailure) -> Flag {
+    private static func flag(_ word: String, of command: Command) throws(CommandError) -> Flag {
         let known = command.flags.first { word == "--" + $0.name || word == $0.alias.map { "--" + $0 } }
         if let known { return known }
         let near = Spelling.nearest(to: word, among: command.flags.map { "--" + $0.name })
@@ -67,13 +67,13 @@ package struct Arguments: Sendable {
 
     package func optional(_ name: String) -> String? { values[name]?.last ?? defaults[name] }
 
-    package func text(_ name: String) throws(CommandFailure) -> String {
+    package func text(_ name: String) throws(CommandError) -> String {
         guard let value = optional(name) else { throw .usage("--\(name) is required") }
         guard !value.isEmpty else { throw .usage("--\(name) must not be empty") }
         return value
     }
 
-    package func integer(_ name: String, in range: ClosedRange<Int>) throws(CommandFailure) -> Int {
+    package func integer(_ name: String, in range: ClosedRange<Int>) throws(CommandError) -> Int {
         let value = try text(name)
         guard let number = Int(value), range.contains(number) else {
             throw .usage("--\(name) '\(value)' is not a number from \(range.lowerBound) to \(range.upperBound)")
@@ -83,7 +83,7 @@ package struct Arguments: Sendable {
 
     package func choice<Choice: RawRepresentable & CaseIterable>(
         _ name: String, _ type: Choice.Type
-    ) throws(CommandFailure) -> Choice where Choice.RawValue == String {
+    ) throws(CommandError) -> Choice where Choice.RawValue == String {
         let value = try text(name)
         guard let choice = Choice(rawValue: value) else {
             let names = Choice.allCases.map(\.rawValue).joined(separator: ", ")

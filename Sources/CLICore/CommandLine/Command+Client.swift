@@ -11,14 +11,14 @@ extension Command {
 
     /// Runs `body`, which sends requests to the cluster, and shows that the command waits.
     @discardableResult
-    static func asking<Result>(_ body: () throws(HoldfastError) -> Result) throws(CommandFailure) -> Result {
+    static func withProgress<Result>(_ body: () throws(HoldfastError) -> Result) throws(CommandError) -> Result {
         Progress.show("waiting for the cluster")
         defer { Progress.show(nil) }
-        return try reporting(body)
+        return try translatingErrors(body)
     }
 
-    /// Runs `body` and turns its error into a `CommandFailure`. Shows no progress, so it suits many short requests.
-    static func reporting<Result>(_ body: () throws(HoldfastError) -> Result) throws(CommandFailure) -> Result {
+    /// Runs `body` and turns its error into a `CommandError`. Shows no progress, so it suits many short requests.
+    static func translatingErrors<Result>(_ body: () throws(HoldfastError) -> Result) throws(CommandError) -> Result {
         do throws(HoldfastError) {
             return try body()
         } catch {
@@ -30,7 +30,7 @@ extension Command {
     static func list<Item>(
         _ items: [Item], _ arguments: Arguments, titles: [String], row: (Item) -> [String],
         json: (Item) -> [(String, JSONValue)]
-    ) throws(CommandFailure) {
+    ) throws(CommandError) {
         try Output.printAll(
             arguments.has("json")
                 ? JSONValue.array(items.map { .object(json($0)) }).encoded + "\n"
@@ -44,7 +44,7 @@ extension JSONValue {
 }
 
 /// Value of `--acks`.
-enum AcksChoice: String, CaseIterable {
+enum AcksOption: String, CaseIterable {
     case none, leader, quorum
 
     var acknowledgement: Acknowledgement {

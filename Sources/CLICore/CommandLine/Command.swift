@@ -8,11 +8,11 @@ package struct Command: Sendable {
     /// Text that the help page shows below the flags.
     let details: String
     /// Runs the command and returns the exit code.
-    let run: @Sendable (Arguments) throws(CommandFailure) -> Int32
+    let run: @Sendable (Arguments) throws(CommandError) -> Int32
 
     package init(
         _ name: String, _ summary: String, operands: String = "", flags: [Flag] = [], details: String = "",
-        run: @escaping @Sendable (Arguments) throws(CommandFailure) -> Int32
+        run: @escaping @Sendable (Arguments) throws(CommandError) -> Int32
     ) {
         self.name = name
         self.summary = summary
@@ -23,36 +23,36 @@ package struct Command: Sendable {
     }
 
     func synopsis(in program: String) -> String {
-        let own = flags.filter { !$0.isAboutCluster }
+        let own = flags.filter { !$0.isClusterFlag }
         let named = own.filter { !$0.isOperand }
         var words = own.filter(\.isOperand).map(\.synopsis) + (operands.isEmpty ? [] : [operands])
         // If there are many flags, do not repeat them here: the help page lists them below the usage line.
         words += named.count > 8 ? ["[flags]"] : named.map(\.synopsis)
-        if flags.contains(where: \.isAboutCluster) { words.append("[cluster flags]") }
+        if flags.contains(where: \.isClusterFlag) { words.append("[cluster flags]") }
         return (["\(program) \(name)"] + words).joined(separator: " ")
     }
 
     func helpPage(in program: String) -> String {
         var page = "\(summary)\n\nusage: \(synopsis(in: program))\n"
-        let own = flags.filter { !$0.isAboutCluster }
+        let own = flags.filter { !$0.isClusterFlag }
         if !own.isEmpty { page += "\nflags:\n" + Self.table(of: own) }
-        let shared = flags.filter(\.isAboutCluster)
+        let shared = flags.filter(\.isClusterFlag)
         if !shared.isEmpty {
-            let example = ClusterChoice.variable(shared[0].name)
+            let example = ClusterSelection.variable(shared[0].name)
             page += "\ncluster flags (or environment variables, such as \(example)):\n" + Self.table(of: shared)
         }
         if !details.isEmpty { page += "\n\(details)\n" }
         return page
     }
 
-    /// Largest width of the first column of the help page. If a flag is longer, its help is on the next line.
-    private static let widestFlag = 36
+    /// Maximum width of the first column of the help page. If a flag is longer, its help is on the next line.
+    private static let maximumFlagWidth = 36
 
     private static func table(of flags: [Flag]) -> String {
         let rows = flags.flatMap { flag -> [[String]] in
             let suffix = flag.defaultValue.map { " [\($0)]" } ?? (flag.need == .required ? " (required)" : "")
-            let left = "  " + (flag.isOperand ? "\(flag.placeholder ?? ""), " : "") + flag.left
-            return left.count > widestFlag ? [[left], ["", flag.help + suffix]] : [[left, flag.help + suffix]]
+            let left = "  " + (flag.isOperand ? "\(flag.placeholder ?? ""), " : "") + flag.label
+            return left.count > maximumFlagWidth ? [[left], ["", flag.help + suffix]] : [[left, flag.help + suffix]]
         }
         // A flag that is too long for the first column has a row of its own, and does not count for the width.
         let width = rows.filter { $0.count > 1 }.map { $0[0].count }.max() ?? 0

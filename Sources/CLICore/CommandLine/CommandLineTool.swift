@@ -30,7 +30,7 @@ package struct CommandLineTool: Sendable {
 
     func run(_ words: [String]) -> Int32 {
         defer { Progress.show(nil) }
-        do throws(CommandFailure) {
+        do throws(CommandError) {
             return try dispatch(words)
         } catch {
             switch error {
@@ -47,7 +47,7 @@ package struct CommandLineTool: Sendable {
         }
     }
 
-    private func dispatch(_ words: [String]) throws(CommandFailure) -> Int32 {
+    private func dispatch(_ words: [String]) throws(CommandError) -> Int32 {
         guard let first = words.first else {
             Console.error(overview)
             return 2
@@ -67,7 +67,7 @@ package struct CommandLineTool: Sendable {
             return 0
         }
         var parsed: Arguments?
-        do throws(CommandFailure) {
+        do throws(CommandError) {
             let arguments = try Arguments(rest, for: command)
             parsed = arguments
             return try command.run(arguments)
@@ -76,18 +76,18 @@ package struct CommandLineTool: Sendable {
             case .usage(let reason):
                 let synopsis = command.synopsis(in: program)
                 throw .usage("\(reason)\nusage: \(synopsis)\n'\(program) \(command.name) --help' explains it")
-            case .cluster(let problem):
-                let advice = try parsed.flatMap { arguments throws(CommandFailure) in
-                    try ClusterChoice(arguments, .kafka).advice(on: problem)
+            case .cluster(let clusterError):
+                let advice = try parsed.flatMap { arguments throws(CommandError) in
+                    try ClusterSelection(arguments, .kafka).advice(on: clusterError)
                 }
-                throw .failed(problem.description + (advice.map { "\n" + $0 } ?? ""))
+                throw .failed(clusterError.description + (advice.map { "\n" + $0 } ?? ""))
             case .failed, .outputClosed: throw error
             }
         }
     }
 
     /// Help page of a command, or of a group of commands such as `topic`.
-    func help(for words: [String]) throws(CommandFailure) -> String {
+    func help(for words: [String]) throws(CommandError) -> String {
         let name = words.joined(separator: " ")
         let group = commands.filter { $0.name.hasPrefix(name + " ") }
         if !group.isEmpty && !commands.contains(where: { $0.name == name }) {
@@ -98,7 +98,7 @@ package struct CommandLineTool: Sendable {
         return command.helpPage(in: program)
     }
 
-    private func find(_ words: [String]) throws(CommandFailure) -> (Command, [String]) {
+    private func find(_ words: [String]) throws(CommandError) -> (Command, [String]) {
         for length in [2, 1] where words.count >= length {
             let name = words[..<length].joined(separator: " ")
             if let command = commands.first(where: { $0.name == name }) {

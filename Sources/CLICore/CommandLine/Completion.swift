@@ -34,8 +34,8 @@ package struct Completion {
             return values(of: flag, command, rest)
         }
         let operands = command.flags.filter(\.isOperand)
-        let given = rest.indices.count { place in
-            !rest[place].hasPrefix("-") && !(place > 0 && flag(rest[place - 1], of: command)?.placeholder != nil)
+        let given = rest.indices.count { index in
+            !rest[index].hasPrefix("-") && !(index > 0 && flag(rest[index - 1], of: command)?.placeholder != nil)
         }
         let flags = command.flags.filter { $0.need == .repeated || !rest.contains("--" + $0.name) }
         // A command may also be the first word of another one, as "spool" is of "spool status".
@@ -71,9 +71,9 @@ package struct Completion {
 
     private func values(of flag: Flag, _ command: Command, _ words: [String]) -> [Candidate] {
         var cluster: [String] = []
-        for place in words.indices {
-            guard let flag = self.flag(words[place], of: command), flag.isAboutCluster else { continue }
-            cluster += words[place...].prefix(flag.placeholder == nil ? 1 : 2)
+        for index in words.indices {
+            guard let flag = self.flag(words[index], of: command), flag.isClusterFlag else { continue }
+            cluster += words[index...].prefix(flag.placeholder == nil ? 1 : 2)
         }
         return (flag.choices + known(flag.name, cluster)).map { Candidate(word: $0, help: flag.help) }
     }

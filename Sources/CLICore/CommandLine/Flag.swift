@@ -11,7 +11,7 @@ package struct Flag: Sendable {
     let isOperand: Bool
     let alias: String?
     /// True for flags that say how to reach a cluster. The help page lists them separately.
-    var isAboutCluster = false
+    var isClusterFlag = false
 
     package init(
         _ name: String, _ placeholder: String, _ help: String, need: Need = .optional,
@@ -37,17 +37,17 @@ package struct Flag: Sendable {
     }
 
     /// Names and placeholder of the flag, for the left column of the help text: `--name, --alias PLACEHOLDER`.
-    var left: String {
+    var label: String {
         let names = ([name] + (alias.map { [$0] } ?? [])).map { "--" + $0 }.joined(separator: ", ")
         return placeholder.map { "\(names) \($0)" } ?? names
     }
 
     var synopsis: String {
-        let words = isOperand ? placeholder ?? name : placeholder.map { "--\(name) \($0)" } ?? "--\(name)"
+        let text = isOperand ? placeholder ?? name : placeholder.map { "--\(name) \($0)" } ?? "--\(name)"
         switch need {
-        case .required: return words
-        case .optional: return "[\(words)]"
-        case .repeated: return "[\(words)]..."
+        case .required: return text
+        case .optional: return "[\(text)]"
+        case .repeated: return "[\(text)]..."
         }
     }
 

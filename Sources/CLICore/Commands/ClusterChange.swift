@@ -4,109 +4,87 @@ import HoldfastSystemIO
 /// Runs one `holdfast cluster` command: sends the request, retries after temporary errors and shows the progress.
 package struct ClusterChange {
     private static let retryDelay = Duration.milliseconds(100)
-    /// Codes of temporary errors: the change was not made, and a retry can succeed.
-    private static let passing: Set<String> = [
-        "no-leader", "not-ready", "transferring", "change-pending", "no-quorum", "unreachable",
-    ]
-    /// Codes of answers that leave open whether the change was made.
-    static let uncertain: Set<String> = ["outcome-unknown", "no-answer"]
 
     private var nodes: AdminNodes
 
-    package struct Answer {
-        let code: String
-        package let words: String
-    }
-
-    init(_ arguments: Arguments) throws(CommandFailure) {
+    init(_ arguments: Arguments) throws(CommandError) {
         nodes = try AdminNodes(arguments)
     }
 
-    /// Repeats a request until the change is made. If an earlier attempt may have made it, the error code `settled`
+    /// Repeats a request until the change is made. If an earlier attempt may have made it, the error code `doneCode`
     /// (for example "already-member") also means success.
     mutating func post(
-        _ action: String, _ node: Int, _ addresses: [(String, String)] = [], settledBy settled: String
-    ) throws(CommandFailure) {
+        _ action: String, _ node: Int, _ addresses: [(String, String)] = [], doneCode: String
+    ) throws(CommandError) {
         let fields = [("node", JSONValue.integer(Int64(node)))] + addresses.map { ($0.0, JSONValue.string($0.1)) }
-        try post(action, fields, settledBy: settled)
+        try post(action, fields, doneCode: doneCode)
     }
 
     /// Raises the cluster level. Returns the level that the nodes report afterwards; nil if none answers.
-    mutating func upgrade() throws(CommandFailure) -> Int64? {
-        try post("upgrade", [], settledBy: nil)
+    mutating func upgrade() throws(CommandError) -> Int64? {
+        try post("upgrade", [], doneCode: nil)
         return statuses().compactMap { $0["level"]?.int }.max()
     }
 
     private mutating func post(
-        _ action: String, _ fields: [(String, JSONValue)], settledBy settled: String?
-    ) throws(CommandFailure) {
+        _ action: String, _ fields: [(String, JSONValue)], doneCode: String?
+    ) throws(CommandError) {
         nodes.restart()
         Progress.show("waiting for the cluster")
         let body = JSONValue.object(fields).encoded
         var mayBeDone = false
         while true {
             guard let answer = ask(action, body) else { return }
-            if Self.uncertain.contains(answer.code) { mayBeDone = true }
-            if mayBeDone, answer.code == settled { return }
-            let isPassing = Self.passing.contains(answer.code) || Self.uncertain.contains(answer.code)
-            guard isPassing else { throw .failed(answer.words) }
-            try nodes.pause(answer.words, isReached: answer.code != "unreachable")
+            if answer.isOutcomeUnknown { mayBeDone = true }
+            if mayBeDone, answer.code == doneCode { return }
+            let isRetriable = answer.isTemporary || answer.isOutcomeUnknown
+            guard isRetriable else { throw .failed(answer.message) }
+            try nodes.pause(answer.message, isReached: answer.code != "unreachable")
         }
     }
 
     /// Asks the nodes in turn until one gives an answer that is not a temporary error. Nil means success.
-    private func ask(_ action: String, _ body: String) -> Answer? {
-        var last = Answer(code: "unreachable", words: "no node answers")
+    private func ask(_ action: String, _ body: String) -> AdminErrorResponse? {
+        var last = AdminErrorResponse(code: "unreachable", message: "no node answers")
         for admin in nodes.addresses {
             do throws(BlockingError) {
                 let response = try BlockingHTTP.post(
                     host: admin.host, port: admin.port, path: AdminNodes.apiPrefix + "/cluster/\(action)", json: body,
                     token: nodes.token, connectMilliseconds: nodes.connectMilliseconds, timeoutMilliseconds: 15_000)
                 if response.status < 300 { return nil }
-                let answer = Self.problem(response)
-                if !Self.passing.contains(answer.code) { return answer }
+                let answer = AdminErrorResponse(response)
+                if !answer.isTemporary { return answer }
                 last = answer
             } catch {
-                if error.wasConnected { return Answer(code: "no-answer", words: "\(error)") }
-                if last.code == "unreachable" { last = Answer(code: "unreachable", words: "\(error)") }
+                if error.wasConnected { return AdminErrorResponse(code: "no-answer", message: "\(error)") }
+                if last.code == "unreachable" { last = AdminErrorResponse(code: "unreachable", message: "\(error)") }
             }
         }
         return last
     }
 
-    /// Code and text of an error from the admin port.
-    package static func problem(_ response: BlockingHTTP.Response) -> Answer {
-        let text = response.body.withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
-        do throws(JSONError) {
-            let document = try JSONValue(parsing: text)
-            return Answer(code: document["code"]?.text ?? "", words: document["error"]?.text ?? text)
-        } catch {
-            return Answer(code: "", words: "HTTP status \(response.status): \(text.prefix(200))")
-        }
-    }
-
     // MARK: Progress
 
     /// Makes a learner a voting member as soon as it has caught up, and shows its progress until then.
-    mutating func awaitCaughtUp(_ node: Int, seconds: Int) throws(CommandFailure) {
+    mutating func awaitCaughtUp(_ node: Int, seconds: Int) throws(CommandError) {
         let deadline = SystemClock.now + .seconds(seconds)
         let body = JSONValue.object([("node", .integer(Int64(node)))]).encoded
         var shown = ""
         var nextLine = Instant.zero
         while true {
             guard let answer = ask("promote", body), answer.code != "already-member" else { return }
-            let isWaiting = answer.code == "not-caught-up" || Self.passing.contains(answer.code)
-                || Self.uncertain.contains(answer.code)
-            guard isWaiting else { throw .failed(answer.words) }
+            let isWaiting = answer.code == "not-caught-up" || answer.isTemporary
+                || answer.isOutcomeUnknown
+            guard isWaiting else { throw .failed(answer.message) }
             guard SystemClock.now < deadline else {
                 throw .failed(
-                    "\(answer.words)\nnode \(node) stays a learner; check that it runs, then use "
+                    "\(answer.message)\nnode \(node) stays a learner; check that it runs, then use "
                         + "'holdfast cluster promote --node \(node)'")
             }
-            if answer.words != shown, SystemClock.now >= nextLine {
-                shown = answer.words
+            if answer.message != shown, SystemClock.now >= nextLine {
+                shown = answer.message
                 nextLine = SystemClock.now + .seconds(1)
-                Progress.show(progress(of: node) ?? answer.words)
+                Progress.show(progress(of: node) ?? answer.message)
             }
             SystemClock.sleep(for: Self.retryDelay)
         }
@@ -122,7 +100,7 @@ package struct ClusterChange {
         return nil
     }
 
-    mutating func awaitLeader(_ node: Int) throws(CommandFailure) {
+    mutating func awaitLeader(_ node: Int) throws(CommandError) {
         nodes.restart()
         while !isLeading(node) {
             try nodes.pause("node \(node) has not become the leader in time; see 'holdfast status'", isReached: true)

@@ -19,9 +19,9 @@ extension Command {
 
     static let aclList = Command(
         "acl list", "list the access rules (ACLs)", flags: [.json] + Flag.kafkaCluster, details: needsAuthorization
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let admin = try KafkaCluster(arguments).admin()
-        let rules = try asking { () throws(HoldfastError) in try admin.listAccessRules() }
+        let rules = try withProgress { () throws(HoldfastError) in try admin.listAccessRules() }
         try list(
             rules, arguments, titles: ["PERMISSION", "USER", "HOST", "OPERATION", "RESOURCE", "NAME"],
             row: { rule in
@@ -48,10 +48,10 @@ extension Command {
 
             \(needsAuthorization)
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let rule = try rule(arguments)
         let admin = try KafkaCluster(arguments).admin()
-        try asking { () throws(HoldfastError) in try admin.addAccessRule(rule) }
+        try withProgress { () throws(HoldfastError) in try admin.addAccessRule(rule) }
         try Output.printAll("added\n")
         return 0
     }
@@ -59,16 +59,16 @@ extension Command {
     static let aclRemove = Command(
         "acl remove", "remove an access rule", flags: ruleFlags + Flag.kafkaCluster,
         details: "Give the same flags as for 'holdfast acl add'. \(needsAuthorization)"
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let rule = try rule(arguments)
         let admin = try KafkaCluster(arguments).admin()
-        let wasThere = try asking { () throws(HoldfastError) in try admin.removeAccessRule(rule) }
-        guard wasThere else { throw .failed("there is no such rule; 'holdfast acl list' prints all of them") }
+        let existed = try withProgress { () throws(HoldfastError) in try admin.removeAccessRule(rule) }
+        guard existed else { throw .failed("there is no such rule; 'holdfast acl list' prints all of them") }
         try Output.printAll("removed\n")
         return 0
     }
 
-    private static func rule(_ arguments: Arguments) throws(CommandFailure) -> AccessRule {
+    private static func rule(_ arguments: Arguments) throws(CommandError) -> AccessRule {
         var resources = AccessRule.Resource.allCases.filter { arguments.has($0.rawValue) }
         guard let resource = resources.popLast(), resources.isEmpty else {
             throw .usage("give exactly one of --topic, --group, --transactional-id and --cluster")

@@ -10,7 +10,7 @@ extension Command {
 
             With more than 5 unanswered requests, a retry can store a record twice.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let result = try BenchRun(plan: try BenchPlan(arguments)).run()
         try Output.printAll(result)
         return 0

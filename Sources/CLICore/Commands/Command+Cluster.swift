@@ -19,13 +19,13 @@ extension Command {
             The node first copies all data (as a learner) and then becomes a voting member. If a node has lost its data,
             remove it with 'holdfast cluster remove' before you add it again. It may keep its number.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         var run = try ClusterChange(arguments)
         let node = try number("node", arguments)
         var addresses = [("peer", try address("peer", arguments))]
         if arguments.has("kafka") { addresses.append(("kafka", try address("kafka", arguments))) }
         let limit = try arguments.integer("wait-s", in: 1...1_000_000)
-        try run.post("add", node, addresses, settledBy: "already-member")
+        try run.post("add", node, addresses, doneCode: "already-member")
         Console.error("node \(node) is a learner: it copies the data and does not vote")
         if arguments.has("learner") { return 0 }
         try run.awaitCaughtUp(node, seconds: limit)
@@ -40,10 +40,10 @@ extension Command {
             'holdfast cluster add --learner' adds a learner: a node that copies the data but does not vote. It must have
             copied nearly all data before it can vote.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         var run = try ClusterChange(arguments)
         let node = try number("node", arguments)
-        try run.post("promote", node, settledBy: "already-member")
+        try run.post("promote", node, doneCode: "already-member")
         Console.error("node \(node) is a voting member")
         return 0
     }
@@ -57,10 +57,10 @@ extension Command {
 
             To replace a node, add the new one before you remove the old one.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         var run = try ClusterChange(arguments)
         let node = try number("node", arguments)
-        try run.post("remove", node, settledBy: "not-a-member")
+        try run.post("remove", node, doneCode: "not-a-member")
         Console.error("node \(node) is no longer a member")
         return 0
     }
@@ -69,10 +69,10 @@ extension Command {
         "cluster transfer", "make another node the leader",
         flags: [Flag("to", "N", "number of the new leader, a voting member that has caught up", need: .required)]
             + Flag.adminCluster
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         var run = try ClusterChange(arguments)
         let node = try number("to", arguments)
-        try run.post("transfer", node, settledBy: "already-leads")
+        try run.post("transfer", node, doneCode: "already-leads")
         try run.awaitLeader(node)
         Console.error("node \(node) leads")
         return 0
@@ -87,18 +87,18 @@ extension Command {
 
             Until then, any node can go back to its old build. Afterwards, an old build refuses to start.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         var run = try ClusterChange(arguments)
         let level = try run.upgrade().map { "level \($0), the highest" } ?? "the highest level"
         Console.error("the cluster is at \(level) that all nodes support")
         return 0
     }
 
-    private static func number(_ flag: String, _ arguments: Arguments) throws(CommandFailure) -> Int {
+    private static func number(_ flag: String, _ arguments: Arguments) throws(CommandError) -> Int {
         try arguments.integer(flag, in: 1...Int(Int32.max))
     }
 
-    private static func address(_ flag: String, _ arguments: Arguments) throws(CommandFailure) -> String {
+    private static func address(_ flag: String, _ arguments: Arguments) throws(CommandError) -> String {
         let text = try arguments.text(flag)
         guard let address = Address(text) else { throw .usage("--\(flag) '\(text)' is not HOST:PORT") }
         return "\(address)"

@@ -15,7 +15,7 @@ extension Command {
             --from @MILLISECONDS begins with the first record that is not older than this time, in milliseconds since
             1970. Without --follow, the command prints the records that exist when it starts, and ends.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let run = try ConsumeRun(arguments)
         try run.print()
         return 0

@@ -14,16 +14,16 @@ extension Command {
               3. the context that this command has chosen
               4. 'local', the cluster that 'cluster/up' starts on this machine
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let name = try arguments.text("context")
-        try ContextFile.update { file throws(CommandFailure) in try file.choose(name) }
+        try ContextFile.update { file throws(CommandError) in try file.choose(name) }
         try Output.printAll("commands now use context '\(name)'\n")
         return 0
     }
 
     static let contextList = Command(
         "context list", "list the saved clusters; * marks the chosen one", flags: [.json]
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let file = try ContextFile.read()
         let chosen = file.chosen ?? Context.local.name
         try list(
@@ -41,7 +41,7 @@ extension Command {
     static let contextShow = Command(
         "context show", "show the settings of a saved cluster, without the password",
         flags: [Flag("context", "NAME", "name of the context [the chosen one]", isOperand: true), .json]
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let file = try ContextFile.read()
         let context = try file.context(arguments.given("context") ?? file.chosen ?? Context.local.name)
         let values = [("name", JSONValue.text(context.name))] + context.publicValues
@@ -62,7 +62,7 @@ extension Command {
             Contexts are saved in $XDG_CONFIG_HOME/holdfast/contexts, usually ~/.config/holdfast/contexts. Only you can
             read this file.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let name = try arguments.text("context")
         guard Context.isName(name) else {
             throw .usage("'\(name)' is not a valid name: use only letters, digits, '-', '_' and '.'")
@@ -76,16 +76,16 @@ extension Command {
         if let user = context.values["login"], context.values["password-file"] == nil {
             context.values["password"] = try Password.readInput("password of \(user): ")
         }
-        try ContextFile.update { file throws(CommandFailure) in try file.add(context) }
+        try ContextFile.update { file throws(CommandError) in try file.add(context) }
         try Output.printAll("added '\(name)'; to use it by default: holdfast context use \(name)\n")
         return 0
     }
 
     static let contextRemove = Command(
         "context remove", "delete a saved cluster from the list", flags: [contextFlag]
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let name = try arguments.text("context")
-        try ContextFile.update { file throws(CommandFailure) in try file.remove(name) }
+        try ContextFile.update { file throws(CommandError) in try file.remove(name) }
         try Output.printAll("removed '\(name)'\n")
         return 0
     }

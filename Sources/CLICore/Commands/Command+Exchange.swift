@@ -11,7 +11,7 @@ extension Command {
 
     static let exchangeList = Command(
         "exchange list", "list the exchanges of a virtual host", flags: exchangeFlags
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let exchanges = try admin.exchanges()
         return try admin.print(.array(exchanges), or: QueueText.table(ofExchanges: exchanges))
@@ -19,7 +19,7 @@ extension Command {
 
     static let exchangeDescribe = Command(
         "exchange describe", "show an exchange's type, arguments and bindings", flags: [exchangeFlag] + exchangeFlags
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "exchange")
         let exchange = try admin.getAll("/exchange")
         return try admin.print(exchange, or: QueueText.page(ofExchange: exchange))
@@ -31,7 +31,7 @@ extension Command {
             exchangeFlag, Flag("type", "direct|fanout|topic|headers", "how it routes", default: "direct"),
             Flag(switch: "internal", "only other exchanges may send to it"), .argument,
         ] + exchangeFlags
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "exchange")
         let answer = try admin.post("/exchange/declare", [
             ("type", .string(try arguments.text("type"))), ("internal", .bool(arguments.has("internal"))),
@@ -43,17 +43,17 @@ extension Command {
     static let exchangeBind = Command(
         "exchange bind", "route messages of an exchange to a queue or another exchange", flags: bindingFlags,
         details: "Example: holdfast exchange bind events --queue audit --key 'order.#'"
-    ) { arguments throws(CommandFailure) in try changeBinding("bind", arguments, done: "added") }
+    ) { arguments throws(CommandError) in try changeBinding("bind", arguments, done: "added") }
 
     static let exchangeUnbind = Command(
         "exchange unbind", "remove a binding", flags: bindingFlags,
-        details: "Key and arguments must be those of the binding. It is no error if there is no such binding."
-    ) { arguments throws(CommandFailure) in try changeBinding("unbind", arguments, done: "removed") }
+        details: "Key and arguments must be those of the binding. It is not an error if there is no such binding."
+    ) { arguments throws(CommandError) in try changeBinding("unbind", arguments, done: "removed") }
 
     static let exchangeDelete = Command(
         "exchange delete", "delete an exchange and its bindings",
         flags: [exchangeFlag, Flag(switch: "if-unused", "refuse if the exchange has bindings")] + exchangeFlags
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "exchange")
         let answer = try admin.post("/exchange/delete", [("ifUnused", .bool(arguments.has("if-unused")))])
         return try admin.print(answer, or: "deleted exchange '\(try arguments.text("exchange"))'\n")
@@ -61,7 +61,7 @@ extension Command {
 
     private static func changeBinding(
         _ action: String, _ arguments: Arguments, done: String
-    ) throws(CommandFailure) -> Int32 {
+    ) throws(CommandError) -> Int32 {
         guard arguments.has("queue") != arguments.has("to-exchange") else {
             throw .usage("give either --queue or --to-exchange")
         }

@@ -6,9 +6,9 @@ extension Command {
 
     static let groupList = Command(
         "group list", "list the consumer groups", flags: [.json] + Flag.kafkaCluster
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let admin = try KafkaCluster(arguments).admin()
-        let groups = try asking { () throws(HoldfastError) in try admin.listGroups() }
+        let groups = try withProgress { () throws(HoldfastError) in try admin.listGroups() }
         try list(
             groups, arguments, titles: ["GROUP", "STATE", "PROTOCOL"],
             row: { [shown(group: $0.name), $0.state, $0.protocolType.isEmpty ? "-" : $0.protocolType] },
@@ -19,10 +19,10 @@ extension Command {
     static let groupDescribe = Command(
         "group describe", "show a group's members, committed offsets and lag",
         flags: [groupFlag, .json] + Flag.kafkaCluster
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let name = try groupName(arguments)
         let admin = try KafkaCluster(arguments).admin()
-        let group = try asking { () throws(HoldfastError) in try admin.describeGroup(name) }
+        let group = try withProgress { () throws(HoldfastError) in try admin.describeGroup(name) }
         try Output.printAll(arguments.has("json") ? group.json.encoded + "\n" : page(group))
         return 0
     }
@@ -30,10 +30,10 @@ extension Command {
     static let groupDelete = Command(
         "group delete", "delete a stopped group and its committed offsets", flags: [groupFlag] + Flag.kafkaCluster,
         details: "Stop all consumers of the group first."
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let name = try groupName(arguments)
         let admin = try KafkaCluster(arguments).admin()
-        try asking { () throws(HoldfastError) in try admin.deleteGroup(name) }
+        try withProgress { () throws(HoldfastError) in try admin.deleteGroup(name) }
         try Output.printAll("deleted group '\(shown(group: name))'\n")
         return 0
     }
@@ -47,13 +47,13 @@ extension Command {
             .json,
         ] + Flag.kafkaCluster,
         details: "Stop all consumers of the group first. When they start again, they read from the new offsets."
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let name = try groupName(arguments)
         let topic = try arguments.text("topic")
         let target = try OffsetTarget(arguments.text("to"))
         let only = arguments.has("partition") ? try arguments.integer("partition", in: 0...1_000_000) : nil
         let admin = try KafkaCluster(arguments).admin()
-        let ranges = try asking { () throws(HoldfastError) in try admin.offsets(of: topic) }
+        let ranges = try withProgress { () throws(HoldfastError) in try admin.offsets(of: topic) }
         if let only, !ranges.indices.contains(only) {
             throw .failed("topic '\(topic)' has no partition \(only), only 0 to \(ranges.count - 1)")
         }
@@ -61,7 +61,7 @@ extension Command {
         for (number, range) in ranges.enumerated() where only == nil || only == number {
             offsets[TopicPartition(topic: topic, partition: Int32(number))] = try target.offset(in: range, of: number)
         }
-        try asking { () throws(HoldfastError) in try admin.commitOffsets(offsets, of: name) }
+        try withProgress { () throws(HoldfastError) in try admin.commitOffsets(offsets, of: name) }
         try list(
             offsets.sorted { $0.key < $1.key }, arguments, titles: ["TOPIC", "PARTITION", "NEXT OFFSET"],
             row: { [$0.key.topic, "\($0.key.partition)", "\($0.value)"] },
@@ -69,10 +69,10 @@ extension Command {
         return 0
     }
 
-    /// Name of a group in the form that the commands print, and take.
+    /// Escapes the name of a group for printing. The commands accept this form, too.
     static func shown(group name: String) -> String { ByteString(name).escaped.printable }
 
-    private static func groupName(_ arguments: Arguments) throws(CommandFailure) -> String {
+    private static func groupName(_ arguments: Arguments) throws(CommandError) -> String {
         ByteString(escaped: try arguments.text("group")).description
     }
 
@@ -115,9 +115,9 @@ extension GroupDescription {
                     ("host", .text(member.host)), ("partitions", .array(member.partitions.map { .object($0.json) })),
                 ])
             })),
-            ("progress", .array(progress.map { place in
-                .object(place.partition.json + [
-                    ("committed", .number(place.committed)), ("end", .number(place.end)), ("lag", .number(place.lag)),
+            ("progress", .array(progress.map { row in
+                .object(row.partition.json + [
+                    ("committed", .number(row.committed)), ("end", .number(row.end)), ("lag", .number(row.lag)),
                 ])
             })),
         ])
@@ -130,7 +130,7 @@ private enum OffsetTarget {
     case latest
     case offset(Int64)
 
-    init(_ text: String) throws(CommandFailure) {
+    init(_ text: String) throws(CommandError) {
         switch text {
         case "earliest": self = .earliest
         case "latest": self = .latest
@@ -142,7 +142,7 @@ private enum OffsetTarget {
         }
     }
 
-    func offset(in range: OffsetRange, of partition: Int) throws(CommandFailure) -> Int64 {
+    func offset(in range: OffsetRange, of partition: Int) throws(CommandError) -> Int64 {
         switch self {
         case .earliest: return range.start
         case .latest: return range.end

@@ -11,25 +11,25 @@ extension Command {
             A node is ready when it knows the leader and has processed all committed data. The exit code is 0 if every
             node in --admin is ready, otherwise 1.
             """
-    ) { arguments throws(CommandFailure) in
-        let choice = try ClusterChoice(arguments, .admin)
-        let patience = Duration.seconds(try arguments.integer("wait-s", in: 0...1_000_000))
-        let deadline = SystemClock.now + patience
-        var problems = try healthProblems(choice)
+    ) { arguments throws(CommandError) in
+        let selection = try ClusterSelection(arguments, .admin)
+        let timeout = Duration.seconds(try arguments.integer("wait-s", in: 0...1_000_000))
+        let deadline = SystemClock.now + timeout
+        var problems = try unreadyNodes(selection)
         while !problems.isEmpty, SystemClock.now < deadline {
             SystemClock.sleep(for: .milliseconds(100))
-            problems = try healthProblems(choice)
+            problems = try unreadyNodes(selection)
         }
-        guard problems.isEmpty else { throw choice.unreachable(problems.joined(separator: "\n")) }
+        guard problems.isEmpty else { throw selection.unreachable(problems.joined(separator: "\n")) }
         try Output.printAll("ready\n")
         return 0
     }
 
-    /// One sentence for each node that is not ready.
-    private static func healthProblems(_ choice: ClusterChoice) throws(CommandFailure) -> [String] {
-        let timeout = try choice.timeoutMilliseconds() ?? 2_000
+    /// Returns one message for each node that is not ready.
+    private static func unreadyNodes(_ selection: ClusterSelection) throws(CommandError) -> [String] {
+        let timeout = try selection.timeoutMilliseconds() ?? 2_000
         var problems: [String] = []
-        for address in try choice.addresses() {
+        for address in try selection.addresses() {
             Progress.show("asking \(address)")
             do throws(BlockingError) {
                 let response = try BlockingHTTP.get(
@@ -37,7 +37,7 @@ extension Command {
                 switch response.status {
                 case 200: break
                 case 503: problems.append("\(address) is not ready")
-                default: problems.append("\(address): \(ClusterChange.problem(response).words)")
+                default: problems.append("\(address): \(AdminErrorResponse(response).message)")
                 }
             } catch {
                 problems.append(error.description)

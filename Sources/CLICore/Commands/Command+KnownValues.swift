@@ -2,9 +2,9 @@ import HoldfastBytes
 import HoldfastClient
 
 extension Command {
-    /// Names of topics, groups, queues, exchanges or contexts. The user is typing, so the cluster has one second.
+    /// Looks up names of topics, groups, queues, exchanges or contexts for completion, with a timeout of one second.
     package static func knownValues(of flag: String, _ cluster: [String]) -> [String] {
-        do throws(CommandFailure) {
+        do throws(CommandError) {
             if flag == "context" { return try ContextFile.read().all.map(\.name) }
             if ["queue", "exchange", "to-exchange"].contains(flag) {
                 var admin = try QueueAdmin(try Arguments(cluster + ["--timeout", "1"], for: exchangeList))
@@ -12,9 +12,9 @@ extension Command {
                 return (found ?? []).filter { $0["name"] != .string("") }.map { QueueText.cell($0["name"]) }
             }
             guard flag == "topic" || flag == "group" else { return [] }
-            let command = Command("", "", flags: Flag.kafkaCluster) { _ throws(CommandFailure) in 0 }
+            let command = Command("", "", flags: Flag.kafkaCluster) { _ throws(CommandError) in 0 }
             let admin = try KafkaCluster(try Arguments(cluster + ["--timeout", "1"], for: command)).admin()
-            return try asking { () throws(HoldfastError) in
+            return try withProgress { () throws(HoldfastError) in
                 if flag == "topic" { return try admin.listTopics().map(\.name) }
                 return try admin.listGroups().map { shown(group: $0.name) }
             }

@@ -12,5 +12,5 @@ extension Command {
     /// Entry for `help` in the list of commands. `CommandLineTool` itself prints the help.
     package static let help = Command(
         "help", "explain a command", operands: "[COMMAND]"
-    ) { _ throws(CommandFailure) in 0 }
+    ) { _ throws(CommandError) in 0 }
 }

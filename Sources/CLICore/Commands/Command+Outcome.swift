@@ -26,32 +26,32 @@ extension Command {
 
             A committed record may have been deleted since. The exit code is 0 for each of these answers.
             """
-    ) { arguments throws(CommandFailure) in
-        var question = try OutcomeQuestion(arguments)
-        let document = try question.ask()
-        try Output.printAll(arguments.has("json") ? document.encoded + "\n" : OutcomeQuestion.words(document) + "\n")
+    ) { arguments throws(CommandError) in
+        var query = try OutcomeQuery(arguments)
+        let document = try query.ask()
+        try Output.printAll(arguments.has("json") ? document.encoded + "\n" : OutcomeQuery.describe(document) + "\n")
         return 0
     }
 }
 
-private struct OutcomeQuestion {
+private struct OutcomeQuery {
     private var nodes: AdminNodes
     private let path: String
 
-    init(_ arguments: Arguments) throws(CommandFailure) {
+    init(_ arguments: Arguments) throws(CommandError) {
         nodes = try AdminNodes(arguments)
         let topic = try arguments.text("topic")
         path = "/outcome?producer-id=\(try arguments.integer("producer-id", in: 0...Int.max))"
             + "&epoch=\(try arguments.integer("epoch", in: 0...Int(Int16.max)))"
             + "&sequence=\(try arguments.integer("sequence", in: 0...Int(Int32.max)))"
-            + "&topic=\(AdminNodes.encoded(topic))"
+            + "&topic=\(AdminNodes.percentEncoded(topic))"
             + "&partition=\(try arguments.integer("partition", in: 0...Int(Int32.max)))"
             + "&search-bytes=\(try arguments.integer("search-bytes", in: 0...1 << 40))"
     }
 
-    mutating func ask() throws(CommandFailure) -> JSONValue { try nodes.ask(path) }
+    mutating func ask() throws(CommandError) -> JSONValue { try nodes.ask(path) }
 
-    static func words(_ document: JSONValue) -> String {
+    static func describe(_ document: JSONValue) -> String {
         let outcome = document["outcome"]?.text ?? "?"
         var parts: [String] = []
         for (name, title) in [("offset", "offset"), ("index", "entry"), ("term", "term")] {

@@ -15,51 +15,51 @@ extension Command {
         details: """
             Prints the number of delivered records on standard error. The exit code is 1 if a record was not delivered.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let topic = try arguments.text("topic")
         let separator = arguments.has("key-separator") ? Array(try arguments.text("key-separator").utf8) : []
         let partition = arguments.has("partition") ? Int32(try arguments.integer("partition", in: 0...1_000_000)) : nil
         let cluster = try KafkaCluster(arguments)
         var settings = cluster.producerSettings
-        settings.acknowledgement = try arguments.choice("acks", AcksChoice.self).acknowledgement
+        settings.acknowledgement = try arguments.choice("acks", AcksOption.self).acknowledgement
         settings.compression = try arguments.choice("compression", RecordCompression.self)
         let tally = DeliveryTally()
-        let producer = try asking { () throws(HoldfastError) in
+        let producer = try withProgress { () throws(HoldfastError) in
             try HoldfastProducer(bootstrap: cluster.bootstrap, settings: settings) { tally.count($0) }
         }
-        var problem: CommandFailure?
-        do throws(CommandFailure) {
-            try forEachLine(for: producer, tally, room: settings.bufferBytes / 2) { line throws(HoldfastError) in
+        var failure: CommandError?
+        do throws(CommandError) {
+            try forEachLine(for: producer, tally, bufferLimit: settings.bufferBytes / 2) { line throws(HoldfastError) in
                 let (key, value) = split(line, at: separator)
                 try producer.send(topic: topic, partition: partition, key: key, value: value)
             }
         } catch {
-            problem = error
+            failure = error
         }
         // After an error, `close` still delivers the records that the producer had accepted before.
         producer.close()
         Console.error(tally.summary)
-        if let problem { throw problem }
+        if let failure { throw failure }
         return tally.failed == 0 ? 0 : 1
     }
 
-    /// Calls `body` for each line of standard input. Reading stops while `room` bytes of records are pending.
+    /// Calls `body` for each line of standard input. Reading stops while `bufferLimit` bytes of records are pending.
     private static func forEachLine(
-        for producer: HoldfastProducer, _ tally: DeliveryTally, room: Int,
+        for producer: HoldfastProducer, _ tally: DeliveryTally, bufferLimit: Int,
         _ body: (ByteSlice) throws(HoldfastError) -> Void
-    ) throws(CommandFailure) {
+    ) throws(CommandError) {
         var input = LineInput()
-        let isTyped = isatty(STDIN_FILENO) == 1
+        let isInteractive = isatty(STDIN_FILENO) == 1
         while !input.isAtEnd {
-            Progress.show(isTyped ? "" : "\(Figures.grouped(tally.delivered)) records delivered")
+            Progress.show(isInteractive ? "" : "\(NumberText.grouped(tally.delivered)) records delivered")
             // While records are pending, do not block for the next line: the producer sends only inside `poll`.
-            guard producer.bufferedBytes < room,
+            guard producer.bufferedBytes < bufferLimit,
                 try input.isReady(timeoutMilliseconds: producer.pendingRecords > 0 ? 0 : -1)
             else {
                 producer.poll(timeoutMilliseconds: 5)
                 continue
             }
-            for line in try input.next() { try reporting { () throws(HoldfastError) in try body(line) } }
+            for line in try input.next() { try translatingErrors { () throws(HoldfastError) in try body(line) } }
         }
     }
 
@@ -90,8 +90,8 @@ final class DeliveryTally {
     }
 
     var summary: String {
-        let words = "produced \(delivered) records"
-        guard let firstError else { return words }
-        return "\(words), \(failed) failed; first error: \(firstError)"
+        let text = "produced \(delivered) records"
+        guard let firstError else { return text }
+        return "\(text), \(failed) failed; first error: \(firstError)"
     }
 }

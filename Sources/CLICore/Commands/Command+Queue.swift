@@ -11,12 +11,12 @@ extension Command {
             READY        messages that wait for a consumer
             UNACKED      messages that consumers hold, or that wait to become dead letters
             IN/S, OUT/S  messages published and delivered per second
-            REDELIVERED  deliveries with the flag 'redelivered', under the present leader
-            DEAD         messages moved out as dead letters, under the present leader
-            DROPPED      messages gone without an ack, under the present leader; 'queue describe' says why
+            REDELIVERED  deliveries with the flag 'redelivered', under the current leader
+            DEAD         messages moved out as dead letters, under the current leader
+            DROPPED      messages removed without an ack, under the current leader; 'queue describe' says why
             OLDEST       age of the oldest message that is not acked
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let queues = try admin.queues()
         let alarms = QueueText.alarms(ofQueues: queues)
@@ -25,8 +25,8 @@ extension Command {
 
     static let queueDescribe = Command(
         "queue describe", "show a queue's messages, consumers, arguments and bindings", flags: [queueFlag] + queueFlags,
-        details: "The counts of published, delivered, acked and dropped messages begin anew when the leader changes."
-    ) { arguments throws(CommandFailure) in
+        details: "The counts of published, delivered, acked and dropped messages restart at 0 when the leader changes."
+    ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
         let queue = try admin.describeQueue()
         return try admin.print(queue, or: QueueText.page(ofQueue: queue))
@@ -35,7 +35,7 @@ extension Command {
     static let queueDeclare = Command(
         "queue declare", "create a durable queue, unless it exists", flags: [queueFlag, .argument] + queueFlags,
         details: "Example: holdfast queue declare jobs --argument x-message-ttl=60000"
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
         let answer = try admin.post("/queue/declare", [try admin.declaredArguments()])
         return try admin.print(answer, or: "declared queue '\(try arguments.text("queue"))'\n")
@@ -44,7 +44,7 @@ extension Command {
     static let queuePurge = Command(
         "queue purge", "delete the ready messages of a queue", flags: [queueFlag] + queueFlags,
         details: "Dead letters that have raised an alarm are deleted, too. Messages that consumers hold stay."
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
         let answer = try admin.post("/queue/purge")
         let count = messages(answer["messages"]?.int)
@@ -57,7 +57,7 @@ extension Command {
             queueFlag, Flag(switch: "if-unused", "refuse if the queue has consumers"),
             Flag(switch: "if-empty", "refuse if the queue has messages"),
         ] + queueFlags
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
         let answer = try admin.post(
             "/queue/delete",
@@ -76,7 +76,7 @@ extension Command {
 
             Example: holdfast queue redrive dlq.jobs
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
         let limit = arguments.has("limit") ? Int64(try arguments.integer("limit", in: 1...Int.max)) : .max
         // Messages may fail and return at once. Without this bound, the command would move them for ever.
@@ -90,7 +90,7 @@ extension Command {
         }
         let isStuck = moved < wanted && left > 0
         let text = "moved \(messages(moved)); \(left) left in queue '\(try arguments.text("queue"))'\n"
-            + (isStuck ? "These are no dead letters of the broker, or their queue is full or deleted.\n" : "")
+            + (isStuck ? "The broker has not dead-lettered these messages, or their queue is full or deleted.\n" : "")
         _ = try admin.print(.object([("moved", .integer(moved)), ("left", .integer(left))]), or: text)
         return isStuck ? 1 : 0
     }
@@ -102,7 +102,7 @@ extension Command {
             After 'holdfast restore', messages stay beyond their time to live, and unused queues are not deleted. This
             command ends that. Messages that are too old then expire within seconds.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         var nodes = try AdminNodes(arguments)
         let answer = try nodes.ask("/queue/resume-expiry", posting: .object([]))
         let text = answer["wasHeld"]?.flag == true ? "queues and messages expire again" : "expiry was not held"

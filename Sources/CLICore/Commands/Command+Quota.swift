@@ -11,9 +11,9 @@ extension Command {
 
     static let quotaList = Command(
         "quota list", "list the quotas of users and clients", flags: [.json] + Flag.kafkaCluster
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let admin = try KafkaCluster(arguments).admin()
-        let quotas = try asking { () throws(HoldfastError) in try admin.listQuotas() }
+        let quotas = try withProgress { () throws(HoldfastError) in try admin.listQuotas() }
         try list(
             quotas, arguments, titles: ["USER", "CLIENT", "QUOTA", "VALUE"],
             row: { [cell($0.owner.user), cell($0.owner.client), $0.name, number($0.value)] },
@@ -39,7 +39,7 @@ extension Command {
 
             Example: holdfast quota set --client reports consumer_byte_rate=1048576
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let owner = QuotaOwner(
             user: try ownerName("user", arguments), client: try ownerName("client", arguments))
         if owner.user == nil && owner.client == nil {
@@ -50,21 +50,21 @@ extension Command {
         changes += arguments.all("delete").map { ($0, nil) }
         if changes.isEmpty { throw .usage("nothing to change: give QUOTA=VALUE or --delete QUOTA") }
         let admin = try KafkaCluster(arguments).admin()
-        try asking { () throws(HoldfastError) in try admin.setQuotas(of: owner, changes) }
+        try withProgress { () throws(HoldfastError) in try admin.setQuotas(of: owner, changes) }
         try Output.printAll("changed \(changes.count) \(changes.count == 1 ? "quota" : "quotas")\n")
         return 0
     }
 
     private static func ownerName(
         _ flag: String, _ arguments: Arguments
-    ) throws(CommandFailure) -> QuotaOwner.Name? {
+    ) throws(CommandError) -> QuotaOwner.Name? {
         let isAny = arguments.has("any-" + flag)
         guard arguments.has(flag) else { return isAny ? .anyOther : nil }
         if isAny { throw .usage("give --\(flag) or --any-\(flag), not both") }
         return .named(try arguments.text(flag))
     }
 
-    private static func quota(_ text: String) throws(CommandFailure) -> (name: String, value: Double?) {
+    private static func quota(_ text: String) throws(CommandError) -> (name: String, value: Double?) {
         guard let setting = setting(text) else { throw .usage("'\(text)' is not QUOTA=VALUE") }
         guard let value = Double(setting.value), value > 0, value.isFinite else {
             throw .usage("\(setting.name): '\(setting.value)' is not a number above 0")

@@ -18,15 +18,15 @@ extension Command {
 
             The exit code is 0 if a majority of the nodes in --admin agree on a leader, otherwise 1.
             """
-    ) { arguments throws(CommandFailure) in
-        let choice = try ClusterChoice(arguments, .admin)
-        let timeout = try choice.timeoutMilliseconds() ?? 2_000
+    ) { arguments throws(CommandError) in
+        let selection = try ClusterSelection(arguments, .admin)
+        let timeout = try selection.timeoutMilliseconds() ?? 2_000
         Progress.show("asking the nodes")
         let status = ClusterStatus(nodes: ClusterStatus.ask(
-            try choice.addresses(), token: try choice.adminToken(), timeoutMilliseconds: timeout))
+            try selection.addresses(), token: try selection.adminToken(), timeoutMilliseconds: timeout))
         Progress.show(nil)
         try Output.printAll(arguments.has("json") ? status.json.encoded + "\n" : status.table)
-        if !status.nodes.contains(where: { $0.document != nil }) { throw choice.unreachable("no node answers") }
+        if !status.nodes.contains(where: { $0.document != nil }) { throw selection.unreachable("no node answers") }
         return status.leader == nil ? 1 : 0
     }
 }
@@ -34,17 +34,17 @@ extension Command {
 extension ClusterStatus {
     /// Reports of the nodes, in the order of their addresses. One thread per node fills in its report.
     private final class Reports: Sendable {
-        let places: Mutex<[NodeReport]>
-        init(_ addresses: [Address]) { places = Mutex(addresses.map { .unreachable($0, "not asked") }) }
+        let values: Mutex<[NodeReport]>
+        init(_ addresses: [Address]) { values = Mutex(addresses.map { .unreachable($0, "not asked") }) }
     }
 
     /// Asks all nodes at the same time. If several are down, the call still takes only one timeout.
     package static func ask(_ addresses: [Address], token: AdminToken?, timeoutMilliseconds: Int) -> [NodeReport] {
         let reports = Reports(addresses)
-        let threads = addresses.enumerated().compactMap { place, address -> WorkerThread? in
+        let threads = addresses.enumerated().compactMap { index, address -> WorkerThread? in
             let fill: @Sendable () -> Void = {
                 let report = ask(address, token: token, timeoutMilliseconds: timeoutMilliseconds)
-                reports.places.withLock { $0[place] = report }
+                reports.values.withLock { $0[index] = report }
             }
             do throws(SystemError) {
                 return try WorkerThread("status", fill)
@@ -54,7 +54,7 @@ extension ClusterStatus {
             }
         }
         for thread in threads { thread.join() }
-        return reports.places.withLock { $0 }
+        return reports.values.withLock { $0 }
     }
 
     private static func ask(_ address: Address, token: AdminToken?, timeoutMilliseconds: Int) -> NodeReport {
@@ -63,7 +63,7 @@ extension ClusterStatus {
                 host: address.host, port: address.port, path: "/status", token: token,
                 timeoutMilliseconds: timeoutMilliseconds)
             guard response.status == 200 else {
-                return .unreachable(address, ClusterChange.problem(response).words.filter { !$0.isNewline })
+                return .unreachable(address, AdminErrorResponse(response).message.filter { !$0.isNewline })
             }
             let text = response.body.withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
             return .answered(address, try JSONValue(parsing: text))

@@ -12,16 +12,16 @@ extension Command {
             Flag("partitions", "N", "number of partitions [the cluster's default]"),
             Flag("config", "NAME=VALUE", "setting of the topic, such as retention.ms=60000", need: .repeated),
         ] + Flag.kafkaCluster
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let name = try arguments.text("topic")
         let count = arguments.has("partitions") ? try arguments.integer("partitions", in: 1...1_000_000) : nil
         let partitions = count.map { Int32($0) }
-        let configs = try arguments.all("config").map { text throws(CommandFailure) in
+        let configs = try arguments.all("config").map { text throws(CommandError) in
             guard let config = setting(text) else { throw .usage("--config '\(text)' is not NAME=VALUE") }
             return config
         }
         let admin = try KafkaCluster(arguments).admin()
-        try asking { () throws(HoldfastError) in
+        try withProgress { () throws(HoldfastError) in
             try admin.createTopic(name, partitions: partitions, configs: configs)
         }
         try Output.printAll("created topic '\(name)'\n")
@@ -30,10 +30,10 @@ extension Command {
 
     static let topicDelete = Command(
         "topic delete", "delete a topic and its records", flags: [topicFlag] + Flag.kafkaCluster
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let name = try arguments.text("topic")
         let admin = try KafkaCluster(arguments).admin()
-        try asking { () throws(HoldfastError) in try admin.deleteTopic(name) }
+        try withProgress { () throws(HoldfastError) in try admin.deleteTopic(name) }
         try Output.printAll("deleted topic '\(name)'\n")
         return 0
     }
@@ -48,7 +48,7 @@ extension Command {
 
             Example: holdfast topic configure orders retention.ms=60000 --delete max.message.bytes
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let name = try arguments.text("topic")
         var changes: [(name: String, value: String?)] = []
         for text in arguments.operands {
@@ -58,16 +58,16 @@ extension Command {
         changes += arguments.all("delete").map { ($0, nil) }
         if changes.isEmpty { throw .usage("nothing to change: give SETTING=VALUE or --delete SETTING") }
         let admin = try KafkaCluster(arguments).admin()
-        try asking { () throws(HoldfastError) in try admin.setTopicConfigs(name, changes) }
+        try withProgress { () throws(HoldfastError) in try admin.setTopicConfigs(name, changes) }
         try Output.printAll("configured topic '\(name)'\n")
         return 0
     }
 
     static let topicList = Command(
         "topic list", "list the topics", flags: [.json] + Flag.kafkaCluster
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let admin = try KafkaCluster(arguments).admin()
-        let topics = try asking { () throws(HoldfastError) in try admin.listTopics() }
+        let topics = try withProgress { () throws(HoldfastError) in try admin.listTopics() }
         try list(
             topics, arguments, titles: [], row: { [$0.name] },
             json: { topic in
@@ -82,12 +82,12 @@ extension Command {
     static let topicDescribe = Command(
         "topic describe", "show a topic's partitions, leaders, offsets and changed settings",
         flags: [topicFlag, .json] + Flag.kafkaCluster
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let name = try arguments.text("topic")
         let admin = try KafkaCluster(arguments).admin()
-        let topic = try asking { () throws(HoldfastError) in try admin.describeTopic(name) }
-        let ranges = try asking { () throws(HoldfastError) in try admin.offsets(of: name) }
-        let configs = try asking { () throws(HoldfastError) in try admin.topicConfigs(name) }
+        let topic = try withProgress { () throws(HoldfastError) in try admin.describeTopic(name) }
+        let ranges = try withProgress { () throws(HoldfastError) in try admin.offsets(of: name) }
+        let configs = try withProgress { () throws(HoldfastError) in try admin.topicConfigs(name) }
         try Output.printAll(
             arguments.has("json") ? json(topic, ranges, configs).encoded + "\n" : page(topic, ranges, configs))
         return 0
@@ -122,8 +122,8 @@ extension Command {
         if let voters = topic.partitions.first?.replicas.count {
             let minimum = configs.first { $0.name == "min.insync.replicas" }?.value.flatMap(Int.init) ?? 1
             let isAsync = configs.contains { $0.name == "holdfast.flush" && $0.value == "async" }
-            let place = isAsync && minimum <= voters / 2 + 1 ? "in memory" : "on disk"
-            text += "\nacks=all: \(max(minimum, voters / 2 + 1)) of \(voters) nodes must have a record \(place)\n"
+            let medium = isAsync && minimum <= voters / 2 + 1 ? "in memory" : "on disk"
+            text += "\nacks=all: \(max(minimum, voters / 2 + 1)) of \(voters) nodes must have a record \(medium)\n"
             if isAsync { text += "flush: on disk within 10 ms; if most machines crash earlier, records may be lost\n" }
         }
         if configs.contains(where: { $0.name == "holdfast.acks.leader" && $0.value == "allow" }) {

@@ -5,9 +5,9 @@ extension Command {
 
     static let userList = Command(
         "user list", "list the users", flags: [.json] + Flag.kafkaCluster
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let admin = try KafkaCluster(arguments).admin()
-        let users = try asking { () throws(HoldfastError) in try admin.listUsers() }
+        let users = try withProgress { () throws(HoldfastError) in try admin.listUsers() }
         try list(users, arguments, titles: [], row: { [$0] }, json: { [("name", .text($0))] })
         return 0
     }
@@ -20,12 +20,12 @@ extension Command {
             Users log in at separate ports of the nodes: see --sasl-port-offset and --sasl-ssl-port-offset in
             'holdfast serve --help'.
             """
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let name = try arguments.text("name")
         let cluster = try KafkaCluster(arguments)
         let password = try Password.readInput("new password of \(name): ")
         let admin = try cluster.admin()
-        try asking { () throws(HoldfastError) in try admin.setPassword(of: name, to: password) }
+        try withProgress { () throws(HoldfastError) in try admin.setPassword(of: name, to: password) }
         try Output.printAll("\(name) can log in\n")
         return 0
     }
@@ -33,10 +33,10 @@ extension Command {
     static let userDelete = Command(
         "user delete", "delete a user", flags: [userFlag] + Flag.kafkaCluster,
         details: "The user cannot log in any more. Connections that are already open stay open."
-    ) { arguments throws(CommandFailure) in
+    ) { arguments throws(CommandError) in
         let name = try arguments.text("name")
         let admin = try KafkaCluster(arguments).admin()
-        try asking { () throws(HoldfastError) in try admin.deleteUser(name) }
+        try withProgress { () throws(HoldfastError) in try admin.deleteUser(name) }
         try Output.printAll("deleted \(name)\n")
         return 0
     }

@@ -11,7 +11,7 @@ struct ConsumeRun {
     private let printsKey: Bool
     private let printsOffset: Bool
 
-    init(_ arguments: Arguments) throws(CommandFailure) {
+    init(_ arguments: Arguments) throws(CommandError) {
         let topic = try arguments.text("topic")
         let partition = try Self.partition(arguments)
         let start = try Self.start(arguments)
@@ -20,10 +20,10 @@ struct ConsumeRun {
         printsOffset = arguments.has("print-offset")
         let cluster = try KafkaCluster(arguments)
         let admin = try cluster.admin()
-        let consumer = try Command.asking { () throws(HoldfastError) in
+        let consumer = try Command.withProgress { () throws(HoldfastError) in
             try HoldfastConsumer(bootstrap: cluster.bootstrap, settings: cluster.consumerSettings)
         }
-        let ranges = try Command.asking { () throws(HoldfastError) in
+        let ranges = try Command.withProgress { () throws(HoldfastError) in
             try consumer.assign(topic: topic, partitions: partition.map { [$0] }, from: start)
             return try admin.offsets(of: topic)
         }
@@ -34,12 +34,12 @@ struct ConsumeRun {
         self.consumer = consumer
     }
 
-    private static func partition(_ arguments: Arguments) throws(CommandFailure) -> Int32? {
+    private static func partition(_ arguments: Arguments) throws(CommandError) -> Int32? {
         if try arguments.text("partition") == "all" { return nil }
         return Int32(try arguments.integer("partition", in: 0...1_000_000))
     }
 
-    private static func start(_ arguments: Arguments) throws(CommandFailure) -> StartPosition {
+    private static func start(_ arguments: Arguments) throws(CommandError) -> StartPosition {
         let text = try arguments.text("from")
         if arguments.has("from-beginning") || text == "earliest" { return .earliest }
         if text == "latest" { return .latest }
@@ -52,13 +52,13 @@ struct ConsumeRun {
         return .offset(offset)
     }
 
-    func print() throws(CommandFailure) {
+    func print() throws(CommandError) {
         var output = Output()
         var printed = 0
-        let isWatched = isatty(STDOUT_FILENO) == 1
+        let isTerminal = isatty(STDOUT_FILENO) == 1
         while printed < count && !isDone {
-            Progress.show(isWatched ? "" : "\(Figures.grouped(printed)) records read")
-            let records = try Command.reporting { () throws(HoldfastError) in
+            Progress.show(isTerminal ? "" : "\(NumberText.grouped(printed)) records read")
+            let records = try Command.translatingErrors { () throws(HoldfastError) in
                 try consumer.poll(timeoutMilliseconds: 500)
             }
             for record in records where printed < count && record.offset < ends?[record.partition] ?? Int64.max {
@@ -76,7 +76,7 @@ struct ConsumeRun {
         }
     }
 
-    private func print(_ record: ConsumedRecord, to output: inout Output) throws(CommandFailure) {
+    private func print(_ record: ConsumedRecord, to output: inout Output) throws(CommandError) {
         if printsOffset { try output.write("\(record.partition):\(record.offset)\t") }
         if printsKey {
             if let key = record.record.key { try output.write(key) } else { try output.write("null") }

@@ -7,29 +7,30 @@ struct QueueAdmin {
 
     private var nodes: AdminNodes
     private let arguments: Arguments
-    /// Members that all requests of the command have: the virtual host and the name.
-    private let subject: [(String, String)]
+    /// Parameters of every request of the command: the virtual host and the name.
+    private let commonParameters: [(String, String)]
 
-    /// `flag` has the name of the queue or exchange; nil if the command is about several.
-    init(_ arguments: Arguments, about flag: String? = nil) throws(CommandFailure) {
+    /// `flag` is the flag that names the queue or exchange; nil if the command is about several.
+    init(_ arguments: Arguments, about flag: String? = nil) throws(CommandError) {
         nodes = try AdminNodes(arguments)
         self.arguments = arguments
-        var subject = arguments.optional("vhost").map { [("vhost", $0)] } ?? []
-        if let flag { subject.append(("name", try arguments.text(flag))) }
-        self.subject = subject
+        var commonParameters = arguments.optional("vhost").map { [("vhost", $0)] } ?? []
+        if let flag { commonParameters.append(("name", try arguments.text(flag))) }
+        self.commonParameters = commonParameters
     }
 
-    mutating func get(_ path: String, _ parameters: [(String, String)] = []) throws(CommandFailure) -> JSONValue {
-        let query = (subject + parameters).map { "\($0.0)=\(AdminNodes.encoded($0.1))" }.joined(separator: "&")
+    mutating func get(_ path: String, _ parameters: [(String, String)] = []) throws(CommandError) -> JSONValue {
+        let query = (commonParameters + parameters).map { "\($0.0)=\(AdminNodes.percentEncoded($0.1))" }.joined(
+            separator: "&")
         return try nodes.ask("\(path)?\(query)")
     }
 
-    mutating func post(_ path: String, _ members: [(String, JSONValue)] = []) throws(CommandFailure) -> JSONValue {
-        try nodes.ask(path, posting: .object(subject.map { ($0.0, .string($0.1)) } + members))
+    mutating func post(_ path: String, _ members: [(String, JSONValue)] = []) throws(CommandError) -> JSONValue {
+        try nodes.ask(path, posting: .object(commonParameters.map { ($0.0, .string($0.1)) } + members))
     }
 
     /// All queues, in pages.
-    mutating func queues() throws(CommandFailure) -> [JSONValue] {
+    mutating func queues() throws(CommandError) -> [JSONValue] {
         var queues: [JSONValue] = []
         var next: String? = ""
         while let from = next {
@@ -41,14 +42,14 @@ struct QueueAdmin {
     }
 
     /// The queue with all its bindings, without the fields that only the browser page shows.
-    mutating func describeQueue() throws(CommandFailure) -> JSONValue {
+    mutating func describeQueue() throws(CommandError) -> JSONValue {
         let queue = try getAll("/queue", Self.consistent)
         guard case .object(let members) = queue else { return queue }
         let omitted = ["node", "term", "fromLeader", "time", "bytes", "subscribers"]
         return .object(members.filter { !omitted.contains($0.0) })
     }
 
-    mutating func exchanges() throws(CommandFailure) -> [JSONValue] {
+    mutating func exchanges() throws(CommandError) -> [JSONValue] {
         try getAll("/exchanges", rows: "exchanges", total: "exchangeCount")["exchanges"]?.elements ?? []
     }
 
@@ -56,7 +57,7 @@ struct QueueAdmin {
     mutating func getAll(
         _ path: String, _ parameters: [(String, String)] = [], rows name: String = "bindings",
         total: String = "bindingCount"
-    ) throws(CommandFailure) -> JSONValue {
+    ) throws(CommandError) -> JSONValue {
         let first = try get(path, parameters)
         guard case .object(let members) = first else { return first }
         var rows = first[name]?.elements ?? []
@@ -69,14 +70,14 @@ struct QueueAdmin {
     }
 
     /// Prints `document` if the command has `--json`, otherwise `text`. Returns the exit code.
-    func print(_ document: JSONValue, or text: String) throws(CommandFailure) -> Int32 {
+    func print(_ document: JSONValue, or text: String) throws(CommandError) -> Int32 {
         try Output.printAll(arguments.has("json") ? document.encoded + "\n" : text)
         return 0
     }
 
-    /// The values of `--argument` as a member of a request. A value is a number or true or false if it looks so.
-    func declaredArguments() throws(CommandFailure) -> (String, JSONValue) {
-        let members = try arguments.all("argument").map { text throws(CommandFailure) -> (String, JSONValue) in
+    /// The values of `--argument` as a member of a request. Numbers, true and false are not sent as strings.
+    func declaredArguments() throws(CommandError) -> (String, JSONValue) {
+        let members = try arguments.all("argument").map { text throws(CommandError) -> (String, JSONValue) in
             guard let (name, value) = Command.setting(text) else {
                 throw .usage("--argument '\(text)' is not NAME=VALUE")
             }

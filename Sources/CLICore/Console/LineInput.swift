@@ -12,7 +12,7 @@ struct LineInput {
     init() {}
 
     /// True if `next` would not block, because there is input or the input has ended.
-    func isReady(timeoutMilliseconds: Int32) throws(CommandFailure) -> Bool {
+    func isReady(timeoutMilliseconds: Int32) throws(CommandError) -> Bool {
         var request = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
         let ready = poll(&request, 1, timeoutMilliseconds)
         if ready < 0 && errno != EINTR { throw Self.failure() }
@@ -20,7 +20,7 @@ struct LineInput {
     }
 
     /// Blocks until there is input. Returns complete lines, without newlines. The input may end without a newline.
-    mutating func next() throws(CommandFailure) -> [ByteSlice] {
+    mutating func next() throws(CommandError) -> [ByteSlice] {
         guard rest.count <= Self.maximumLine else { throw .failed("a line is longer than \(Self.maximumLine) bytes") }
         let storage = ByteStorage(capacity: rest.count + max(Self.readSize, rest.count))
         rest.withUnsafeBytes { storage.bytes.copyMemory(from: $0) }
@@ -48,7 +48,7 @@ struct LineInput {
         return (lines, lineStart)
     }
 
-    private static func failure() -> CommandFailure {
+    private static func failure() -> CommandError {
         .failed("reading standard input: \(String(cString: strerror(errno)))")
     }
 }

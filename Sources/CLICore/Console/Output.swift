@@ -8,17 +8,17 @@ package struct Output {
 
     package init() { buffer.reserveCapacity(Self.threshold + 4096) }
 
-    package mutating func write(_ text: String) throws(CommandFailure) {
+    package mutating func write(_ text: String) throws(CommandError) {
         buffer.append(contentsOf: text.utf8)
         if buffer.count >= Self.threshold { try flush() }
     }
 
-    mutating func write(_ bytes: ByteSlice) throws(CommandFailure) {
+    mutating func write(_ bytes: ByteSlice) throws(CommandError) {
         bytes.withUnsafeBytes { buffer.append(contentsOf: $0) }
         if buffer.count >= Self.threshold { try flush() }
     }
 
-    package mutating func flush() throws(CommandFailure) {
+    package mutating func flush() throws(CommandError) {
         var rest = buffer[...]
         while !rest.isEmpty {
             let (written, error) = Progress.hidden {
@@ -34,7 +34,7 @@ package struct Output {
         buffer.removeAll(keepingCapacity: true)
     }
 
-    package static func printAll(_ text: String) throws(CommandFailure) {
+    package static func printAll(_ text: String) throws(CommandError) {
         var output = Output()
         try output.write(text)
         try output.flush()

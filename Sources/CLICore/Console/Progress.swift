@@ -17,7 +17,8 @@ package enum Progress {
 
     private static let state = Mutex(State())
     private static let isOn = isatty(STDERR_FILENO) == 1
-    private static let patience = Duration.seconds(1)
+    /// Time for which a command must have waited before the progress line appears.
+    private static let delay = Duration.seconds(1)
     private static let interval = Duration.milliseconds(200)
 
     /// Sets the text of the progress line; nil removes the line. If the text is empty, only a `note` is shown.
@@ -25,7 +26,7 @@ package enum Progress {
         guard isOn else { return }
         let text = text()
         let needsThread = state.withLock { state in
-            if text == nil { wipe(&state) }
+            if text == nil { clearLine(&state) }
             if state.text == nil { state.since = SystemClock.now }
             if state.text != text { (state.text, state.note) = (text, nil) }
             defer { state.hasThread = state.hasThread || text != nil }
@@ -44,7 +45,7 @@ package enum Progress {
     static func hidden<Result>(_ write: () -> Result) -> Result {
         guard isOn else { return write() }
         return state.withLock { state in
-            wipe(&state)
+            clearLine(&state)
             return write()
         }
     }
@@ -65,19 +66,19 @@ package enum Progress {
 
     private static func draw(_ state: inout State) {
         let now = SystemClock.now
-        guard let text = state.text, now - state.since >= patience else { return }
+        guard let text = state.text, now - state.since >= delay else { return }
         var size = winsize()
         let hasSize = ioctl(STDERR_FILENO, UInt(TIOCGWINSZ), &size) == 0 && size.ws_col > 0
-        // Cut the line to the width of the terminal: `wipe` cannot clear a line that continues on the next row.
+        // Cut the line to the width of the terminal: `clearLine` cannot clear a line that continues on the next row.
         let parts = [text, state.note ?? ""].filter { !$0.isEmpty }
-        if parts.isEmpty { return wipe(&state) }
+        if parts.isEmpty { return clearLine(&state) }
         let line = (parts.joined(separator: ": ") + " …").prefix(hasSize ? Int(size.ws_col) - 1 : 79)
         if line == state.shown { return }
         put("\r\(line)\u{1b}[K")
         state.shown = String(line)
     }
 
-    private static func wipe(_ state: inout State) {
+    private static func clearLine(_ state: inout State) {
         if !state.shown.isEmpty { put("\r\u{1b}[K") }
         state.shown = ""
     }

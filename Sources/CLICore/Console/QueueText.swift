@@ -19,7 +19,7 @@ enum QueueText {
     }
 
     /// Lines about the drops and the alarms of all queues, from the member `queues` of `/status`.
-    static func concerns(_ totals: JSONValue) -> String {
+    static func warnings(_ totals: JSONValue) -> String {
         let alarms = totals["alarms"]?["first"]?.elements ?? []
         var lines = alarms.map { "ALARM: \(cell($0["text"])) \(cell($0["advice"]))" }
         if let others = totals["alarms"]?["others"]?.int, others > 0 { lines.append("ALARM: \(others) more queues") }
@@ -38,7 +38,7 @@ enum QueueText {
     }
 
     static func page(ofQueue queue: JSONValue) -> String {
-        let figures = [
+        let statistics = [
             ["ready", cell(queue["ready"])], ["unacked", cell(queue["unacked"])],
             ["consumers", cell(queue["consumers"])], ["oldest message", age(queue)],
             ["published", "\(cell(queue["published"])) (\(cell(queue["publishedPerSecond"]))/s)"],
@@ -48,7 +48,7 @@ enum QueueText {
             ["dropped", cell(queue["dropped"]) + reasons(queue["drops"])], ["Kafka topic", cell(queue["topic"])],
         ]
         let alarm = queue["alarm"]?.text.map { "ALARM: \($0.printable)\n" } ?? ""
-        return title("queue", queue) + alarm + "\n" + TextTable(rows: figures).text + argumentsAndBindings(of: queue)
+        return title("queue", queue) + alarm + "\n" + TextTable(rows: statistics).text + argumentsAndBindings(of: queue)
     }
 
     private static func reasons(_ drops: JSONValue?) -> String {
@@ -61,11 +61,11 @@ enum QueueText {
     }
 
     private static func title(_ kind: String, _ document: JSONValue) -> String {
-        let marks = [
+        let properties = [
             ("durable", "durable"), ("autoDelete", "auto-delete"), ("exclusive", "exclusive"), ("internal", "internal"),
         ]
         return "\(kind) '\(cell(document["name"]))' in vhost '\(cell(document["vhost"]))'"
-            + marks.filter { document[$0.0]?.flag == true }.map { ", \($0.1)" }.joined() + "\n"
+            + properties.filter { document[$0.0]?.flag == true }.map { ", \($0.1)" }.joined() + "\n"
     }
 
     private static func argumentsAndBindings(of document: JSONValue) -> String {
@@ -85,7 +85,7 @@ enum QueueText {
 
     private static func age(_ queue: JSONValue) -> String {
         guard let milliseconds = queue["oldestMilliseconds"]?.int else { return "-" }
-        return Figures.fixed(Duration.milliseconds(milliseconds).fractional(.seconds), 1) + " s"
+        return NumberText.fixed(Duration.milliseconds(milliseconds).fractional(.seconds), 1) + " s"
     }
 
     static func cell(_ value: JSONValue?) -> String {

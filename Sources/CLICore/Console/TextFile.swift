@@ -3,7 +3,7 @@ import Glibc
 package enum TextFile {
     private static let limit = 1 << 20
 
-    package static func read(_ path: String) throws(CommandFailure) -> String {
+    package static func read(_ path: String) throws(CommandError) -> String {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw failure() }
         defer { close(descriptor) }
@@ -24,14 +24,14 @@ package enum TextFile {
     }
 
     /// Absolute path of an existing file.
-    package static func absolutePath(_ path: String) throws(CommandFailure) -> String {
+    package static func absolutePath(_ path: String) throws(CommandError) -> String {
         guard let found = realpath(path, nil) else { throw .failed("\(path): \(String(cString: strerror(errno)))") }
         defer { free(found) }
         return String(cString: found)
     }
 
     /// Creates a file. Fails if it exists.
-    static func write(_ text: String, to path: String, mode: mode_t) throws(CommandFailure) {
+    static func write(_ text: String, to path: String, mode: mode_t) throws(CommandError) {
         let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
         guard descriptor >= 0 else { throw failure() }
         defer { close(descriptor) }
@@ -43,5 +43,5 @@ package enum TextFile {
         }
     }
 
-    private static func failure() -> CommandFailure { .failed(String(cString: strerror(errno))) }
+    private static func failure() -> CommandError { .failed(String(cString: strerror(errno))) }
 }

@@ -1,7 +1,7 @@
 import HoldfastBytes
 
 /// Table with left-aligned columns, two spaces apart. Rows may have fewer cells than others.
-/// Clients choose names, so unprintable characters are escaped: they could steer the terminal.
+/// Clients choose names, so unprintable characters are escaped: they could control the terminal.
 package struct TextTable {
     var rows: [[String]]
 

@@ -9,11 +9,11 @@ package protocol GatewayReporting: AnyObject {
     var totalTraffic: Traffic { get }
     func traffic(ofTopic number: UInt32) -> Traffic
 
-    /// Nil if the protocol has no topics.
+    /// Describes a topic; nil if the protocol has no topics.
     func details(of topic: Topic) -> TopicDetails?
     /// All settings of a topic, including those that have their default value.
     func settings(of topic: Topic) -> [TopicSettingReport]
-    /// Nil if the protocol does not show replicas to its clients.
+    /// Replicas of every partition; nil if the protocol does not show replicas to its clients.
     var replicaPlacement: ReplicaPlacement? { get }
 
     /// The protocol's name for the state of a group; nil if the group does not belong to this protocol.

@@ -25,6 +25,8 @@ final class AdminContext {
     let started: (monotonic: Instant, wall: Int64)
     /// Set if this node is the store of a spool.
     var spool: (any SpoolReporter)?
+    /// Traffic of the messages that operators have sent through the API, by topic number.
+    var apiTraffic: [UInt32: Traffic] = [:]
 
     init(
         _ configuration: Configuration, _ logger: LineLogger, _ loop: EventLoop, _ hub: GatewayHub,
@@ -112,10 +114,12 @@ extension AdminHandler {
     }
 
     /// Traffic of all clients of this node, in all protocols.
-    var totalTraffic: Traffic { hub.gateways.reduce(Traffic()) { $0 + $1.totalTraffic } }
+    var totalTraffic: Traffic {
+        hub.gateways.reduce(context.apiTraffic.values.reduce(Traffic(), +)) { $0 + $1.totalTraffic }
+    }
 
     func traffic(ofTopic number: UInt32) -> Traffic {
-        hub.gateways.reduce(Traffic()) { $0 + $1.traffic(ofTopic: number) }
+        hub.gateways.reduce(context.apiTraffic[number] ?? Traffic()) { $0 + $1.traffic(ofTopic: number) }
     }
 
     /// The first result of `ask` that is not nil, over all gateways.

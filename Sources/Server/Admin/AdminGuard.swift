@@ -40,7 +40,7 @@ struct AdminGuard {
         return ["token": scope?.rawValue ?? "none", "messages": isShown]
     }
 
-    /// Nil if the request has no token of this cluster.
+    /// Scope of the request's token; nil if it has no token of this cluster.
     func scope(of request: HTTPRequest) -> AdminToken.Scope? {
         guard let token = Self.bearer(of: request).flatMap({ AdminToken($0) }) else { return nil }
         return tokens?.first { $0.token == token }?.scope

@@ -36,7 +36,7 @@ enum PageFiles {
 
     static func has(_ path: String) -> Bool { responses[path] != nil }
 
-    /// Nil if `request` does not ask for a file of the page.
+    /// Response with the requested file; nil if `request` does not ask for a file of the page.
     static func response(to request: HTTPRequest) -> HTTPResponse? {
         guard var response = responses[request.path] else { return nil }
         if request.header("if-none-match") == response.headers[0].value { response.status = 304 }

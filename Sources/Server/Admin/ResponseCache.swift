@@ -5,7 +5,7 @@ import HoldfastSystemIO
 /// uses it.
 final class ResponseCache {
     private final class Entry {
-        /// Nil while the response is being computed.
+        /// Cached response; nil while it is being computed.
         var response: HTTPResponse?
         var waiters: [Responder] = []
     }

@@ -3,7 +3,7 @@ import HoldfastSystemIO
 
 /// Settings of the client protocols, and of the access control that they share.
 struct AccessConfiguration: Sendable {
-    /// One for each element of `Protocols.all`, in that order.
+    /// Settings of each protocol, in the order of `Protocols.all`.
     let protocols: [any ProtocolConfiguration]
     /// Certificate and key files; nil if no listener uses TLS.
     let tlsFiles: TLSFiles?

@@ -18,7 +18,7 @@ protocol ProtocolConfiguration: Sendable {
     /// `checksClients` is true if ACLs are enforced, or if an earlier protocol in the list checks its clients.
     init(_ values: SettingValues, checksClients: Bool) throws(ConfigurationError)
 
-    /// The main listener comes first.
+    /// Ports of the protocol. The main listener comes first.
     var listeners: [ListenerConfiguration] { get }
     /// Whether the protocol's listeners check who their clients are.
     var checksClients: Bool { get }

@@ -64,7 +64,7 @@ package struct Setting: Sendable {
         Setting(
             "max-cluster-level", "N", "behave like an older build, which supports no higher cluster level",
             "\(ClusterLevel.supported.upperBound)"),
-        Setting("election-ms", "MS", "silence after which a follower asks for votes (up to twice this)", "300"),
+        Setting("election-ms", "MS", "election timeout; the actual one is random, up to twice this", "300"),
         Setting("heartbeat-ms", "MS", "interval of the leader's heartbeats", "50"),
         Setting("log-level", "debug|info|warn|error", "least severe log line that is printed", "info"),
     ]

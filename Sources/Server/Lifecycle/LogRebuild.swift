@@ -20,7 +20,7 @@ struct LogRebuild {
             try disk.replace(ClusterImage.damageMarker, with: [], directory: "")
             return true
         } catch {
-            logger.error("the damage cannot be noted for the next start", ["failure": error.description])
+            logger.error("the damage cannot be recorded for the next start", ["failure": error.description])
             return false
         }
     }
@@ -53,7 +53,7 @@ struct LogRebuild {
                 cluster: survivor.identity.cluster, node: survivor.identity.node,
                 membership: Membership(voters: survivor.voters))
             try survivor.image.install(on: disk, as: identity, settings: settings, entropy: entropy)
-            logger.warning("the log was written anew without the damaged data; the node starts again")
+            logger.warning("the log was rebuilt without the damaged data; the node restarts")
             // The old files take their space until this process closes them.
             restartProcess()
         }

@@ -34,7 +34,7 @@ struct ClusterHealth {
             let advice = 2 * count > members.count
                 ? "An election takes a few seconds. If it takes longer, check the network between the nodes."
                 : "Start the missing nodes: a majority must be up, and this node reaches \(count) of \(members.count). "
-                    + "If they run, check the network. If they are lost for good, read 'holdfast help recover'; "
+                    + "If they run, check the network. If they are lost permanently, read 'holdfast help recover'; "
                     + "that can lose acknowledged messages."
             raise("red", "no-leader", nil, "No node leads, so clients can neither write nor read.", advice)
         }
@@ -96,7 +96,7 @@ struct ClusterHealth {
         guard let report = member.report, let status = report["status"] else {
             // Only a leader can remove a node.
             let removal = hasLeader
-                ? " Only if its data is lost for good, run 'holdfast cluster remove --node \(id)'." : ""
+                ? " Only if its data is lost permanently, run 'holdfast cluster remove --node \(id)'." : ""
             let advice = member.isConnected
                 ? "It is connected, so it hangs or runs an older build. Read its log."
                 : "Start it, or check the network." + removal

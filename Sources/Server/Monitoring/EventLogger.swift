@@ -50,7 +50,7 @@ struct EventLogger {
                 ["queue": name, "vhost": host, "reason": reason.rawValue, "count": notice.count])
         case .diverted(let target, let problem):
             logger.warning(
-                "dead letters set aside",
+                "dead letters moved to the fallback queue",
                 ["queue": name, "vhost": host, "to": target.escaped, "reason": problem.rawValue, "count": notice.count])
         case .alarm(let alarm):
             logger.warning("a queue needs attention", ["queue": name, "vhost": host, "reason": "it " + alarm.text])
@@ -59,24 +59,23 @@ struct EventLogger {
 
     func log(_ event: ReplicaEvent) {
         switch event {
-        case .admitting(let term): logger.info("taking requests as leader", ["term": term])
-        case .snapshotWritten(let index, let bytes):
-            logger.info("snapshot written", ["index": index, "bytes": bytes])
+        case .admitting(let term): logger.info("accepting requests as leader", ["term": term])
+        case .snapshotWritten(let index, let bytes): logger.info("snapshot written", ["index": index, "bytes": bytes])
         case .snapshotReceived(let index, let bytes):
             logger.info("snapshot received", ["index": index, "bytes": bytes])
         case .jobFailed(let failure): logger.error("background disk work failed", ["failure": failure.description])
         case .prefixDeleted(let from, let before):
             logger.info("log prefix deleted", ["from": from, "before": before])
         case .indexDamaged(let first):
-            logger.error("segment index was unreadable; it is written again", ["segment": first])
+            logger.error("segment index was unreadable; it is rewritten", ["segment": first])
         case .damageFound(let first, let last):
             logger.error("entries are damaged; copies are fetched from other nodes", ["first": first, "last": last])
         case .repaired(let first, let last, let peer):
             logger.info("damaged entries repaired", ["first": first, "last": last, "from": peer])
         case .readableAgain(let index): logger.info("damaged entry can be read again", ["index": index])
         case .repairRefused(let first, let last, let peer):
-            logger.error("copies of damaged entries do not fit the log", ["first": first, "last": last, "from": peer])
-        case .fileDamaged(let name): logger.error("file was damaged; it is written again", ["file": name])
+            logger.error("copies of damaged entries do not match the log", ["first": first, "last": last, "from": peer])
+        case .fileDamaged(let name): logger.error("file was damaged; it is rewritten", ["file": name])
         case .chainDiffers(let peer, let index):
             logger.error(
                 "log differs from a peer's; stop both nodes and compare them with 'holdfast verify'",
@@ -88,15 +87,15 @@ struct EventLogger {
             logger.error("disk is low on space; free some, or lower min-free-bytes", [
                 "free": space.free, "total": space.total, "minimum": configuration.minimumFreeBytes,
             ])
-        case .diskHasRoom(let space): logger.info("disk has room again", ["free": space.free, "total": space.total])
+        case .diskHasRoom(let space):
+            logger.info("disk has enough free space again", ["free": space.free, "total": space.total])
         case .intakeStopped(let low):
             let nodes = low.map { "\($0)" }.joined(separator: ",")
-            logger.error("records are refused until disks have room", ["low": nodes])
-        case .intakeResumed: logger.info("records are taken again")
-        case .handingOverForSpace(let peer):
-            logger.warning("leadership goes to a node with room on its disk", ["to": peer])
+            logger.error("records are refused until disks have enough free space", ["low": nodes])
+        case .intakeResumed: logger.info("records are accepted again")
+        case .handingOverForSpace(let peer): logger.warning("leadership moves to a node with free space", ["to": peer])
         case .handingOverForSlowDisk(let peer, let bytes):
-            logger.warning("this disk is slow: leadership goes to another node", ["to": peer, "unflushed": bytes])
+            logger.warning("this disk is slow: leadership moves to another node", ["to": peer, "unflushed": bytes])
         case .cleaned(let key, let offset):
             logger.info("partition compacted", ["topic": key.topic, "partition": key.partition, "through": offset])
         case .rewritten(let bytes): logger.info("records moved out of old segments", ["bytes": bytes])

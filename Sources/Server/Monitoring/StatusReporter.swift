@@ -40,7 +40,7 @@ final class StatusReporter: AdminHandler {
         if let disk = status.diskSpace, disk.isLow {
             text += "; disk low: \(disk.space.free) of \(disk.space.total) bytes are free"
         }
-        if status.isIntakeStopped { text += "; no records are taken until disks have room" }
+        if status.isIntakeStopped { text += "; records are refused until disks have enough free space" }
         return .text(text + "\n", status: status.isReady ? 200 : 503)
     }
 

@@ -39,7 +39,7 @@ struct KafkaConfiguration: ProtocolConfiguration {
 
     static let advertisedListener: String? = KafkaListener.plain.rawValue
 
-    /// At least one. The plain listener comes first, unless it is switched off.
+    /// Listeners for Kafka clients, at least one. The plain listener comes first, unless it is switched off.
     private(set) var listeners: [ListenerConfiguration] = []
     private(set) var settings = KafkaSettings()
     let advertisedHost: String?

@@ -294,7 +294,7 @@ def test_damage_stops_the_spool_only_if_it_hits_a_waiting_record(cluster, topic,
         write(one, name, [value])
     # The background check finds this damage while the spool runs.
     damage(one.data, b"delivered long ago")
-    wait_until(lambda: "written anew" in one.log.read_text(), SECONDS, "a new log")
+    wait_until(lambda: "was rebuilt" in one.log.read_text(), SECONDS, "a new log")
     one.wait_for(lambda figures: (figures["waiting"] or {}).get("records") == 3, "the spool to go on")
     one.kill()
     damage(one.data, b"waits and is lost")

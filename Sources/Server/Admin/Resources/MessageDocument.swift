@@ -41,7 +41,7 @@ struct MessageDocument {
         return details.reduce(common) { $0 + $1.fields }
     }
 
-    /// Nil if the headers are too large or too many, or if a name is not UTF-8.
+    /// Headers of the record; nil if they are too large or too many, or if a name is not UTF-8.
     var headers: [RecordHeader]? {
         let size = bytes.count - (record.key?.count ?? 0) - (record.value?.count ?? 0)
         guard size <= query.headerBytes else { return nil }

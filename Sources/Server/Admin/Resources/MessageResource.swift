@@ -36,9 +36,12 @@ final class MessageResource: AdminHandler {
         var batch = RecordBatchBuilder()
         batch.append(key: key, value: value, headers: headers, timestamp: context.loop.wallMilliseconds)
         let target = PartitionKey(topic: topic.number, partition: UInt32(partition))
-        hub.partitions.append(batch.finish(), to: target, level: .quorum) { result in
+        let bytes = batch.finish()
+        hub.partitions.append(bytes, to: target, level: .quorum) { [context] result in
             switch result {
             case .success(let records):
+                context.apiTraffic[target.topic, default: Traffic()].recordsIn += 1
+                context.apiTraffic[target.topic, default: Traffic()].bytesIn += UInt64(bytes.count)
                 respond((["topic": name, "partition": partition, "offset": records.baseOffset] as Document).response)
             case .failure(let error): respond(AdminError(error).response)
             }
@@ -136,7 +139,7 @@ final class MessageResource: AdminHandler {
 }
 
 extension Parameters {
-    /// Nil if the parameter is missing or null.
+    /// Decodes a key or a value; nil if the parameter is missing or null.
     fileprivate mutating func bytes(_ name: String, isBase64: Bool) throws(AdminError) -> ByteSlice? {
         guard let value = take(name), value != .null else { return nil }
         guard let text = value.text, let bytes = isBase64 ? Base64.decode(text) : ByteSlice(utf8: text) else {

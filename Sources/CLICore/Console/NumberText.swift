@@ -1,6 +1,7 @@
 import HoldfastBytes
 
-package enum Figures {
+/// Formats numbers for people.
+package enum NumberText {
     /// Number rounded to `digits` digits after the decimal point.
     package static func fixed(_ value: Double, _ digits: Int) -> String {
         guard value.isFinite, value.magnitude < 1e15 else { return "-" }
@@ -32,8 +33,8 @@ package enum Figures {
     /// Number with a comma after every three digits: "1,234,567".
     package static func grouped(_ number: Int) -> String {
         var text = ""
-        for (place, digit) in String(number.magnitude).reversed().enumerated() {
-            if place > 0 && place % 3 == 0 { text.append(",") }
+        for (position, digit) in String(number.magnitude).reversed().enumerated() {
+            if position > 0 && position % 3 == 0 { text.append(",") }
             text.append(digit)
         }
         return (number < 0 ? "-" : "") + String(text.reversed())

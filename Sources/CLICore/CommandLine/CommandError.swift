@@ -1,6 +1,6 @@
 import HoldfastClient
 
-package enum CommandFailure: Error, Equatable {
+package enum CommandError: Error, Equatable {
     /// The arguments are wrong. Exit code 2; the message includes the usage line.
     case usage(String)
     /// The command failed. Exit code 1.
@@ -11,7 +11,7 @@ package enum CommandFailure: Error, Equatable {
     case outputClosed
 }
 
-extension CommandFailure {
+extension CommandError {
     package var reason: String {
         switch self {
         case .usage(let reason), .failed(let reason): reason

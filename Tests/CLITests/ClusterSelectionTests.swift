@@ -21,20 +21,20 @@ struct ClusterChoiceTests {
         admin = three:4
         """
 
-    private static let kafka = Command("k", "", flags: Flag.kafkaCluster) { _ throws(CommandFailure) in 0 }
-    private static let admin = Command("a", "", flags: Flag.adminCluster) { _ throws(CommandFailure) in 0 }
+    private static let kafka = Command("k", "", flags: Flag.kafkaCluster) { _ throws(CommandError) in 0 }
+    private static let admin = Command("a", "", flags: Flag.adminCluster) { _ throws(CommandError) in 0 }
 
     private func choice(
         _ words: String..., environment: [String: String] = [:], file: String = Self.contexts,
-        port: ClusterChoice.Port = .kafka
-    ) throws -> ClusterChoice {
+        port: ClusterSelection.Port = .kafka
+    ) throws -> ClusterSelection {
         let command = port == .kafka ? Self.kafka : Self.admin
-        return try ClusterChoice(try Arguments(words, for: command), port, environment: environment) {
-            () throws(CommandFailure) in try ContextFile(parsing: file, path: "contexts")
+        return try ClusterSelection(try Arguments(words, for: command), port, environment: environment) {
+            () throws(CommandError) in try ContextFile(parsing: file, path: "contexts")
         }
     }
 
-    private func addresses(_ choice: ClusterChoice) throws -> [String] { try choice.addresses().map(\.description) }
+    private func addresses(_ choice: ClusterSelection) throws -> [String] { try choice.addresses().map(\.description) }
 
     @Test func addressesComeFromTheFlagThenTheEnvironmentThenTheContext() throws {
         let environment = ["HOLDFAST_BOOTSTRAP": "env:1"]
@@ -54,11 +54,11 @@ struct ClusterChoiceTests {
         #expect(try addresses(choice("--context", "test", port: .admin)) == ["three:4"])
         #expect(try addresses(choice("--admin", "a:1", port: .admin)) == ["a:1"])
         #expect(try addresses(choice(file: "", port: .admin)).first == "127.0.0.1:8081")
-        #expect(throws: CommandFailure.usage("context 'production' has no admin addresses; give --admin")) {
+        #expect(throws: CommandError.usage("context 'production' has no admin addresses; give --admin")) {
             try choice(port: .admin).addresses()
         }
         // The variable may belong to another cluster than the context.
-        #expect(throws: CommandFailure.self) {
+        #expect(throws: CommandError.self) {
             try choice("--context", "production", environment: ["HOLDFAST_ADMIN": "x:1"], port: .admin).addresses()
         }
     }
@@ -81,7 +81,7 @@ struct ClusterChoiceTests {
         #expect(try production.clientSettings().login?.password == "s e = c ret ")
         let together = try choice("--bootstrap", "flag:1", "--context", "production")
         #expect(try together.clientSettings().login?.user == "alice")
-        #expect(throws: CommandFailure.self) { try choice("--login", "bob").clientSettings() }
+        #expect(throws: CommandError.self) { try choice("--login", "bob").clientSettings() }
     }
 
     @Test func theTimeoutFlagTakesSeconds() throws {
@@ -90,13 +90,13 @@ struct ClusterChoiceTests {
         let given = try choice("--timeout", "0.5").clientSettings()
         #expect(given.reachTimeoutMilliseconds == 500 && given.operationTimeoutMilliseconds == 500)
         for wrong in ["0", "soon", "-1", "nan", "inf"] {
-            #expect(throws: CommandFailure.self) { try choice("--timeout", wrong).clientSettings() }
+            #expect(throws: CommandError.self) { try choice("--timeout", wrong).clientSettings() }
         }
     }
 
     @Test func nodesAndCommandsReadDifferentVariables() {
         let settings = Set(Setting.all.map(\.environmentName))
-        #expect(settings.isDisjoint(with: ClusterChoice.variables))
+        #expect(settings.isDisjoint(with: ClusterSelection.variables))
     }
 
     @Test func errorsComeWithAdvice() throws {
@@ -126,16 +126,16 @@ struct ClusterChoiceTests {
         ("use = local\nuse = local", "line 2: before the first [NAME]"),
     ])
     func errorsNameTheLineAndTheProblem(_ text: String, _ expected: String) {
-        let error = #expect(throws: CommandFailure.self) { try ContextFile(parsing: text, path: "contexts") }
+        let error = #expect(throws: CommandError.self) { try ContextFile(parsing: text, path: "contexts") }
         let reason = error?.reason ?? ""
         #expect(reason.hasPrefix("contexts") && reason.contains(expected), "\(reason)")
     }
 
     @Test func contextsAreAddedChosenAndRemoved() throws {
         var file = try ContextFile(parsing: Self.contexts, path: "contexts")
-        #expect(throws: CommandFailure.self) { try file.add(Context(name: "test", values: [:])) }
-        #expect(throws: CommandFailure.self) { try file.choose("gone") }
-        #expect(throws: CommandFailure.self) { try file.remove("local") }
+        #expect(throws: CommandError.self) { try file.add(Context(name: "test", values: [:])) }
+        #expect(throws: CommandError.self) { try file.choose("gone") }
+        #expect(throws: CommandError.self) { try file.remove("local") }
         try file.choose("test")
         try file.remove("test")
         #expect(file.chosen == nil)

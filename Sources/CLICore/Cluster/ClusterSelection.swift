@@ -4,7 +4,7 @@ import HoldfastSystemIO
 
 /// Addresses, TLS and login for the cluster that a command uses. Each value comes from a flag, an environment variable,
 /// a cluster saved with `holdfast context`, or the default, in this order.
-package struct ClusterChoice {
+package struct ClusterSelection {
     package enum Port: String {
         case kafka = "bootstrap"
         case admin
@@ -36,21 +36,21 @@ package struct ClusterChoice {
     /// Saved cluster that the command uses; nil if a flag or a variable has the addresses instead.
     private let context: Context?
     /// True if `--context` or HOLDFAST_CONTEXT names the context, which then overrides the environment variables.
-    private let isContextNamed: Bool
+    private let isContextExplicit: Bool
 
     /// If a flag or a variable has the addresses, the saved cluster is ignored unless the user names it: its password
     /// must not be sent to another cluster.
     package init(
         _ arguments: Arguments, _ port: Port, environment: [String: String] = Environment.variables,
-        contexts: () throws(CommandFailure) -> ContextFile = ContextFile.read
-    ) throws(CommandFailure) {
+        contexts: () throws(CommandError) -> ContextFile = ContextFile.read
+    ) throws(CommandError) {
         self.arguments = arguments
         self.port = port
         self.environment = environment.filter { !$0.value.isEmpty }
         let isGiven = arguments.has(port.rawValue)
         let inEnvironment = self.environment[Self.variable("context")]
         let named = arguments.given("context") ?? (isGiven ? nil : inEnvironment)
-        isContextNamed = named != nil
+        isContextExplicit = named != nil
         if let named {
             context = try contexts().context(named)
         } else if isGiven || self.environment[Self.variable(port.rawValue)] != nil {
@@ -64,10 +64,10 @@ package struct ClusterChoice {
     private func value(_ name: String) -> String? {
         let variable = environment[Self.variable(name)]
         let own = context?.values[name]
-        return arguments.given(name) ?? (isContextNamed ? own ?? variable : variable ?? own)
+        return arguments.given(name) ?? (isContextExplicit ? own ?? variable : variable ?? own)
     }
 
-    private func isOn(_ name: String) throws(CommandFailure) -> Bool {
+    private func isOn(_ name: String) throws(CommandError) -> Bool {
         switch value(name) {
         case nil, "false": return false
         case "true": return true
@@ -77,7 +77,7 @@ package struct ClusterChoice {
 
     // MARK: Addresses
 
-    package func addresses() throws(CommandFailure) -> [Address] {
+    package func addresses() throws(CommandError) -> [Address] {
         let name = port.rawValue
         if arguments.has(name) { return try arguments.addresses(name) }
         if let context {
@@ -103,19 +103,19 @@ package struct ClusterChoice {
     }
 
     /// Error for admin ports that cannot be reached. It also says where their addresses come from.
-    func unreachable(_ reason: String) -> CommandFailure { .failed(reason + (origin.map { "\n" + $0 } ?? "")) }
+    func unreachable(_ reason: String) -> CommandError { .failed(reason + (origin.map { "\n" + $0 } ?? "")) }
 
     // MARK: Admin ports
 
     /// Token for the admin ports; nil if no key and no token is given, and the cluster is not one of `cluster/up`.
-    package func adminToken() throws(CommandFailure) -> AdminToken? {
+    package func adminToken() throws(CommandError) -> AdminToken? {
         if arguments.has("key-file"), arguments.has("token-file") {
             throw .usage("give --key-file or --token-file, not both")
         }
         let flags = (arguments.given("token-file"), arguments.given("key-file"))
         let variables = (environment[Self.variable("token-file")], environment[Self.variable("key-file")])
         let saved = (context?.values["token-file"], context?.values["key-file"])
-        for (tokenFile, keyFile) in isContextNamed ? [flags, saved, variables] : [flags, variables, saved] {
+        for (tokenFile, keyFile) in isContextExplicit ? [flags, saved, variables] : [flags, variables, saved] {
             if let tokenFile { return try KeyFile.readToken(tokenFile) }
             if let keyFile { return AdminToken(.admin, key: try KeyFile.read(keyFile)) }
         }
@@ -125,7 +125,7 @@ package struct ClusterChoice {
 
     // MARK: Kafka clients
 
-    func clientSettings() throws(CommandFailure) -> ClientSettings {
+    func clientSettings() throws(CommandError) -> ClientSettings {
         var settings = ClientSettings()
         settings.clientID = "holdfast-cli"
         settings.tls = try tls()
@@ -140,9 +140,9 @@ package struct ClusterChoice {
     }
 
     /// Value of `--timeout` or `--timeout-ms`; nil if neither is given, so that the command's own default applies.
-    package func timeoutMilliseconds() throws(CommandFailure) -> Int? {
+    package func timeoutMilliseconds() throws(CommandError) -> Int? {
         guard let text = value("timeout-ms") else {
-            return try value("timeout").map { text throws(CommandFailure) in try Self.milliseconds(text) }
+            return try value("timeout").map { text throws(CommandError) in try Self.milliseconds(text) }
         }
         guard let milliseconds = Int(text), (1...3_600_000).contains(milliseconds) else {
             throw .usage("--timeout-ms '\(text)' is not a number from 1 to 3600000")
@@ -150,7 +150,7 @@ package struct ClusterChoice {
         return milliseconds
     }
 
-    private static func milliseconds(_ text: String) throws(CommandFailure) -> Int {
+    private static func milliseconds(_ text: String) throws(CommandError) -> Int {
         guard let seconds = Double(text), seconds >= 0.001, seconds <= 3600 else {
             throw .usage("--timeout '\(text)' is not a number of seconds, such as 5 or 0.5")
         }
@@ -158,7 +158,7 @@ package struct ClusterChoice {
     }
 
     /// TLS settings; nil if no TLS flag is given. Every TLS flag turns TLS on, not only `--tls`.
-    private func tls() throws(CommandFailure) -> TLSSettings? {
+    private func tls() throws(CommandError) -> TLSSettings? {
         var tls = TLSSettings()
         tls.authorities = value("tls-ca")
         tls.certificate = value("client-certificate")
@@ -167,7 +167,7 @@ package struct ClusterChoice {
         return try isOn("tls") || tls != TLSSettings() ? tls : nil
     }
 
-    private func login() throws(CommandFailure) -> LoginSettings? {
+    private func login() throws(CommandError) -> LoginSettings? {
         guard let user = value("login") else { return nil }
         let name = value("sasl-mechanism") ?? LoginSettings.Mechanism.scramSHA512.rawValue
         guard let mechanism = LoginSettings.Mechanism(rawValue: name) else {
@@ -178,10 +178,10 @@ package struct ClusterChoice {
     }
 
     /// Password for `user`. The saved cluster's password is used only if it belongs to the same user.
-    private func password(of user: String) throws(CommandFailure) -> String {
+    private func password(of user: String) throws(CommandError) -> String {
         if let file = arguments.given("password-file") { return try Password.read(file: file) }
         let own = context?.values["login"] == user ? context : nil
-        if isContextNamed, let password = try own?.password() { return password }
+        if isContextExplicit, let password = try own?.password() { return password }
         if let file = environment[Self.variable("password-file")] { return try Password.read(file: file) }
         if let password = environment[Self.passwordVariable] { return password }
         if let password = try own?.password() { return password }
@@ -191,7 +191,7 @@ package struct ClusterChoice {
     }
 
     /// Next step for the user after a connection error or a timeout; nil if there is none.
-    func advice(on error: HoldfastError) throws(CommandFailure) -> String? {
+    func advice(on error: HoldfastError) throws(CommandError) -> String? {
         switch error {
         case .unreachable: return origin
         case .untrusted:

@@ -1,0 +1,28 @@
+import HoldfastBytes
+import HoldfastSystemIO
+
+/// Error that the admin port has returned. `code` is for programs, `message` for people.
+package struct AdminErrorResponse {
+    let code: String
+    package let message: String
+
+    /// Whether the change was not made, and a retry can succeed.
+    var isTemporary: Bool {
+        ["no-leader", "not-ready", "transferring", "change-pending", "no-quorum", "unreachable"].contains(code)
+    }
+
+    /// Whether the change may have been made despite the error.
+    var isOutcomeUnknown: Bool { code == "outcome-unknown" || code == "no-answer" }
+}
+
+extension AdminErrorResponse {
+    package init(_ response: BlockingHTTP.Response) {
+        let text = response.body.withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
+        do throws(JSONError) {
+            let document = try JSONValue(parsing: text)
+            self.init(code: document["code"]?.text ?? "", message: document["error"]?.text ?? text)
+        } catch {
+            self.init(code: "", message: "HTTP status \(response.status): \(text.prefix(200))")
+        }
+    }
+}
