@@ -2,7 +2,6 @@ import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastPorts
-import HoldfastRaft
 
 /// Node as Kafka clients see it. Host and port are those of the listener that the client uses.
 struct KafkaBroker {
@@ -33,7 +32,7 @@ extension KafkaGateway {
     var controllerID: Int32 { replica.leaderID.map(brokerID) ?? -1 }
 
     /// Members that vote, in order of their ids. Each of them has a copy of every partition.
-    var voters: [NodeID] { replica.membership.announcedConfiguration.membership.voters.map { NodeID($0) }.sorted() }
+    var voters: [NodeID] { replica.membership.announcedVoters }
 
     /// Nodes with an address for `listener`, sorted by id: the voters, and a leader that is about to leave the cluster.
     /// Learners are left out, because clients may not find the newest topics there.

@@ -39,6 +39,9 @@ package final class MembershipManager {
         configurations.entry(at: max(machine.appliedIndex, consensus.members.recoveredIndex)).configuration
     }
 
+    /// Voters of `announcedConfiguration`, in order of their ids.
+    package var announcedVoters: [NodeID] { announcedConfiguration.membership.voters.map { NodeID($0) }.sorted() }
+
     /// Addresses and rack of `member`: from the log or, if the log has none yet, from the member's `Hello`.
     package func advertisement(of member: NodeID) -> Advertisement {
         if member == context.node { return consensus.members.acquaintances.own.advertisement }

@@ -75,7 +75,8 @@ final class AdminAPI: AdminHandler {
         guard let route = AdminRoute.all[path], route.target != .local, route.target != .allNodes else {
             return respond(AdminError.unknownPath(path).response)
         }
-        run(route, path, body, access: [:], respond)
+        // Older builds forward `/backup/index` without a body.
+        run(route, path, body.isEmpty ? ByteSlice(utf8: "{}") : body, access: [:], respond)
     }
 
     // MARK: Choosing the node

@@ -291,7 +291,7 @@ def test_damage_that_hides_terms_is_repaired(new_cluster):
     for node in cluster.nodes:
         node.start()
     process = victim.pid
-    wait_until(lambda: "begins again" in victim.log_tail(400), 60, "the node to begin again")
+    wait_until(lambda: "node restarts" in victim.log_tail(400), 60, "the node to restart")
     cluster.wait_ready(60)
     assert victim.pid == process and " repaired" in victim.log_tail(400)
     for topic in "marked", "later":

@@ -161,7 +161,7 @@ def test_a_leader_low_on_space_hands_over(small_disk, new_cluster):
     assert not writer.refused
     verdict = judge(writer.acknowledged, writer.allowed, writer.size, read_all(cluster.bootstrap, "t", 3))
     assert verdict.good and verdict.acknowledged == writer.allowed, str(verdict)
-    assert "leadership goes to a node with room" in old.log_tail(100) and old.pid is not None
+    assert "leadership moves to a node with free space" in old.log_tail(100) and old.pid is not None
     code, _, words = run("cluster", "transfer", "--to", old.number, "--admin", new.admin)
     assert code != 0 and "low on disk space" in words
     leave_room(disks[old.number], ROOM)
