@@ -6,7 +6,7 @@ extension Broker {
     /// log itself is wrong, and the node must stop.
     package mutating func apply(
         index: UInt64, term: UInt64, timestamp: Int64, payload: ByteSlice, changes: inout BrokerChanges
-    ) throws(BrokerFault) -> ApplyResult {
+    ) throws(ApplyError) -> ApplyResult {
         if index <= appliedIndex { throw .outOfOrder(index: index, applied: appliedIndex) }
         let command: Command
         do {
@@ -33,7 +33,7 @@ extension BrokerState {
     ) -> ApplyResult {
         // A new leader may have a slow clock. Its timestamps are unconfirmed until it has checked the other nodes'
         // clocks.
-        if term != appliedTerm, doubtedSince == nil { doubtedSince = clock }
+        if term != appliedTerm, unconfirmedSince == nil { unconfirmedSince = clock }
         appliedIndex = index
         appliedTerm = term
         clock = max(clock, timestamp)

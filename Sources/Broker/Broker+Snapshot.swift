@@ -31,7 +31,7 @@ extension BrokerState {
     fileprivate func encode(hasIndex: Bool) -> [ByteSlice] {
         var snapshot = SnapshotWriter(hasIndex: hasIndex)
         snapshot.writer.uint16(Self.snapshotVersion)
-        snapshot.writer.write(appliedIndex, appliedTerm, clock, doubtedSince, storageTimes)
+        snapshot.writer.write(appliedIndex, appliedTerm, clock, unconfirmedSince, storageTimes)
         snapshot.writer.uint16(level.rawValue)
         producers.encode(into: &snapshot)
         directory.encode(into: &snapshot)
@@ -46,7 +46,7 @@ extension BrokerState {
             directory.encodeQueues(into: &snapshot)
             routing.encode(into: &snapshot)
         }
-        if level >= .fourth {
+        if level >= .transactionsV2 {
             transactions.encodePreviousIDs(into: &snapshot)
             groups.encodeAssignmentEpochs(into: &snapshot)
         }
@@ -63,7 +63,7 @@ extension BrokerState {
         appliedIndex = try reader.read()
         appliedTerm = try reader.read()
         clock = try reader.read()
-        doubtedSince = try reader.read()
+        unconfirmedSince = try reader.read()
         storageTimes = try reader.read()
         level = ClusterLevel(rawValue: try reader.uint16())
         guard ClusterLevel.supported.contains(level) else {
@@ -83,7 +83,7 @@ extension BrokerState {
             try directory.restoreQueues(from: &reader)
             routing = try RoutingTable(from: &reader, directory)
         }
-        if level >= .fourth {
+        if level >= .transactionsV2 {
             try transactions.restorePreviousIDs(from: &reader)
             try groups.restoreAssignmentEpochs(from: &reader)
         }
@@ -99,7 +99,7 @@ extension BrokerState {
     private func requireApplied(_ partition: PartitionState) throws(DecodeError) {
         for number in 0..<partition.runCount {
             let run = partition.run(number)
-            guard let last = run.last?.index ?? run.fences.last?.lastIndex, last > appliedIndex else { continue }
+            guard let last = run.last?.index ?? run.checkpoints.last?.lastIndex, last > appliedIndex else { continue }
             throw .badValue("entry index", Int64(truncatingIfNeeded: last))
         }
         if let latest = partition.leaderEpochs.latest, latest > LeaderEpochs.epoch(of: appliedTerm) {

@@ -26,7 +26,7 @@ extension Broker {
     package var clock: Int64 { state.clock }
     /// Value of `clock` from which the log's timestamps are unconfirmed; nil if all are confirmed. The leader's clock
     /// may be slow, so data may be newer than its timestamp. Such data does not expire before `ClockCommand.confirm`.
-    package var doubtedSince: Int64? { state.doubtedSince }
+    package var unconfirmedSince: Int64? { state.unconfirmedSince }
     package var configs: ConfigTable { _read { yield state.configs } }
     package var quotas: QuotaTable { _read { yield state.quotas } }
     package var acls: AclTable { _read { yield state.access.acls } }

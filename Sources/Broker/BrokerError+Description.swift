@@ -54,7 +54,7 @@ extension BrokerError: CustomStringConvertible {
             "this needs cluster level \(needed), but the cluster is at level \(current); see 'holdfast cluster upgrade'"
         case .queueFull: "the queue has reached its length limit; try again"
         case .entryFull: "the node is busy with a full entry; try again"
-        case .replacedMeanwhile: "the batches have been replaced in the meantime"
+        case .staleReplacement: "the batches have been replaced in the meantime"
         case .offsetMismatch(let expected, let found): "end offset \(found) where the leader had \(expected)"
         }
     }

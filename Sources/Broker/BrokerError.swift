@@ -64,7 +64,7 @@ package enum BrokerError: Error, Equatable, Sendable {
     /// records to check. The client should try again.
     case entryFull
     /// A `Replacement` is refused: the batches have changed since the leader read them. Clients never see this error.
-    case replacedMeanwhile
+    case staleReplacement
     /// The offset that the leader has assigned is not the partition's next one. This is a defect in the program.
     case offsetMismatch(expected: Int64, found: Int64)
 }

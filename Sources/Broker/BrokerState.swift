@@ -2,9 +2,9 @@ struct BrokerState: Sendable {
     var level = ClusterLevel.supported.upperBound
     var appliedIndex: UInt64 = 0
     var appliedTerm: UInt64 = 0
-    /// For `clock` and `doubtedSince`, see the properties of `Broker`.
+    /// For `clock` and `unconfirmedSince`, see the properties of `Broker`.
     var clock: Int64 = 0
-    var doubtedSince: Int64?
+    var unconfirmedSince: Int64?
     var storageTimes = StorageTimes()
     var directory = TopicDirectory()
     var producers = ProducerRegistry()

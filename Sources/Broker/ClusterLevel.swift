@@ -13,10 +13,10 @@ package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package static let queues = ClusterLevel(rawValue: 3)
     /// Adds transaction version 2 (KIP-890), assignment epochs (KIP-1251), the index of priorities in queues, and the
     /// leader's report on the voters.
-    package static let fourth = ClusterLevel(rawValue: 4)
+    package static let transactionsV2 = ClusterLevel(rawValue: 4)
 
     /// Levels that this build reads and writes.
-    package static let supported = first...fourth
+    package static let supported = first...transactionsV2
 
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     package var description: String { "\(rawValue)" }
@@ -34,12 +34,13 @@ extension Command {
     package func refusal(at level: ClusterLevel) -> BrokerError? {
         let needed: ClusterLevel =
             switch self {
-            case .transactions(.end(let end)) where end.next == .bump: .fourth
-            case .groups(.change(let change)) where change.hasAssignmentEpochs: .fourth
+            case .transactions(.end(let end)) where end.next == .bump: .transactionsV2
+            case .groups(.change(let change)) where change.hasAssignmentEpochs: .transactionsV2
             case .records, .topics, .producers, .transactions, .offsets, .groups, .access, .configuration, .clock:
                 .first
             case .quotas: .quotas
-            case .queues(.update(let update)) where update.steps.contains(where: { $0.priorities != nil }): .fourth
+            case .queues(.update(let update)) where update.steps.contains(where: { $0.priorities != nil }):
+                .transactionsV2
             case .queues, .routing: .queues
             }
         return needed > level ? .levelTooLow(needed: needed, current: level) : nil

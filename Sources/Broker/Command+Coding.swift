@@ -1,7 +1,7 @@
 import HoldfastBytes
 
-/// Layout of a command: kind (u8), version (u8), fields (`Coded`). Each command has its own kind. Do not use kind 8: it
-/// belonged to a command that was removed.
+/// Layout of a command: kind (u8), version (u8), fields (`BinaryCodable`). Each command has its own kind. Do not use
+/// kind 8: it belonged to a command that was removed.
 extension Command {
     /// Version of the layout. So far, no kind of command has had another version.
     static let version: UInt8 = 1
@@ -74,7 +74,7 @@ extension Command {
 }
 
 extension ByteWriter {
-    mutating func command<each Field: Coded>(_ kind: some RawRepresentable<UInt8>, _ field: repeat each Field) {
+    mutating func command<each Field: BinaryCodable>(_ kind: some RawRepresentable<UInt8>, _ field: repeat each Field) {
         write(kind.rawValue, Command.version, repeat each field)
     }
 }

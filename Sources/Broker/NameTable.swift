@@ -46,7 +46,7 @@ struct NameTable<Element: Named & Sendable>: Sendable {
     }
 }
 
-extension NameTable where Element: Coded {
+extension NameTable where Element: BinaryCodable {
     func encode(into snapshot: inout SnapshotWriter) { snapshot.list(elements) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

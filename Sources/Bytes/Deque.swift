@@ -8,7 +8,7 @@ package struct Deque<Element>: RandomAccessCollection, MutableCollection, Expres
     @usableFromInline var storage: DequeStorage<Element>?
 
     /// Size up to which a buffer does not shrink, in bytes. A queue that is filled and emptied often keeps its buffer.
-    @inlinable static var keptBytes: Int { 8 << 10 }
+    @inlinable static var retainedBufferBytes: Int { 8 << 10 }
 
     @inlinable package init() {}
     @inlinable package init(_ elements: some Sequence<Element>) { append(contentsOf: elements) }
@@ -113,7 +113,8 @@ package struct Deque<Element>: RandomAccessCollection, MutableCollection, Expres
     @inlinable mutating func growIfFull() { if count == capacity { resize(to: Swift.max(2 * count, 4)) } }
 
     @inlinable mutating func shrinkIfSparse() {
-        guard count <= capacity / 8, capacity > 4, capacity &* MemoryLayout<Element>.stride > Self.keptBytes else {
+        guard count <= capacity / 8, capacity > 4, capacity &* MemoryLayout<Element>.stride > Self.retainedBufferBytes
+        else {
             return
         }
         resize(to: capacity / 2)

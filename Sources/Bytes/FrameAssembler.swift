@@ -33,12 +33,12 @@ package struct FrameAssembler {
     package var bufferedBytes: Int { tail - head }
 
     /// Memory for the next read from the socket; never empty.
-    package mutating func room() -> UnsafeMutableRawBufferPointer {
+    package mutating func writableBuffer() -> UnsafeMutableRawBufferPointer {
         if needsNewStorage { moveToNewStorage() }
         return UnsafeMutableRawBufferPointer(start: storage.base + tail, count: storage.capacity - tail)
     }
 
-    /// Reports that `count` bytes were read into `room()`.
+    /// Reports that `count` bytes were read into `writableBuffer()`.
     package mutating func filled(_ count: Int) {
         guard count >= 0 && count <= storage.capacity - tail else { fatalError("FrameAssembler: filled \(count)") }
         tail += count
@@ -58,7 +58,7 @@ package struct FrameAssembler {
     package mutating func append(_ slice: ByteSlice) {
         var rest = slice
         while !rest.isEmpty {
-            let target = room()
+            let target = writableBuffer()
             let part = rest.slice(0, min(rest.count, target.count))
             part.withUnsafeBytes { target.copyMemory(from: $0) }
             filled(part.count)

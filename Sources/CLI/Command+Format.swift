@@ -57,7 +57,7 @@ extension Command {
                 entropy: SystemEntropy())
         } catch let failure as CommandError {
             throw failure
-        } catch let fault as NodeFault {
+        } catch let fault as NodeError {
             guard case .badIdentity(let reason) = fault else { throw .failed("\(path): \(fault)") }
             throw .failed("\(path): \(reason)")
         } catch {

@@ -66,8 +66,8 @@ extension Command {
         settings.client.connectTimeoutMilliseconds = 2_000
         if let limit = cluster.timeoutMilliseconds { settings.client.requestTimeoutMilliseconds = limit }
         settings.maximumBytes = try arguments.integer("max-bytes", in: (64 << 20)...(1 << 50))
-        settings.isThrough = arguments.has("through")
-        settings.awayMilliseconds = try arguments.integer("away-ms", in: 100...600_000)
+        settings.isWriteThrough = arguments.has("through")
+        settings.outageMilliseconds = try arguments.integer("away-ms", in: 100...600_000)
         if let text = arguments.given("accept-cluster") {
             settings.acceptedCluster = ClusterID(text)
             if settings.acceptedCluster == nil { throw .usage("--accept-cluster '\(text)' is not a UUID") }

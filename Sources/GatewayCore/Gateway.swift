@@ -3,11 +3,11 @@ import HoldfastBytes
 import HoldfastNode
 
 /// One client protocol on a node: it makes a session for each connection, and translates between protocol and broker.
-/// The leader's periodic duties belong to `Node`, and rules that several protocols need belong to this module.
+/// The leader's periodic tasks belong to `Node`, and rules that several protocols need belong to this module.
 package protocol Gateway: GatewayReporting {
     var descriptor: GatewayDescriptor { get }
     /// Identifies the protocol in requests that nodes pass on to the leader.
-    var channel: ForwardChannel { get }
+    var channel: ProtocolID { get }
     /// All listeners that a node can have for clients of this protocol.
     var listeners: [ClientListener] { get }
 

@@ -19,7 +19,7 @@ package final class GatewayHub {
     package internal(set) var unreadBytes = 0
     let waiting = LinkQueues()
     /// Links whose clients have not logged in yet, also those that other nodes relay.
-    var awaitingLogin = HostShares<ClientLink>(limit: .max)
+    var awaitingLogin = FairConnectionLimiter<ClientLink>(limit: .max)
     /// Changes by applied entries that `endTurn` has not passed to the gateways yet.
     private var changes = BrokerChanges()
     /// Time since which this node has known no leader; nil while it knows one.
@@ -130,7 +130,7 @@ package final class GatewayHub {
         links = [:]
         waiting.removeAll()
         longPolls.abandon()
-        awaitingLogin = HostShares(limit: maximumWaitingLogins)
+        awaitingLogin = FairConnectionLimiter(limit: maximumWaitingLogins)
         acknowledgements.abandon()
         awaitingLeader = []
         awaitingBarrier = []
@@ -181,7 +181,7 @@ package final class GatewayHub {
         acknowledgements.endTurn()
         for gateway in gateways { gateway.endTurn() }
         relay.endTurn()
-        if waiting.hasHeld, !replica.isHandingOver, !isElecting { waiting.releaseHeld() }
+        if waiting.hasHeld, !replica.isTransferringLeadership, !isElecting { waiting.releaseHeld() }
         retryAwaitingLeader()
         if waiting.hasCongested, !replica.isCongested { waiting.resumeCongested() }
         repeat {

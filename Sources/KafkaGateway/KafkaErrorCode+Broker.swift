@@ -49,7 +49,7 @@ extension KafkaErrorCode {
         case .tooMany, .topicIsQueue, .unknownExchange, .exchangeInUse: self = .policyViolation
         case .levelTooLow: self = .unsupportedVersion
         case .entryFull, .queueFull: self = .requestTimedOut
-        case .offsetsExhausted, .offsetMismatch, .replacedMeanwhile: self = .kafkaStorageError
+        case .offsetsExhausted, .offsetMismatch, .staleReplacement: self = .kafkaStorageError
         }
     }
 }

@@ -45,7 +45,7 @@ package final class KafkaGateway: Gateway {
             placement: .local, shutdown: .redirectClients)
     }
 
-    package var channel: ForwardChannel { .kafka }
+    package var channel: ProtocolID { .kafka }
     package var listeners: [ClientListener] { KafkaListener.allCases.map(\.listener) }
 
     package func makeSession(_ link: ClientLink) -> any ClientSession { KafkaSession(self, link) }

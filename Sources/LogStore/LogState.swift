@@ -49,7 +49,7 @@ struct LogState: Equatable, Sendable {
     var isRejoining = false
     /// Number of times that the node may have lost acknowledged entries.
     var lossCount: UInt64 = 0
-    var bootEpochs = Starts()
+    var bootEpochs = BootEpochs()
     /// True if no peer has seen the current boot epoch. The next start then reuses it: otherwise, a restart loop would
     /// evict the boot epochs by which peers recognise an old copy.
     var isBootEpochUnseen = false
@@ -160,7 +160,7 @@ struct LogState: Equatable, Sendable {
         state.creationTime = try reader.uint64()
         state.isOldCopy = try reader.uint32() == 1
         state.isBootEpochUnseen = try reader.uint32() == 1
-        state.bootEpochs = try Starts(reading: &reader)
+        state.bootEpochs = try BootEpochs(reading: &reader)
         guard state.baseEpoch <= state.epoch, state.logStart > 0 else {
             throw .badValue("base epoch", Int64(state.baseEpoch))
         }

@@ -2,17 +2,17 @@ import HoldfastPorts
 
 /// Detection of a node that runs from an older copy of its data directory, for example a restored backup.
 extension LogStore {
-    package var starts: Starts { state.bootEpochs }
+    package var bootEpochs: BootEpochs { state.bootEpochs }
     /// Whether the data may be an older copy, so that the node may have been in a higher term than the saved one.
     package var isOldCopy: Bool { state.isOldCopy }
 
     /// Begins a boot epoch for this start of the process, and makes it durable. Blocking. Detects an old copy if:
     /// - The state file was recreated since the last start. The log itself never replaces this file.
     /// - The state file was overwritten by an older one, so that a marker file names a later boot epoch.
-    package func recordStart() throws(LogStoreError) {
+    package func recordBootEpoch() throws(LogStoreError) {
         let creationTime = disk.creationTime(stateFile)
         let isReplaced = creationTime != state.creationTime && creationTime != 0 && state.creationTime != 0
-        let markers = try onDisk { () throws(DiskFailure) in try disk.bootMarkers(in: directory) }
+        let markers = try onDisk { () throws(DiskError) in try disk.bootMarkers(in: directory) }
         if isReplaced || markers.contains(where: { $0 > state.bootEpochs.newestNumber }) { state.recordOldCopy() }
         state.creationTime = creationTime
         if !state.isBootEpochUnseen { state.bootEpochs.add(tag: entropy()) }
@@ -21,8 +21,8 @@ extension LogStore {
     }
 
     /// Background job that creates the marker file for the newest boot epoch in `durable`, and removes other markers.
-    package func markerJob(_ durable: Starts) -> @Sendable (any Disk) throws(DiskFailure) -> Void {
-        { [directory, number = UInt64(durable.newestNumber)] (disk: any Disk) throws(DiskFailure) in
+    package func bootMarkerJob(_ durable: BootEpochs) -> @Sendable (any Disk) throws(DiskError) -> Void {
+        { [directory, number = UInt64(durable.newestNumber)] (disk: any Disk) throws(DiskError) in
             let markers = try disk.bootMarkers(in: directory)
             let path = { directory + "/" + FileNames.bootMarker($0) }
             if !markers.contains(number) { disk.close(try disk.open(path(number), .createNew)) }
@@ -31,13 +31,13 @@ extension LogStore {
     }
 
     /// Begins a new boot epoch without a restart.
-    package func renewStart() -> [DiskOperation] {
+    package func renewBootEpoch() -> [DiskOperation] {
         state.bootEpochs.add(tag: entropy())
         return saveState()
     }
 
     /// Saves the newest boot epoch of a peer. Returns no operations if nothing has changed.
-    package func remember(_ peer: Starts, of directory: UInt64) -> [DiskOperation] {
+    package func remember(_ peer: BootEpochs, of directory: UInt64) -> [DiskOperation] {
         let before = state
         state.isBootEpochUnseen = false
         state.bootEpochs.remember(peer, of: directory)
@@ -46,7 +46,7 @@ extension LogStore {
 
     /// Records that the data is an older copy. `start` and `lossCount` are this node's boot epoch and loss count, as a
     /// peer remembers them.
-    package func noteOldCopy(start: Starts.Start?, lossCount: UInt64) -> [DiskOperation] {
+    package func recordOldCopy(start: BootEpochs.Start?, lossCount: UInt64) -> [DiskOperation] {
         state.lossCount = max(state.lossCount, lossCount)
         state.recordOldCopy()
         state.bootEpochs.add(tag: entropy(), after: start)
@@ -61,7 +61,7 @@ extension LogStore {
 }
 
 extension Disk {
-    fileprivate func bootMarkers(in directory: String) throws(DiskFailure) -> [UInt64] {
+    fileprivate func bootMarkers(in directory: String) throws(DiskError) -> [UInt64] {
         try list(directory).compactMap { FileNames.number(of: $0.name, suffix: FileNames.bootMarkerSuffix) }
     }
 }

@@ -2,7 +2,7 @@ import HoldfastPorts
 
 /// Reason why a log cannot be used. Do not start an empty one instead: vote and acknowledged entries would be lost.
 package enum LogStoreError: Error, Equatable, Sendable {
-    case disk(DiskFailure)
+    case disk(DiskError)
     case notEmpty(directory: String)
     /// `term-and-vote` is missing: the directory was never formatted, or has lost the file.
     case notFormatted(path: String)
@@ -51,7 +51,7 @@ extension LogStoreError: CustomStringConvertible {
     }
 }
 
-func onDisk<Result>(_ body: () throws(DiskFailure) -> Result) throws(LogStoreError) -> Result {
+func onDisk<Result>(_ body: () throws(DiskError) -> Result) throws(LogStoreError) -> Result {
     do {
         return try body()
     } catch {

@@ -104,22 +104,22 @@ package final class LogFiller {
             try spare.work(disk)
             try write(log.onMaintenanceDone(spare, failure: nil))
         }
-        guard let segment = log.segmentToIndex(applied: last.index, except: []), let sidecar = log.takeMaintenanceJob()
+        guard let segment = log.segmentToIndex(applied: last.index, except: []), let indexJob = log.takeMaintenanceJob()
         else { return {} }
         broker.seal(through: segment.last)
         let result = JobResult<Result<Void, any Error>>()
         let wait = try start { [disk] in
             result.value = Result {
-                try sidecar.work(disk)
-                try RowBuild(segment: segment).makeFile(disk)
+                try indexJob.work(disk)
+                try OffsetIndexBuilder(segment: segment).makeFile(disk)
             }
         }
         return { [self] in
             wait()
             try result.value?.get()
-            try write(log.onMaintenanceDone(sidecar, failure: nil))
-            log.onRowsWritten(segment)
-            log.releaseSlots(before: last.index)
+            try write(log.onMaintenanceDone(indexJob, failure: nil))
+            log.onOffsetIndexWritten(segment)
+            log.releasePositions(before: last.index)
         }
     }
 }

@@ -10,8 +10,8 @@ extension Node {
     /// Writes the identity files and an empty log. Refuses a directory that holds files of a node already.
     package static func format(
         _ disk: any Disk, identity: NodeIdentity, settings: LogStoreSettings, entropy: any Entropy
-    ) throws(NodeFault) {
-        let present = try onDisk { () throws(DiskFailure) in try disk.list("") }
+    ) throws(NodeError) {
+        let present = try onDisk { () throws(DiskError) in try disk.list("") }
         if let found = present.first(where: { NodeIdentity.fileNames.contains($0.name) || $0.name == groupDirectory }) {
             let hasIdentity = present.contains { NodeIdentity.fileNames.contains($0.name) }
             let advice = hasIdentity ? "" : " and no identity. If it was never in use, empty it and format it again"
@@ -24,12 +24,12 @@ extension Node {
         } catch {
             throw .log(error)
         }
-        try onDisk { () throws(DiskFailure) in try identity.write(to: disk) }
+        try onDisk { () throws(DiskError) in try identity.write(to: disk) }
     }
 
     static func onDisk<Result>(
-        _ body: () throws(DiskFailure) -> Result
-    ) throws(NodeFault) -> Result {
+        _ body: () throws(DiskError) -> Result
+    ) throws(NodeError) -> Result {
         do {
             return try body()
         } catch {
@@ -40,14 +40,14 @@ extension Node {
     /// Reads which node the data directory belongs to. `findings` says what was wrong with the identity files.
     package static func readIdentity(
         _ disk: any Disk
-    ) throws(NodeFault) -> (identity: NodeIdentity, findings: [RecoveryFinding]) {
+    ) throws(NodeError) -> (identity: NodeIdentity, findings: [RecoveryFinding]) {
         try NodeIdentity.read(from: disk)
     }
 
     /// Recovers a node from its disk, and blocks until that is done. The event loop runs the node afterwards.
     package static func open(
         _ environment: NodeEnvironment, identity: NodeIdentity
-    ) throws(NodeFault) -> (node: Node, findings: [RecoveryFinding]) {
+    ) throws(NodeError) -> (node: Node, findings: [RecoveryFinding]) {
         let opened: (store: LogStore, recovered: RecoveredLog)
         do {
             opened = try LogStore.open(
@@ -64,7 +64,7 @@ extension Node {
             throw .impossibleTerm(opened.store.term, ofLastEntry: opened.store.lastTerm)
         }
         do {
-            try opened.store.recordStart()
+            try opened.store.recordBootEpoch()
         } catch {
             throw .log(error)
         }
@@ -94,7 +94,7 @@ extension Node {
     static func restore(
         _ log: LogStore, _ recovered: RecoveredLog, _ disk: any Disk, _ settings: NodeSettings,
         _ identity: NodeIdentity
-    ) throws(NodeFault) -> RestoredReplica {
+    ) throws(NodeError) -> RestoredReplica {
         var broker = Broker()
         broker.level = settings.levels.upperBound
         var history = ConfigurationLog(base: identity.membership)

@@ -15,7 +15,7 @@ package final class Node {
 
     package private(set) var connectedPeers: Set<NodeID> = []
     var forwards: PendingForwards
-    private var forwardHandlers: [ForwardChannel: ForwardHandler] = [:]
+    private var forwardHandlers: [ProtocolID: ForwardHandler] = [:]
     package weak var relay: (any RelayReceiver)?
     package var onPeerEvent: ((PeerEvent) -> Void)?
     package private(set) var rejectedFrames: UInt64 = 0
@@ -111,17 +111,17 @@ package final class Node {
     }
 
     /// Sets the handler for the requests on `channel` that other nodes forward to this node.
-    package func serve(_ channel: ForwardChannel, _ handler: @escaping ForwardHandler) {
+    package func serve(_ channel: ProtocolID, _ handler: @escaping ForwardHandler) {
         forwardHandlers[channel] = handler
     }
 
-    private func answerForward(id: UInt64, _ request: ByteSlice, on channel: ForwardChannel, from peer: NodeID) {
+    private func answerForward(id: UInt64, _ request: ByteSlice, on channel: ProtocolID, from peer: NodeID) {
         guard let handler = forwardHandlers[channel] else {
             return replica.consensus.send(.forwardReply(id: id, reply: .empty), to: peer)
         }
         handler(request) { [weak self] reply in
             guard let self else { return }
-            let sent = transport.hasRoom(for: reply.count, to: peer) ? reply : .empty
+            let sent = transport.hasCapacity(for: reply.count, to: peer) ? reply : .empty
             replica.consensus.send(.forwardReply(id: id, reply: sent), to: peer)
         }
     }
@@ -130,17 +130,17 @@ package final class Node {
     /// The leader may still have executed the request.
     /// - Returns: false if no leader is connected, or if too many bytes are on their way to it.
     package func forwardToLeader(
-        _ request: ByteSlice, on channel: ForwardChannel, deadline: Instant, _ answer: @escaping (ByteSlice?) -> Void
+        _ request: ByteSlice, on channel: ProtocolID, deadline: Instant, _ answer: @escaping (ByteSlice?) -> Void
     ) -> Bool {
         replica.leaderID.map { forward(request, to: $0, on: channel, deadline: deadline, answer) } ?? false
     }
 
     /// Like `forwardToLeader`, for any other node.
     package func forward(
-        _ request: ByteSlice, to peer: NodeID, on channel: ForwardChannel, deadline: Instant,
+        _ request: ByteSlice, to peer: NodeID, on channel: ProtocolID, deadline: Instant,
         _ answer: @escaping (ByteSlice?) -> Void
     ) -> Bool {
-        guard peer != identity.node, connectedPeers.contains(peer), transport.hasRoom(for: request.count, to: peer)
+        guard peer != identity.node, connectedPeers.contains(peer), transport.hasCapacity(for: request.count, to: peer)
         else { return false }
         let id = forwards.add(peer: peer, deadline: deadline, answer)
         replica.consensus.send(.forward(channel, id: id, request: request), to: peer)
@@ -148,7 +148,7 @@ package final class Node {
     }
 
     /// Begins to transfer leadership to another voter. When that has succeeded, `replica.isLeader` is false.
-    package func beginHandOver() {
+    package func beginLeadershipTransfer() {
         guard replica.isLeader else { return }
         let others = replica.raft.membership.voters.filter { $0 != identity.node.rawValue }
         let connected = others.filter { connectedPeers.contains(NodeID($0)) }
@@ -164,15 +164,15 @@ package final class Node {
 }
 
 /// Protocol of a request that a node forwards to the leader.
-package struct ForwardChannel: RawRepresentable, Hashable, Sendable {
+package struct ProtocolID: RawRepresentable, Hashable, Sendable {
     package let rawValue: UInt8
 
     package init(rawValue: UInt8) { self.rawValue = rawValue }
 
     /// Requests of the admin API. Every node answers some of them, not only the leader.
-    package static let admin = ForwardChannel(rawValue: 0)
-    package static let kafka = ForwardChannel(rawValue: 1)
-    package static let amqp = ForwardChannel(rawValue: 2)
+    package static let admin = ProtocolID(rawValue: 0)
+    package static let kafka = ProtocolID(rawValue: 1)
+    package static let amqp = ProtocolID(rawValue: 2)
     // Earlier builds use 3 for a part of the admin API, so a new protocol must take a higher number.
 }
 

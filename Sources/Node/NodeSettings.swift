@@ -9,7 +9,7 @@ package struct NodeSettings: Sendable {
     package var levels = ClusterLevel.supported
     package var raft = RaftSettings()
     package var log = LogStoreSettings()
-    package var duties = DutySettings()
+    package var tasks = LeaderTaskSettings()
     package var tickMilliseconds = 10
     /// Target size of a log entry. Records begin a new entry if the current one would become larger.
     package var maximumEntryBytes = 1 << 20
@@ -26,13 +26,13 @@ package struct NodeSettings: Sendable {
     package var snapshotIntervalBytes = 256 << 20
     package var snapshotIntervalEntries = 200_000
     /// Maximum lag, in entries, of a follower for which segments are kept. Other followers get a snapshot instead.
-    package var followerReachEntries: UInt64 = 1_000_000
+    package var maximumFollowerLagEntries: UInt64 = 1_000_000
     /// Maximum size of one read from the log's files, to send or apply entries that memory no longer holds.
     package var coldReadBytes = 4 << 20
     /// Memory for the cache of offset index files, which map offsets to the locations of batches.
-    package var rowCacheBytes = 16 << 20
+    package var offsetIndexCacheBytes = 16 << 20
     /// Maximum number of index checkpoints per partition; at least 4. Above it, some are merged.
-    package var maximumFences = 512
+    package var maximumIndexCheckpoints = 512
     /// Number of bytes that the scrubber checks every `scrubMilliseconds`.
     package var scrubBytes = 4 << 20
     package var scrubMilliseconds = 1_000
@@ -40,7 +40,7 @@ package struct NodeSettings: Sendable {
     package var chainMilliseconds = 5_000
     /// Interval at which a running node takes a new boot epoch. Peers detect any copy of its data that is older than
     /// this.
-    package var startRenewalMilliseconds = 10_000
+    package var bootEpochRenewalMilliseconds = 10_000
     /// Interval at which followers send their time to the leader, and nodes report their free space.
     package var clockMilliseconds = 1_000
     /// Interval at which a node reads the free space of its disk; 0 for never.
@@ -85,7 +85,7 @@ package struct NodeSettings: Sendable {
     package var exclusiveQueueBytes = 512 << 20
     /// Memory for messages that were read from the log for the consumers of all queues.
     package var queueReadAheadBytes = 256 << 20
-    package var snapshotPieceBytes = 1 << 20
+    package var snapshotChunkBytes = 1 << 20
 
     package init() {}
 }

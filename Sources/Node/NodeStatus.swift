@@ -35,7 +35,7 @@ package struct NodeStatus: Sendable {
     /// Free space on this node's disk; nil before the first reading.
     package let diskSpace: SpaceReport?
     /// Whether this leader refuses records because disks are low on space.
-    package let isIntakeStopped: Bool
+    package let areWritesBlocked: Bool
 }
 
 extension Node {
@@ -59,6 +59,6 @@ extension Node {
             isReady: replica.membership.isAdvertised
                 && (replica.isLeader ? replica.leader != nil : replica.leaderID != nil && isCaughtUp),
             isRejoining: replica.raft.isRejoining, diskSpace: replica.diskSpace.lastReading,
-            isIntakeStopped: replica.diskSpace.isIntakeStopped)
+            areWritesBlocked: replica.diskSpace.areWritesBlocked)
     }
 }

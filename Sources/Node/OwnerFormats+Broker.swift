@@ -7,13 +7,13 @@ extension OwnerFormats {
     package static var broker: OwnerFormats {
         var formats = OwnerFormats()
         formats.unknownStateVersion = Broker.unknownSnapshotVersion
-        formats.unknownRowsVersion = { (disk: any Disk, file: DiskFile) throws(DiskFailure) in
-            let header = try disk.salvage(file, offset: 0, count: SegmentRowsFile.headerSize).bytes
-            guard let (version, length) = SegmentRowsFile.unknownVersion(header), try length <= disk.size(file) else {
+        formats.unknownOffsetIndexVersion = { (disk: any Disk, file: DiskFile) throws(DiskError) in
+            let header = try disk.salvage(file, offset: 0, count: OffsetIndexFile.headerSize).bytes
+            guard let (version, length) = OffsetIndexFile.unknownVersion(header), try length <= disk.size(file) else {
                 return nil
             }
             let head = try disk.salvage(file, offset: 0, count: length).bytes
-            return SegmentRowsFile.isIntact(head: head) ? version : nil
+            return OffsetIndexFile.isIntact(head: head) ? version : nil
         }
         return formats
     }

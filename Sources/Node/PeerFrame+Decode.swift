@@ -42,10 +42,10 @@ extension PeerFrame {
         case .timeoutNow: .raft(.timeoutNow(TimeoutNow(term: try reader.uint64())), entries: [])
         case .forward:
             .forward(
-                ForwardChannel(rawValue: try reader.uint8()), id: try reader.uint64(),
+                ProtocolID(rawValue: try reader.uint8()), id: try reader.uint64(),
                 request: try reader.bytes(reader.remaining))
-        case .introduction: .introduction(try Introduction(reading: &reader))
-        case .starts: .starts(try StartReport(reading: &reader))
+        case .hello: .hello(try Hello(reading: &reader))
+        case .bootEpochs: .bootEpochs(try BootEpochReport(reading: &reader))
         case .voters: .voters(try VoterStatus(reading: &reader))
         case .level: .level(ClusterLevel(rawValue: try reader.uint16()))
         case .relay: .relay(try RelayMessage(reading: &reader), position: RelayPosition(rawValue: group))

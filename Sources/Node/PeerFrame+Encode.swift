@@ -24,8 +24,8 @@ extension PeerFrame {
         case .forwardReply(let id, let reply):
             writer.bytes.uint64(id)
             writer.payload(reply)
-        case .introduction(let introduction): introduction.encode(into: &writer.bytes)
-        case .starts(let report): report.encode(into: &writer)
+        case .hello(let hello): hello.encode(into: &writer.bytes)
+        case .bootEpochs(let report): report.encode(into: &writer)
         case .voters(let status): status.encode(into: &writer.bytes)
         case .level(let level): writer.bytes.uint16(level.rawValue)
         case .relay(let message, _): message.encode(into: &writer)
@@ -66,8 +66,8 @@ extension PeerFrame {
         case .snapshotOffer: .snapshot
         case .forward: .forward
         case .forwardReply: .forwardReply
-        case .introduction: .introduction
-        case .starts: .starts
+        case .hello: .hello
+        case .bootEpochs: .bootEpochs
         case .level: .level
         case .relay: .relay
         case .notMember: .notMember

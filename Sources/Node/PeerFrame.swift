@@ -11,7 +11,7 @@ enum PeerFrame {
     /// `chain` is the chain checksum of the entry at the offered position. The receiver's new log begins after it.
     case snapshotOffer(SnapshotOffer, chain: UInt64)
     /// A client's request that only the leader can answer. The reply carries the same id.
-    case forward(ForwardChannel, id: UInt64, request: ByteSlice)
+    case forward(ProtocolID, id: UInt64, request: ByteSlice)
     case forwardReply(id: UInt64, reply: ByteSlice)
     /// Asks for a part of the snapshot whose last entry is `snapshot`. At offset 0, a newer snapshot is accepted, too.
     case snapshotRead(snapshot: UInt64, offset: UInt64, length: UInt32)
@@ -26,15 +26,15 @@ enum PeerFrame {
     /// The sender's clock, milliseconds since 1970.
     case clock(milliseconds: Int64)
     case space(SpaceReport)
-    /// The leader's view of the voters. Only builds that support `ClusterLevel.fourth` get this frame.
+    /// The leader's view of the voters. Only builds that support `ClusterLevel.transactionsV2` get this frame.
     case voters(VoterStatus)
     /// The first frame on a link. It has the id of the sender's data directory, and its addresses for clients.
-    case introduction(Introduction)
+    case hello(Hello)
     /// The receiver is not a member, by the committed configuration at this log index.
     case notMember(configuration: UInt64)
     /// The configuration at this log index records another data directory for the receiver's id.
     case incarnationMismatch(configuration: UInt64)
-    case starts(StartReport)
+    case bootEpochs(BootEpochReport)
     /// The cluster's level, for a receiver that does not support it.
     case level(ClusterLevel)
     /// Message of the relay. It belongs to no Raft group, so `position` uses the frame's group field.
@@ -46,7 +46,7 @@ enum PeerFrame {
         case .raft(let message, _): message.term
         case .snapshotOffer(let offer, _): offer.term
         case .snapshotPart(let term, _, _, _, _): term
-        case .starts(let report): report.term
+        case .bootEpochs(let report): report.term
         default: 0
         }
     }
@@ -56,6 +56,6 @@ enum PeerFrameKind: UInt8 {
     case preVoteRequest = 1, preVoteReply, voteRequest, voteReply, append, appendReply, heartbeat, heartbeatReply
     case snapshot, snapshotReply, timeoutNow
     case forward = 32, forwardReply, snapshotRead, snapshotPart
-    case introduction = 37, notMember, incarnationMismatch, starts, level, relay
+    case hello = 37, notMember, incarnationMismatch, bootEpochs, level, relay
     case repairRead = 48, repairEntries, repairAbsent, repairDamaged, chain, clock, space, repairDeleted, voters
 }

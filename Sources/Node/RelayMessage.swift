@@ -42,7 +42,7 @@ package struct RelayPosition: RawRepresentable, Equatable {
 
 /// Identity and connection details of a client, from the node that has its socket.
 package struct RelayedIdentity: Equatable {
-    package let channel: ForwardChannel
+    package let channel: ProtocolID
     package let host: String
     package let listener: String
     package let usesTLS: Bool
@@ -51,7 +51,7 @@ package struct RelayedIdentity: Equatable {
     package let user: String?
 
     package init(
-        channel: ForwardChannel, host: String, listener: String, usesTLS: Bool, needsLogin: Bool, user: String?
+        channel: ProtocolID, host: String, listener: String, usesTLS: Bool, needsLogin: Bool, user: String?
     ) {
         self.channel = channel
         self.host = host
@@ -110,7 +110,7 @@ extension RelayMessage {
             self = .open(
                 stream: try reader.uint64(), term: try reader.uint64(),
                 RelayedIdentity(
-                    channel: ForwardChannel(rawValue: try reader.uint8()), host: try text(), listener: try text(),
+                    channel: ProtocolID(rawValue: try reader.uint8()), host: try text(), listener: try text(),
                     usesTLS: try PeerFrame.flag(&reader), needsLogin: try PeerFrame.flag(&reader),
                     user: try PeerFrame.flag(&reader) ? try text() : nil))
         case .bytes: self = .bytes(stream: try reader.uint64(), [try reader.bytes(reader.remaining)])

@@ -6,7 +6,7 @@ package struct DiskFile: Hashable, Sendable {
     package init(id: Int64) { self.id = id }
 }
 
-package struct DiskFailure: Error, Equatable, Sendable, CustomStringConvertible {
+package struct DiskError: Error, Equatable, Sendable, CustomStringConvertible {
     package let operation: String
     package let path: String
     package let errno: Int32
@@ -59,34 +59,34 @@ package protocol Disk: AnyObject, Sendable {
     /// Id that changes whenever the machine restarts, because writes without a sync may then be lost. Never 0.
     var cacheIdentity: UInt64 { get }
     /// Returns the entries of `directory`, sorted by name.
-    func list(_ directory: String) throws(DiskFailure) -> [DirectoryEntry]
-    func open(_ path: String, _ mode: OpenMode) throws(DiskFailure) -> DiskFile
+    func list(_ directory: String) throws(DiskError) -> [DirectoryEntry]
+    func open(_ path: String, _ mode: OpenMode) throws(DiskError) -> DiskFile
     func close(_ file: DiskFile)
     /// Gives an open file a new id before it is overwritten, so that holders of the old id cannot read the new bytes.
     /// Returns nil if the kernel was asked to send parts of the file directly to clients: they could get the new bytes.
     /// Also nil if somebody has removed the file.
     /// Never blocks. Call it on the event loop, after all operations with the old id have finished.
     func renumber(_ file: DiskFile) -> DiskFile?
-    func size(_ file: DiskFile) throws(DiskFailure) -> UInt64
+    func size(_ file: DiskFile) throws(DiskError) -> UInt64
     /// Time at which the file was created, in nanoseconds; 0 if the file system does not store it. A copy has another
     /// time.
     func creationTime(_ file: DiskFile) -> UInt64
     /// Reads `count` bytes, or fewer if the file ends earlier.
-    func read(_ file: DiskFile, offset: UInt64, count: Int) throws(DiskFailure) -> ByteSlice
-    func write(_ file: DiskFile, offset: UInt64, _ pieces: [ByteSlice]) throws(DiskFailure)
+    func read(_ file: DiskFile, offset: UInt64, count: Int) throws(DiskError) -> ByteSlice
+    func write(_ file: DiskFile, offset: UInt64, _ pieces: [ByteSlice]) throws(DiskError)
     /// Reserves disk space for at least `size` bytes. Bytes that were never written are read as zeros.
-    func preallocate(_ file: DiskFile, size: UInt64) throws(DiskFailure)
-    func truncate(_ file: DiskFile, size: UInt64) throws(DiskFailure)
-    func sync(_ file: DiskFile) throws(DiskFailure)
-    func createDirectory(_ path: String) throws(DiskFailure)
-    func rename(_ from: String, to: String) throws(DiskFailure)
-    func remove(_ path: String) throws(DiskFailure)
-    func syncDirectory(_ path: String) throws(DiskFailure)
-    func space() throws(DiskFailure) -> DiskSpace
+    func preallocate(_ file: DiskFile, size: UInt64) throws(DiskError)
+    func truncate(_ file: DiskFile, size: UInt64) throws(DiskError)
+    func sync(_ file: DiskFile) throws(DiskError)
+    func createDirectory(_ path: String) throws(DiskError)
+    func rename(_ from: String, to: String) throws(DiskError)
+    func remove(_ path: String) throws(DiskError)
+    func syncDirectory(_ path: String) throws(DiskError)
+    func space() throws(DiskError) -> DiskSpace
 }
 
 extension Disk {
-    package func removeIfPresent(_ path: String) throws(DiskFailure) {
+    package func removeIfPresent(_ path: String) throws(DiskError) {
         do {
             try remove(path)
         } catch {
@@ -113,11 +113,11 @@ package enum DiskOperation: Sendable {
 package enum DiskCompletion: Sendable {
     case finished(token: UInt64)
     /// An operation of a batch failed. The node must stop voting and acknowledging, and end the process.
-    case failed(token: UInt64, DiskFailure)
+    case failed(token: UInt64, DiskError)
     case read(token: UInt64, ByteSlice)
-    case readFailed(token: UInt64, DiskFailure)
+    case readFailed(token: UInt64, DiskError)
     /// A job has ended. The error is nil if it succeeded.
-    case job(token: UInt64, DiskFailure?)
+    case job(token: UInt64, DiskError?)
 }
 
 /// Runs disk work of a node on other threads, so that the event loop never waits for the disk.
@@ -127,9 +127,9 @@ package protocol DiskQueue: AnyObject {
     /// Reads on the reader thread. Reads may finish in any order.
     func read(_ file: DiskFile, offset: UInt64, count: Int, token: UInt64)
     /// Runs a short blocking job on the reader thread, for example a search in an index file. Then delivers `.job`.
-    func lookUp(_ job: @escaping @Sendable (any Disk) throws(DiskFailure) -> Void, token: UInt64)
+    func lookUp(_ job: @escaping @Sendable (any Disk) throws(DiskError) -> Void, token: UInt64)
     /// Runs a long blocking job on a background thread, for example to write a snapshot. Then delivers `.job`.
-    func run(_ job: @escaping @Sendable (any Disk) throws(DiskFailure) -> Void, token: UInt64)
+    func run(_ job: @escaping @Sendable (any Disk) throws(DiskError) -> Void, token: UInt64)
     /// Runs a job that needs no disk, on a thread where it does not delay reads or writes. Then delivers `.job`.
     func compute(_ job: @escaping @Sendable () -> Void, token: UInt64)
     /// Receives the results on the event loop. Set this once, before the first call of a function above.

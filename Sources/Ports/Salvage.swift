@@ -13,14 +13,14 @@ package struct Salvage {
     /// Unreadable blocks, as ranges of offsets in the file, ascending.
     package let lost: [Range<UInt64>]
     /// Error of the last unreadable block; nil if all blocks were read.
-    package let failure: DiskFailure?
+    package let failure: DiskError?
 
     fileprivate static func filler(_ count: Int) -> ByteSlice { ByteSlice([UInt8](repeating: filler, count: count)) }
 }
 
 extension Disk {
     /// Like `read`, but continues after unreadable blocks (`EIO`), and returns filler bytes for them.
-    package func salvage(_ file: DiskFile, offset: UInt64, count: Int) throws(DiskFailure) -> Salvage {
+    package func salvage(_ file: DiskFile, offset: UInt64, count: Int) throws(DiskError) -> Salvage {
         do {
             return Salvage(bytes: try read(file, offset: offset, count: count), lost: [], failure: nil)
         } catch {
@@ -29,7 +29,7 @@ extension Disk {
         let end = min(offset + UInt64(count), try size(file))
         var writer = ByteWriter(capacity: count)
         var lost: [Range<UInt64>] = []
-        var failure: DiskFailure?
+        var failure: DiskError?
         var next = offset
         while next < end {
             let block = next..<min((next / Salvage.blockSize + 1) * Salvage.blockSize, end)
@@ -46,7 +46,7 @@ extension Disk {
         return Salvage(bytes: writer.finish(), lost: lost, failure: failure)
     }
 
-    private func read(_ file: DiskFile, _ block: Range<UInt64>, attempts: Int) throws(DiskFailure) -> ByteSlice {
+    private func read(_ file: DiskFile, _ block: Range<UInt64>, attempts: Int) throws(DiskError) -> ByteSlice {
         do {
             return try read(file, offset: block.lowerBound, count: block.count)
         } catch {
@@ -56,7 +56,7 @@ extension Disk {
     }
 
     /// Overwrites the unreadable blocks that overlap `range`. Otherwise, a later write to a part of a block would fail.
-    package func reclaim(_ file: DiskFile, _ range: Range<UInt64>) throws(DiskFailure) {
+    package func reclaim(_ file: DiskFile, _ range: Range<UInt64>) throws(DiskError) {
         let size = Salvage.blockSize
         let end = min((range.upperBound + size - 1) / size * size, try self.size(file))
         var next = range.lowerBound / size * size

@@ -17,6 +17,6 @@ package protocol Transport: AnyObject {
     /// Sends `pieces` as one frame, without copying them. Returns false if there is no link: the frame is then dropped.
     @discardableResult func send(_ pieces: [ByteSlice], to peer: NodeID) -> Bool
     /// Whether a request or reply of this size may be forwarded for a client. False if it would delay Raft's messages.
-    func hasRoom(for bytes: Int, to peer: NodeID) -> Bool
+    func hasCapacity(for bytes: Int, to peer: NodeID) -> Bool
     var deliver: ((TransportEvent) -> Void)? { get set }
 }

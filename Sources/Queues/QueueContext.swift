@@ -29,7 +29,7 @@ final class QueueContext {
     var wallMilliseconds: Int64 { clock.wallMilliseconds }
     var broker: Broker { replica.broker }
     /// Whether the leader refuses new messages because disks are low on space.
-    var areWritesBlocked: Bool { replica.diskSpace.isIntakeStopped }
+    var areWritesBlocked: Bool { replica.diskSpace.areWritesBlocked }
     var isBudgetSpent: Bool { budget.isSpent }
 
     func charge(_ steps: Int) { budget.charge(steps) }

@@ -18,7 +18,7 @@ extension Raft {
         return .accepted(log.lastPosition, next)
     }
 
-    package func refusal(of change: MembershipChange) -> ChangeRefusal? {
+    package func refusal(of change: MembershipChange) -> ChangeRefusalReason? {
         guard role == .leader else { return .notLeader(leader: leader) }
         guard isReady else { return .notReady }
         guard transfer == nil else { return .transferring }
@@ -30,7 +30,7 @@ extension Raft {
         return memberships.currentIndex > machine.committed
     }
 
-    private func validateMembers(of change: MembershipChange) -> ChangeRefusal? {
+    private func validateMembers(of change: MembershipChange) -> ChangeRefusalReason? {
         switch change {
         case .restate: return nil
         case .addLearner(let member):
@@ -49,7 +49,7 @@ extension Raft {
     }
 
     /// Refuses a change if too few of the new voters are reachable: the group could neither commit nor undo the change.
-    private func validateQuorum(of change: MembershipChange) -> ChangeRefusal? {
+    private func validateQuorum(of change: MembershipChange) -> ChangeRefusalReason? {
         let voters = membership.applying(change).voters
         guard voters != membership.voters else { return nil }
         let reachable = voters.count { voter in

@@ -35,10 +35,10 @@ package enum MembershipChange: Hashable, Sendable {
 package enum ChangeResult: Hashable, Sendable {
     /// The new entry is at the end of the log. The caller must write it, and report this with `onFlushed`.
     case accepted(Position, Membership)
-    case refused(ChangeRefusal)
+    case refused(ChangeRefusalReason)
 }
 
-package enum ChangeRefusal: Hashable, Sendable {
+package enum ChangeRefusalReason: Hashable, Sendable {
     case notLeader(leader: MemberID?)
     /// The leader has not applied the no-op of its term yet: try again.
     case notReady

@@ -33,7 +33,7 @@ package final class HoldfastServer {
         let logger = LineLogger(node: configuration.node.rawValue, level: configuration.logLevel)
         endProcess(on: Self.stopSignals)
         let loop = try Self.makeLoop(logger)
-        let disk = try Self.disk { () throws(DiskFailure) in
+        let disk = try Self.disk { () throws(DiskError) in
             // A missing directory means a missing disk or a wrong path. Never create an empty one in its place.
             try SystemDisk(root: configuration.data, creating: false)
         }
@@ -53,7 +53,7 @@ package final class HoldfastServer {
             entropy: entropy, queueFactory: QueueEnvironment(clock: loop, entropy: entropy, format: queueMessageFormat))
         let node = try Self.openNode(environment, identity, configuration, logger)
         var settings = configuration.gatewaySettings
-        if let key { settings.access.decoySecret = key.decoySecret }
+        if let key { settings.access.mockSaltSecret = key.mockSaltSecret }
         var gateways: [any Gateway] = []
         runtime = NodeRuntime(node)
         let ticks = max(Self.gatewayTickMilliseconds / node.settings.tickMilliseconds, 1)
@@ -110,7 +110,7 @@ package final class HoldfastServer {
         loop.schedule(after: .milliseconds(runtime.node.settings.tickMilliseconds)) { [unowned self] in
             runtime.tick()
             shutdown.tick()
-            logger.reportLeftOut()
+            logger.reportSuppressed()
             scheduleTick()
         }
     }
@@ -137,9 +137,9 @@ package final class HoldfastServer {
 
     /// Ends the process at once after a fault of the node, because the node's answers can no longer be trusted. If a
     /// restart repairs the fault, the process starts again.
-    private func stop(_ fault: NodeFault) {
+    private func stop(_ fault: NodeError) {
         let rebuild = LogRebuild(disk: disk, configuration: configuration, logger: logger)
-        if fault.isCuredByStart || rebuild.schedule(after: fault, of: hub.replica) {
+        if fault.requiresRestart || rebuild.schedule(after: fault, of: hub.replica) {
             if shutdown.hasBegun {
                 logger.info("stopped; the next start repairs the fault", ["fault": fault.description])
                 endProcess(code: 0)
@@ -176,7 +176,7 @@ extension HoldfastServer {
         }
     }
 
-    private static func disk<Result>(_ body: () throws(DiskFailure) -> Result) throws(ServerError) -> Result {
+    private static func disk<Result>(_ body: () throws(DiskError) -> Result) throws(ServerError) -> Result {
         do {
             return try body()
         } catch {

@@ -4,9 +4,9 @@ import HoldfastSystemIO
 
 package enum ServerError: Error, CustomStringConvertible {
     case system(SystemError)
-    case disk(DiskFailure)
+    case disk(DiskError)
     /// Fault of the node, and its data directory: the fault names only paths relative to this directory.
-    case node(NodeFault, data: String)
+    case node(NodeError, data: String)
     case configuration(ConfigurationError)
     /// Reason why a node without peers cannot get past damage in its log.
     case damage(String)

@@ -127,11 +127,11 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
 
     // MARK: Failures
 
-    func failure(_ operation: String, _ path: String, _ errno: Int32, _ reason: String) -> DiskFailure {
-        DiskFailure(operation: operation, path: path, errno: errno, reason: reason)
+    func failure(_ operation: String, _ path: String, _ errno: Int32, _ reason: String) -> DiskError {
+        DiskError(operation: operation, path: path, errno: errno, reason: reason)
     }
 
-    private func checkFault(_ operation: String, _ path: String) throws(DiskFailure) {
+    private func checkFault(_ operation: String, _ path: String) throws(DiskError) {
         guard let position = faults.firstIndex(where: { $0.operation == operation }) else { return }
         if faults[position].skip > 0 {
             faults[position].skip -= 1
@@ -143,7 +143,7 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
     }
 
     /// Counts a call that changes the disk. Throws if it must fail at once. Returns true if the power fails during it.
-    private func beginChange(_ operation: String, _ path: String) throws(DiskFailure) -> Bool {
+    private func beginChange(_ operation: String, _ path: String) throws(DiskError) -> Bool {
         changeCount += 1
         if callsUntilPowerLoss == nil, losesPower?(operation, path) == true { callsUntilPowerLoss = 1 }
         guard let left = callsUntilPowerLoss else {
@@ -156,11 +156,11 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
         return left == 1
     }
 
-    private func endChange(_ operation: String, _ path: String, isLast: Bool) throws(DiskFailure) {
+    private func endChange(_ operation: String, _ path: String, isLast: Bool) throws(DiskError) {
         if isLast { throw failure(operation, path, 5, "no power") }
     }
 
-    private func resolve(_ file: DiskFile, _ operation: String) throws(DiskFailure) -> (SimulatedDiskFile, String) {
+    private func resolve(_ file: DiskFile, _ operation: String) throws(DiskError) -> (SimulatedDiskFile, String) {
         guard let found = handles[file.id] else {
             throw failure(operation, "file \(file.id)", 9, "Bad file descriptor")
         }
@@ -169,7 +169,7 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
 
     private func reserve(
         _ file: SimulatedDiskFile, size: Int, _ operation: String, _ path: String
-    ) throws(DiskFailure) {
+    ) throws(DiskError) {
         let extra = size - file.size
         if extra <= 0 { return }
         if UInt64(tree.usedBytes + extra) > capacity {
@@ -180,14 +180,14 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
 
     // MARK: Disk
 
-    package func list(_ directory: String) throws(DiskFailure) -> [DirectoryEntry] {
+    package func list(_ directory: String) throws(DiskError) -> [DirectoryEntry] {
         guard let entries = tree.list(directory) else {
             throw failure("list", directory, 2, "No such file or directory")
         }
         return entries
     }
 
-    package func open(_ path: String, _ mode: OpenMode) throws(DiskFailure) -> DiskFile {
+    package func open(_ path: String, _ mode: OpenMode) throws(DiskError) -> DiskFile {
         let file: SimulatedDiskFile
         switch mode {
         case .readOnly, .readWrite:
@@ -217,13 +217,13 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
         return DiskFile(id: nextHandle)
     }
 
-    package func size(_ file: DiskFile) throws(DiskFailure) -> UInt64 {
+    package func size(_ file: DiskFile) throws(DiskError) -> UInt64 {
         UInt64(try resolve(file, "size").0.size)
     }
 
     package func creationTime(_ file: DiskFile) -> UInt64 { created }
 
-    package func read(_ file: DiskFile, offset: UInt64, count: Int) throws(DiskFailure) -> ByteSlice {
+    package func read(_ file: DiskFile, offset: UInt64, count: Int) throws(DiskError) -> ByteSlice {
         let (found, path) = try resolve(file, "read")
         try checkFault("read", path)
         guard offset < UInt64(found.size) else { return .empty }
@@ -232,13 +232,13 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
         return found.read(offset: Int(offset), count: count)
     }
 
-    package func write(_ file: DiskFile, offset: UInt64, _ pieces: [ByteSlice]) throws(DiskFailure) {
+    package func write(_ file: DiskFile, offset: UInt64, _ pieces: [ByteSlice]) throws(DiskError) {
         let (found, path) = try resolve(file, "write")
         var bytes: [UInt8] = []
         bytes.reserveCapacity(pieces.reduce(0) { $0 + $1.count })
         for piece in pieces { piece.withUnsafeBytes { bytes.append(contentsOf: $0) } }
         let isLast: Bool
-        do throws(DiskFailure) {
+        do throws(DiskError) {
             isLast = try beginChange("write", path)
         } catch {
             // A failed write may have stored some of its first bytes.
@@ -254,7 +254,7 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
         try endChange("write", path, isLast: isLast)
     }
 
-    package func preallocate(_ file: DiskFile, size: UInt64) throws(DiskFailure) {
+    package func preallocate(_ file: DiskFile, size: UInt64) throws(DiskError) {
         let (found, path) = try resolve(file, "preallocate")
         let isLast = try beginChange("preallocate", path)
         try reserve(found, size: Int(size), "preallocate", path)
@@ -262,7 +262,7 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
         try endChange("preallocate", path, isLast: isLast)
     }
 
-    package func truncate(_ file: DiskFile, size: UInt64) throws(DiskFailure) {
+    package func truncate(_ file: DiskFile, size: UInt64) throws(DiskError) {
         let (found, path) = try resolve(file, "truncate")
         let isLast = try beginChange("truncate", path)
         try reserve(found, size: Int(size), "truncate", path)
@@ -270,9 +270,9 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
         try endChange("truncate", path, isLast: isLast)
     }
 
-    package func sync(_ file: DiskFile) throws(DiskFailure) {
+    package func sync(_ file: DiskFile) throws(DiskError) {
         let (found, path) = try resolve(file, "sync")
-        do throws(DiskFailure) {
+        do throws(DiskError) {
             // After a power failure during the sync, the writes are still un-synced.
             if try beginChange("sync", path) { throw failure("sync", path, 5, "no power") }
         } catch {
@@ -282,7 +282,7 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
         found.sync()
     }
 
-    package func createDirectory(_ path: String) throws(DiskFailure) {
+    package func createDirectory(_ path: String) throws(DiskError) {
         let isLast = try beginChange("createDirectory", path)
         guard tree.exists(SimulatedDiskTree.parent(path)) else {
             throw failure("createDirectory", path, 2, "No such file or directory")
@@ -292,7 +292,7 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
         try endChange("createDirectory", path, isLast: isLast)
     }
 
-    package func rename(_ from: String, to: String) throws(DiskFailure) {
+    package func rename(_ from: String, to: String) throws(DiskError) {
         let isLast = try beginChange("rename", from)
         guard tree.exists(from) else { throw failure("rename", from, 2, "No such file or directory") }
         guard SimulatedDiskTree.parent(from) == SimulatedDiskTree.parent(to) else {
@@ -302,7 +302,7 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
         try endChange("rename", from, isLast: isLast)
     }
 
-    package func remove(_ path: String) throws(DiskFailure) {
+    package func remove(_ path: String) throws(DiskError) {
         let isLast = try beginChange("remove", path)
         guard tree.exists(path) else { throw failure("remove", path, 2, "No such file or directory") }
         guard tree.list(path)?.isEmpty ?? true else { throw failure("remove", path, 39, "Directory not empty") }
@@ -310,13 +310,13 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
         try endChange("remove", path, isLast: isLast)
     }
 
-    package func syncDirectory(_ path: String) throws(DiskFailure) {
+    package func syncDirectory(_ path: String) throws(DiskError) {
         guard tree.exists(path) else { throw failure("syncDirectory", path, 2, "No such file or directory") }
         if try beginChange("syncDirectory", path) { throw failure("syncDirectory", path, 5, "no power") }
         tree.sync(path)
     }
 
-    package func space() throws(DiskFailure) -> DiskSpace {
+    package func space() throws(DiskError) -> DiskSpace {
         let used = UInt64(tree.usedBytes)
         return DiskSpace(free: used > capacity ? 0 : capacity - used, total: capacity)
     }

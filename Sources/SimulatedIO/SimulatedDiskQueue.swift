@@ -16,7 +16,7 @@ package final class SimulatedDiskQueue: DiskQueue {
     }
 
     private struct Job {
-        let work: @Sendable (any Disk) throws(DiskFailure) -> Void
+        let work: @Sendable (any Disk) throws(DiskError) -> Void
         let token: UInt64
     }
 
@@ -27,7 +27,7 @@ package final class SimulatedDiskQueue: DiskQueue {
     private var jobs: [Job] = []
     package var onWork: ((DiskThread) -> Void)?
     /// First failed write or sync. Every later batch fails with the same error.
-    package private(set) var failure: DiskFailure?
+    package private(set) var failure: DiskError?
 
     package init(_ disk: SimulatedDisk) { self.disk = disk }
 
@@ -46,12 +46,12 @@ package final class SimulatedDiskQueue: DiskQueue {
         onWork?(.reader)
     }
 
-    package func lookUp(_ job: @escaping @Sendable (any Disk) throws(DiskFailure) -> Void, token: UInt64) {
+    package func lookUp(_ job: @escaping @Sendable (any Disk) throws(DiskError) -> Void, token: UInt64) {
         reads.append(.job(Job(work: job, token: token)))
         onWork?(.reader)
     }
 
-    package func run(_ job: @escaping @Sendable (any Disk) throws(DiskFailure) -> Void, token: UInt64) {
+    package func run(_ job: @escaping @Sendable (any Disk) throws(DiskError) -> Void, token: UInt64) {
         jobs.append(Job(work: job, token: token))
         onWork?(.jobs)
     }
@@ -76,7 +76,7 @@ package final class SimulatedDiskQueue: DiskQueue {
     @discardableResult package func runNextBatch() -> Bool {
         guard !batches.isEmpty else { return false }
         let batch = batches.removeFirst()
-        do throws(DiskFailure) {
+        do throws(DiskError) {
             if let failure { throw failure }
             for operation in batch.operations { try operation.run(on: disk) }
             deliver?(.finished(token: batch.token))
@@ -91,7 +91,7 @@ package final class SimulatedDiskQueue: DiskQueue {
         guard !reads.isEmpty else { return false }
         switch reads.removeFirst() {
         case .bytes(let file, let offset, let count, let token):
-            do throws(DiskFailure) {
+            do throws(DiskError) {
                 deliver?(.read(token: token, try disk.read(file, offset: offset, count: count)))
             } catch {
                 deliver?(.readFailed(token: token, error))
@@ -108,7 +108,7 @@ package final class SimulatedDiskQueue: DiskQueue {
     }
 
     private func run(_ job: Job) {
-        do throws(DiskFailure) {
+        do throws(DiskError) {
             try job.work(disk)
             deliver?(.job(token: job.token, nil))
         } catch {

@@ -20,9 +20,9 @@ package struct SpoolSettings: Sendable {
     /// Maximum size of the log, in bytes.
     package var maximumBytes = 0
     /// Whether acknowledgements wait until the cluster has the records, unless it is unavailable.
-    package var isThrough = false
+    package var isWriteThrough = false
     /// Time without progress after which the cluster counts as unavailable.
-    package var awayMilliseconds = 0
+    package var outageMilliseconds = 0
     /// Id of a cluster that may replace the one that the spool has delivered to.
     package var acceptedCluster: ClusterID?
 

@@ -42,8 +42,8 @@ package final class SpoolRun: BlockingClient {
         }
         (settings.amqpCluster, settings.virtualHosts) = (settings.cluster, ["/"])
         (settings.client.connectTimeoutMilliseconds, settings.client.requestTimeoutMilliseconds) = (300, 1_000)
-        (settings.maximumBytes, settings.awayMilliseconds) = (64 << 20, 500)
-        settings.isThrough = random.chance(perMille: 250)
+        (settings.maximumBytes, settings.outageMilliseconds) = (64 << 20, 500)
+        settings.isWriteThrough = random.chance(perMille: 250)
     }
 
     package func run() -> SimulationResult {

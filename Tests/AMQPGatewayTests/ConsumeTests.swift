@@ -103,7 +103,7 @@ struct ConsumeTests {
         ]
         for (input, count) in returns {
             let reply = try #require(try client.call(input, .get).last)
-            guard case .getOk(_, true, "", "q", 0) = reply.method else { throw TestFailure("\(reply.method)") }
+            guard case .getOk(_, true, "", "q", 0) = reply.method else { throw TestError("\(reply.method)") }
             #expect(reply.properties.headers?["x-delivery-count"]?.integer == count)
             #expect(reply.properties.headers?["k"] == .void)
         }

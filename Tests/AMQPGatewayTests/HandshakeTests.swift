@@ -116,7 +116,7 @@ struct HandshakeTests {
     @Test func aClusterOfTheLevelBeforeSaysHowToUpgrade() throws {
         let cluster = try AMQPCluster(node: { $0.levels = .first ... .quotas })
         guard case .connectionClose(let reply) = try cluster.dial().call(.login(), .opening()).last?.method else {
-            throw TestFailure("the connection is not closed")
+            throw TestError("the connection is not closed")
         }
         #expect(reply.code == 540 && reply.text.description.contains("holdfast cluster upgrade"))
     }

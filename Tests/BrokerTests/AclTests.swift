@@ -23,8 +23,8 @@ struct AclTests {
 
     private func verdict(
         _ table: AclTable, _ operation: AclOperation, _ name: String, by user: String, at host: String = "h"
-    ) -> AclTable.Verdict {
-        table.verdict(operation, on: .topic, name, by: "User:" + user, at: host)
+    ) -> AclTable.Decision {
+        table.authorize(operation, on: .topic, name, by: "User:" + user, at: host)
     }
 
     @Test func operationsThatFollowFromOthers() {
@@ -50,10 +50,10 @@ struct AclTests {
 
     @Test func aRightToSomeResourceIsFound() {
         var table = table(binding("t", "a", .write), binding("u", "b", .write), binding("g", "c", .write, type: .group))
-        let mayWrite = { table.allowsSomewhere(.write, on: .topic, by: "User:" + $0, at: "h") }
+        let mayWrite = { table.allowsAnyResource(.write, on: .topic, by: "User:" + $0, at: "h") }
         #expect(mayWrite("a") && mayWrite("b") && !mayWrite("c"))
         table.add([binding("t", "a", .write, isDenial: true)], index: 2)
-        #expect(!table.allowsSomewhere(.write, on: .topic, by: "User:a", at: "h"))
+        #expect(!table.allowsAnyResource(.write, on: .topic, by: "User:a", at: "h"))
     }
 
     /// Compares the table with a naive reading of the rules.
@@ -81,7 +81,7 @@ struct AclTests {
                         $0.rule.isDenial && [.all, operation].contains($0.rule.operation)
                     }
                     let isAllowed = own.contains { !$0.rule.isDenial && $0.rule.operation.implies(operation) }
-                    let expected: AclTable.Verdict =
+                    let expected: AclTable.Decision =
                         about.isEmpty ? .withoutACL : isAllowed && !isDenied ? .allowed : .denied
                     #expect(verdict(table, operation, name, by: "x") == expected)
                 }

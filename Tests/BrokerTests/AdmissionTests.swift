@@ -12,7 +12,7 @@ struct AdmissionTests {
 
     private func table(_ entry: LogEntry) throws -> [ProduceItem] {
         guard case .records(.produce(let table)) = try Command.decode(entry.payload) else {
-            throw TestFailure("not a produce entry")
+            throw TestError("not a produce entry")
         }
         return table.items
     }
@@ -178,7 +178,7 @@ struct AdmissionTests {
             if let now {
                 #expect(outcome == .rejected(.timestampOutOfRange(timestamp: timestamp, now: now)))
             } else {
-                guard case .accepted = outcome else { throw TestFailure("\(timestamp): \(outcome)") }
+                guard case .accepted = outcome else { throw TestError("\(timestamp): \(outcome)") }
             }
         }
     }

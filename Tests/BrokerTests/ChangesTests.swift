@@ -37,7 +37,7 @@ struct ChangesTests {
         var leader = Leader()
         try leader.createTopic(partitions: 3)
         let initialize = Command.transactions(.initialize(name: "x", timeoutMilliseconds: 1, expected: nil))
-        guard case .producer(let producer) = try leader.run(initialize) else { throw TestFailure("no producer") }
+        guard case .producer(let producer) = try leader.run(initialize) else { throw TestError("no producer") }
         try leader.run(.transactions(.add(name: "x", producer: producer, partitions: [key(0), key(2)], group: nil)))
         try leader.end("x", commits: true)
         let changes = try apply(&leader)

@@ -152,7 +152,7 @@ struct CommandCodingTests {
                 key: PartitionKey(queue: 5), baseOffset: 1, recordCount: 2, position: 0, length: 90, maxTimestamp: 8,
                 flags: ProduceItem.logAppendTimeFlag)
         ]
-        delivery.table.place(after: delivery.tail.count)
+        delivery.table.assignPositions(after: delivery.tail.count)
         return delivery
     }()
 
@@ -251,13 +251,13 @@ struct CommandCodingTests {
     @Test func undecodableEntryIsAFaultAndChangesNothing() throws {
         var broker = Broker()
         let before = broker.digest()
-        let error = #expect(throws: BrokerFault.self) {
+        let error = #expect(throws: ApplyError.self) {
             try broker.apply(index: 1, term: 1, timestamp: 5, payload: ByteSlice([99, 1]))
         }
         #expect(error == .undecodable(index: 1, .badValue("command kind", 99)))
         #expect(broker.digest() == before)
         _ = try broker.apply(index: 4, term: 1, timestamp: 5, payload: Command.topics(.delete(0)).encode())
-        let late = #expect(throws: BrokerFault.self) {
+        let late = #expect(throws: ApplyError.self) {
             try broker.apply(index: 4, term: 1, timestamp: 5, payload: Command.topics(.delete(0)).encode())
         }
         #expect(late == .outOfOrder(index: 4, applied: 4))

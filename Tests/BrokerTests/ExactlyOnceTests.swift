@@ -147,7 +147,7 @@ struct ExactlyOnceTests {
                 seal()
                 try apply(nil)
             }
-            throw TestFailure("clients are not done: \(clients.map(\.unacked))")
+            throw TestError("clients are not done: \(clients.map(\.unacked))")
         }
     }
 

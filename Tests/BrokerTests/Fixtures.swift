@@ -64,7 +64,7 @@ struct Leader {
     mutating func end(_ name: String, commits: Bool, next: TransactionEnd.Next = .keep) throws {
         seal()
         guard let open = broker.transaction(named: name), open.isOngoing, !admission.isEnding(open.producer.id) else {
-            throw TestFailure("\(name) is not open")
+            throw TestError("\(name) is not open")
         }
         let end = TransactionEnd(name: name, producer: open.producer, commits: commits, next: next)
         _ = append(.joined(admission.endTransaction(end, index: nextIndex, broker: broker, now: clock)))
@@ -90,7 +90,7 @@ struct Leader {
                 ProduceItem(
                     key: key, baseOffset: item.baseOffset, recordCount: UInt32(end - item.baseOffset),
                     position: position, length: item.length, maxTimestamp: item.maxTimestamp))
-            guard let entry = entry(item.index) else { throw TestFailure("no entry \(item.index)") }
+            guard let entry = entry(item.index) else { throw TestError("no entry \(item.index)") }
             bytes.append(entry.payload.slice(Int(item.position), Int(item.length)))
             position += item.length
             next = end
@@ -133,7 +133,7 @@ struct Leader {
     /// Confirms the leader's clock without an entry.
     mutating func trustClock() {
         broker.state.appliedTerm = term
-        broker.state.doubtedSince = nil
+        broker.state.unconfirmedSince = nil
     }
 
     /// Confirms the leader's clock by an entry.
@@ -161,33 +161,33 @@ struct Leader {
     ) throws -> UInt32 {
         let id = topicID(Int(nextIndex))
         let result = try run(.topics(.create(name: name, id: id, partitionCount: partitions, configs: configs)))
-        guard case .topicCreated(let number) = result else { throw TestFailure("\(result)") }
+        guard case .topicCreated(let number) = result else { throw TestError("\(result)") }
         return number
     }
 
     mutating func allocateProducer(bumping: ProducerIdentity? = nil) throws -> ProducerIdentity {
         let result = try run(.producers(.allocate(bumping: bumping)))
-        guard case .producer(let producer) = result else { throw TestFailure("\(result)") }
+        guard case .producer(let producer) = result else { throw TestError("\(result)") }
         return producer
     }
 
     /// All records of a partition, read as a consumer reads them.
     func consume(_ key: PartitionKey, maximumBytes: Int = 1 << 20) throws -> [Record] {
-        guard let partition = broker.partition(key) else { throw TestFailure("no partition \(key)") }
+        guard let partition = broker.partition(key) else { throw TestError("no partition \(key)") }
         var offset = partition.logStartOffset
         var records: [Record] = []
         while offset < partition.endOffset {
             var ranges: [StoredRange] = []
             let result = broker.locate(key, from: offset, maximumBytes: maximumBytes, into: &ranges)
-            guard result == .found || result == .foundPart else { throw TestFailure("\(result) at \(offset)") }
+            guard result == .found || result == .foundPart else { throw TestError("\(result) at \(offset)") }
             let start = offset
             for range in ranges {
-                guard let entry = entry(range.index) else { throw TestFailure("no entry \(range.index)") }
+                guard let entry = entry(range.index) else { throw TestError("no entry \(range.index)") }
                 let stored = entry.payload.slice(range.position, range.length)
                 for batch in try RecordBatch.split(stored) {
                     let header = try RecordBatchHeader(batch)
                     // Moved batches keep their leader epoch.
-                    if Int64(header.partitionLeaderEpoch) > Int64(entry.term) { throw TestFailure("epoch") }
+                    if Int64(header.partitionLeaderEpoch) > Int64(entry.term) { throw TestError("epoch") }
                     records += try RecordBatch.allRecords(of: batch).filter { $0.offset >= start }
                 }
                 offset = range.nextOffset
@@ -206,7 +206,7 @@ struct Leader {
 extension Broker {
     mutating func apply(
         index: UInt64, term: UInt64, timestamp: Int64, payload: ByteSlice
-    ) throws(BrokerFault) -> ApplyResult {
+    ) throws(ApplyError) -> ApplyResult {
         var changes = BrokerChanges()
         return try apply(index: index, term: term, timestamp: timestamp, payload: payload, changes: &changes)
     }
@@ -220,7 +220,7 @@ let ofBothProtocols: ConsumerMembership = {
             id: id, instance: nil, rack: nil, clientID: "c", clientHost: "/h", rebalanceTimeoutMilliseconds: 1,
             topics: ["t"], assignor: nil, epoch: 7)
         if isClassic {
-            member.classic = ClassicTraits(
+            member.classic = ClassicMemberMetadata(
                 sessionTimeoutMilliseconds: 6_000,
                 protocols: [
                     ClassicProtocol(name: "range", subscription: ByteSlice([0, 1])),

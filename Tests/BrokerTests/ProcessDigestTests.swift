@@ -51,7 +51,7 @@ struct ProcessDigestTests {
         #expect(child.terminationStatus == 0)
         let words = try String(contentsOf: file, encoding: .utf8).split(separator: " ").map(String.init)
         try FileManager.default.removeItem(at: file)
-        guard words.count == 2 else { throw TestFailure("child wrote \(words)") }
+        guard words.count == 2 else { throw TestError("child wrote \(words)") }
         return Report(digest: words[0], hash: words[1])
     }
 

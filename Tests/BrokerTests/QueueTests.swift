@@ -10,7 +10,7 @@ extension Leader {
         let declaration = QueueDeclaration(
             name: QueueName(host: host, name: name), isDurable: true, isAutoDelete: false, arguments: [:])
         let result = try run(.queues(.declare(declaration, id: topicID(Int(nextIndex)))))
-        guard case .topicCreated(let number) = result else { throw TestFailure("\(result)") }
+        guard case .topicCreated(let number) = result else { throw TestError("\(result)") }
         return number
     }
 
@@ -166,7 +166,7 @@ struct QueueTests {
     @Test func queuesNeedTheirLevel() {
         var leader = Leader()
         leader.broker.level = .quotas
-        #expect(throws: TestFailure.self) { try leader.declare("q") }
+        #expect(throws: TestError.self) { try leader.declare("q") }
     }
 
     @Test func aNewLeaderFlagsWhatMayHaveBeenDelivered() throws {

@@ -119,7 +119,7 @@ struct ReplacementTests {
 
     /// The index of a segment from entry `first` on must equal the index in memory.
     private func compareWithSegment(_ leader: Leader, _ key: PartitionKey, from first: UInt64 = 1) throws {
-        var rows = SegmentRows(first: first, last: leader.broker.appliedIndex, chain: 1)
+        var rows = SegmentOffsetIndex(first: first, last: leader.broker.appliedIndex, chain: 1)
         for entry in leader.applied where entry.index >= first {
             try rows.add(index: entry.index, payload: entry.payload)
         }
@@ -129,7 +129,7 @@ struct ReplacementTests {
             var expected: [StoredRange] = []
             _ = leader.broker.locate(key, from: offset, maximumBytes: 1, into: &expected)
             var found: [StoredRange] = []
-            try #require(slices.rows(holding: offset)).locate(from: offset, maximumBytes: 1, into: &found)
+            try #require(slices.offsetIndex(holding: offset)).locate(from: offset, maximumBytes: 1, into: &found)
             #expect(found.first == expected.first, "offset \(offset)")
         }
     }
@@ -164,7 +164,7 @@ struct ReplacementTests {
     @Test func openTransactionsAreNotMoved() throws {
         var (leader, key) = try filled(3)
         let result = try leader.run(.transactions(.initialize(name: "x", timeoutMilliseconds: 1, expected: nil)))
-        guard case .producer(let producer) = result else { throw TestFailure("\(result)") }
+        guard case .producer(let producer) = result else { throw TestError("\(result)") }
         try leader.run(.transactions(.add(name: "x", producer: producer, partitions: [key], group: nil)))
         _ = leader.admit(batch("t", producer: producer, sequence: 0, isTransactional: true), key)
         leader.seal()
@@ -201,19 +201,19 @@ struct ReplacementTests {
 
     @Test func aCompactionRemembersItsEndAndDeleteMarkers() throws {
         var (leader, key) = try filled(6)
-        func clean(through: Int64, time: Int64, tombstones: Bool, usedMark: Bool) throws -> CleaningState {
+        func clean(through: Int64, time: Int64, tombstones: Bool, removedTombstones: Bool) throws -> CleaningState {
             let cleaning = Replacement.Cleaning(
-                through: through, time: time, hasTombstones: tombstones, usedMark: usedMark)
+                through: through, time: time, hasTombstones: tombstones, removedTombstones: removedTombstones)
             _ = try leader.move(key, items: 1, cleaning: cleaning)
             try leader.apply()
             return try state(leader, key).cleaning
         }
-        #expect(try clean(through: 4, time: 50, tombstones: true, usedMark: false).tombstoneOffset == 4)
-        let later = try clean(through: 8, time: 60, tombstones: true, usedMark: false)
+        #expect(try clean(through: 4, time: 50, tombstones: true, removedTombstones: false).tombstoneOffset == 4)
+        let later = try clean(through: 8, time: 60, tombstones: true, removedTombstones: false)
         #expect(later.through == 8 && later.tombstoneOffset == 4 && later.tombstoneTime == 50)
-        let used = try clean(through: 9, time: 70, tombstones: true, usedMark: true)
+        let used = try clean(through: 9, time: 70, tombstones: true, removedTombstones: true)
         #expect(used.tombstoneOffset == 9 && used.tombstoneTime == 70)
-        #expect(try clean(through: 9, time: 80, tombstones: false, usedMark: true).tombstoneOffset == -1)
+        #expect(try clean(through: 9, time: 80, tombstones: false, removedTombstones: true).tombstoneOffset == -1)
     }
 
     /// The first half of the partition is replaced by one row. One fence covers all rows from before.
@@ -232,7 +232,7 @@ struct ReplacementTests {
     @Test func aSearchByTimeFindsNoReplacedRecords() throws {
         let partition = try halved(.move)
         guard case .sealed(let place) = partition.search(reaching: 1_000, from: 0) else {
-            throw TestFailure("nothing is that old")
+            throw TestError("nothing is that old")
         }
         #expect(place.offset == 10)
     }
@@ -241,7 +241,7 @@ struct ReplacementTests {
         #expect(try halved(.move).cleaning == CleaningState())
         let begun = try halved(.cleaning).cleaning
         #expect(begun.begun == 10 && begun.through == 0)
-        let end = Replacement.Cleaning(through: 10, time: 3, hasTombstones: false, usedMark: false)
+        let end = Replacement.Cleaning(through: 10, time: 3, hasTombstones: false, removedTombstones: false)
         let over = try halved(.endOfCleaning(end)).cleaning
         #expect(over.begun == 10 && over.through == 10)
     }
@@ -253,7 +253,7 @@ struct ReplacementTests {
             ConfigChange(name: $0.0, value: $0.1)
         }
         let result = try leader.run(.transactions(.initialize(name: "x", timeoutMilliseconds: 1, expected: nil)))
-        guard case .producer(let producer) = result else { throw TestFailure("\(result)") }
+        guard case .producer(let producer) = result else { throw TestError("\(result)") }
         try leader.run(.transactions(.add(name: "x", producer: producer, partitions: [key], group: nil)))
         _ = leader.admit(batch("t", count: 50, producer: producer, sequence: 0, isTransactional: true), key)
         leader.seal()
@@ -266,7 +266,7 @@ struct ReplacementTests {
         let row = ProduceItem(key: key, baseOffset: 0, recordCount: 6, position: 9, length: 70, maxTimestamp: 5)
         let part = Replacement.Part(
             key: key, generation: 0, baseOffset: 0, nextOffset: 6, rowCount: 1, storedIndex: 3,
-            purpose: .endOfCleaning(.init(through: 6, time: 3, hasTombstones: false, usedMark: false)))
+            purpose: .endOfCleaning(.init(through: 6, time: 3, hasTombstones: false, removedTombstones: false)))
         let slot = try #require(leader.broker.directory.slot(key.topic))
         let refusal = leader.broker.state.directory.topics[slot].partitions[0].replace(part, [row], index: 99)
         #expect(refusal == nil && leader.broker.cleaning(of: key, at: 1_000_000) == nil)
@@ -291,7 +291,7 @@ struct ReplacementTests {
             try leader.apply()
         }
         try configure([("cleanup.policy", "compact"), ("delete.retention.ms", "0")])
-        let cleaning = Replacement.Cleaning(through: 8, time: 3, hasTombstones: true, usedMark: false)
+        let cleaning = Replacement.Cleaning(through: 8, time: 3, hasTombstones: true, removedTombstones: false)
         _ = try leader.move(key, items: 2)
         try leader.apply()
         _ = try leader.move(key, run: 1, items: 2, cleaning: cleaning)

@@ -24,11 +24,11 @@ struct SealingTests {
         /// Ends the segment. Its rows leave memory now or together with the next one's.
         private mutating func roll(_ last: UInt64) throws {
             let first = files.last.map { $0.last + 1 } ?? 1
-            var rows = SegmentRows(first: first, last: last, chain: last &* 77)
+            var rows = SegmentOffsetIndex(first: first, last: last, chain: last &* 77)
             for entry in entries where entry.index >= first {
                 try rows.add(index: entry.index, payload: entry.payload)
             }
-            files.append((first, last, ByteSlice.joined(SegmentRowsFile.encode(rows))))
+            files.append((first, last, ByteSlice.joined(OffsetIndexFile.encode(rows))))
             segmentStart = entries.count
             if random.below(3) > 0 { broker.seal(through: last) }
         }
@@ -39,12 +39,12 @@ struct SealingTests {
         }
 
         /// Searches as `Node` does: from the segment with the fence's last entry back, until one has the offset.
-        func rows(_ key: PartitionKey, at place: SealedPlace) throws -> PartitionRows {
+        func rows(_ key: PartitionKey, at place: SealedIndexLocation) throws -> OffsetIndex {
             for file in files.reversed() where file.last >= place.index && file.first <= place.lastIndex {
                 let slices = try lookUp(key, file.bytes, first: file.first, last: file.last)
-                if let rows = slices.rows(holding: place.offset) { return rows }
+                if let rows = slices.offsetIndex(holding: place.offset) { return rows }
             }
-            throw TestFailure("no rows for \(place) of \(key)")
+            throw TestError("no rows for \(place) of \(key)")
         }
 
         func locate(_ key: PartitionKey, _ offset: Int64, maximumBytes: Int) throws -> (LocateResult, [StoredRange]) {
@@ -75,19 +75,19 @@ struct SealingTests {
 
     private static func lookUp(
         _ key: PartitionKey, _ bytes: ByteSlice, first: UInt64, last: UInt64
-    ) throws -> PartitionSlices {
-        let header = bytes.slice(0, min(bytes.count, SegmentRowsFile.headerSize))
-        guard let length = SegmentRowsFile.headLength(header, first: first, last: last, chain: last &* 77),
-            length <= bytes.count, SegmentRowsFile.isIntact(head: bytes.slice(0, length)),
-            let extents = SegmentRowsFile.extents(
+    ) throws -> OffsetIndexSlices {
+        let header = bytes.slice(0, min(bytes.count, OffsetIndexFile.headerSize))
+        guard let length = OffsetIndexFile.headLength(header, first: first, last: last, chain: last &* 77),
+            length <= bytes.count, OffsetIndexFile.isIntact(head: bytes.slice(0, length)),
+            let extents = OffsetIndexFile.extents(
                 of: key, head: bytes.slice(0, length), size: UInt64(bytes.count))
-        else { throw TestFailure("head") }
-        return PartitionSlices(
+        else { throw TestError("head") }
+        return OffsetIndexSlices(
             try extents.map { extent in
                 let (start, count) = (Int(extent.offset), extent.byteCount)
                 guard start <= bytes.count, count <= bytes.count - start,
-                    let rows = SegmentRowsFile.rows(bytes.slice(start, count), at: extent)
-                else { throw TestFailure("rows") }
+                    let rows = OffsetIndexFile.decode(bytes.slice(start, count), at: extent)
+                else { throw TestError("rows") }
                 return rows
             })
     }
@@ -133,7 +133,7 @@ struct SealingTests {
 
     @Test func sealingDoesNotChangeAnswers() throws {
         var lookups = 0
-        var fences = 0
+        var checkpoints = 0
         var moved = 0
         for seed in UInt64(30)..<38 {
             let log = try RandomLog(seed: seed, steps: 400)
@@ -151,7 +151,7 @@ struct SealingTests {
                     sealed.broker = try Broker(snapshot: .joined(sealed.broker.encodeSnapshot()))
                 }
             }
-            fences += sealed.broker.indexSize.fences
+            checkpoints += sealed.broker.indexSize.checkpoints
             moved += partitions(plain).reduce(0) { $0 + $1.state.moved.count }
             lookups += try compare(plain, sealed, &random)
             // Continues on a node that cuts its log into other segments.
@@ -161,7 +161,7 @@ struct SealingTests {
             other.broker = sealed.broker
             lookups += try compare(plain, other, &random)
         }
-        #expect(lookups > 3_000 && fences > 100 && moved > 5, "\(lookups) \(fences) \(moved)")
+        #expect(lookups > 3_000 && checkpoints > 100 && moved > 5, "\(lookups) \(checkpoints) \(moved)")
     }
 
     @Test func memoryHasUnsealedRowsAndOneFencePerSegment() throws {
@@ -179,22 +179,22 @@ struct SealingTests {
             }
             #expect(leader.broker.indexSize.rows <= 300)
         }
-        #expect(leader.broker.indexSize.fences == 30)
-        #expect(MemoryLayout<Fence>.stride == 40)
+        #expect(leader.broker.indexSize.checkpoints == 30)
+        #expect(MemoryLayout<IndexCheckpoint>.stride == 40)
         #expect(leader.broker.directory.unsealed.isEmpty && leader.broker.lowestUnsealedIndex == nil)
         #expect(leader.broker.lowestLiveIndex.map { $0 < 10 } == true)
         // Deletes whole fences.
         try leader.run(.records(.delete(PartitionKey(topic: topic, partition: 0), before: 950)))
         try leader.run(.records(.delete(PartitionKey(topic: topic, partition: 1), before: -1)))
-        #expect(leader.broker.indexSize.fences == 1 + 0 + 10)
+        #expect(leader.broker.indexSize.checkpoints == 1 + 0 + 10)
         try leader.run(.topics(.delete(topic)))
-        #expect(leader.broker.indexSize.fences == 0)
+        #expect(leader.broker.indexSize.checkpoints == 0)
         #expect(sealedThrough > 0)
     }
 
     /// A damaged file gives the right rows or none.
     @Test func everyDamagedByteIsFound() throws {
-        var rows = SegmentRows(first: 1, last: 9, chain: 9 &* 77)
+        var rows = SegmentOffsetIndex(first: 1, last: 9, chain: 9 &* 77)
         var leader = Leader()
         let topic = try leader.createTopic("t", partitions: 3)
         for number in 0..<7 {
@@ -203,7 +203,7 @@ struct SealingTests {
         }
         try leader.apply()
         for entry in leader.applied { try rows.add(index: entry.index, payload: entry.payload) }
-        let bytes = ByteSlice.joined(SegmentRowsFile.encode(rows)).array
+        let bytes = ByteSlice.joined(OffsetIndexFile.encode(rows)).array
         let keys = (0..<4).map { PartitionKey(topic: topic, partition: UInt32($0)) }
         func read(_ bytes: [UInt8], _ key: PartitionKey) -> [PartitionIndex.Item]? {
             do {
@@ -238,11 +238,11 @@ struct SealingTests {
         let key = PartitionKey(topic: 0, partition: 0)
         func extents(rowCounts: [UInt32], size: UInt64) -> Int? {
             var head = ByteWriter()
-            head.bytes(ByteSlice([UInt8](repeating: 0, count: SegmentRowsFile.headerSize)))
+            head.bytes(ByteSlice([UInt8](repeating: 0, count: OffsetIndexFile.headerSize)))
             for count in rowCounts {
                 for field in [key.topic, key.partition, 0, count, 0, 9, 0, 0] { head.uint32(field) }
             }
-            return SegmentRowsFile.extents(of: key, head: head.finish(), size: size)?.count
+            return OffsetIndexFile.extents(of: key, head: head.finish(), size: size)?.count
         }
         #expect(extents(rowCounts: [2], size: 40 + 32 + 64) == 1)
         #expect(extents(rowCounts: [2], size: 40 + 32 + 63) == nil)

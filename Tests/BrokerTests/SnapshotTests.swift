@@ -200,7 +200,7 @@ struct SnapshotTests {
             let slot = leader.broker.directory.slot(topic) ?? 0
             let refusal = leader.broker.state.directory.topics[slot].partitions[0].append(
                 item, index: UInt64(number + 10), epoch: 1, now: 0)
-            if refusal != nil { throw TestFailure("\(number)") }
+            if refusal != nil { throw TestError("\(number)") }
         }
         _ = try leader.broker.apply(index: 400_000, term: 1, timestamp: 0, payload: Command.topics(.delete(9)).encode())
         let pieces = leader.broker.encodeSnapshot()

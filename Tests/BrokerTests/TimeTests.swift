@@ -60,7 +60,7 @@ struct TimeTests {
         try leader.run(commit(0, 3))
         try leader.run(.clock(.reportSkew(since: leader.clock - 5)))
         try leader.run(.clock(.reportSkew(since: leader.clock)))
-        #expect(leader.broker.doubtedSince == leader.clock - 5)
+        #expect(leader.broker.unconfirmedSince == leader.clock - 5)
         try leader.run(.clock(.confirm(4 * Self.hour)))
         #expect(times(leader) == [4 * Self.hour, 3 * Self.hour])
     }

@@ -6,15 +6,15 @@ import Testing
 
 struct TopicTests {
     @Test func topicNamesAreChecked() {
-        #expect(TopicName.fault(of: "") == .empty)
-        #expect(TopicName.fault(of: ".") == .dots)
-        #expect(TopicName.fault(of: "..") == .dots)
-        #expect(TopicName.fault(of: "...") == nil)
-        #expect(TopicName.fault(of: String(repeating: "a", count: 249)) == nil)
-        #expect(TopicName.fault(of: String(repeating: "a", count: 250)) == .tooLong)
-        #expect(TopicName.fault(of: "AZaz09._-") == nil)
+        #expect(TopicName.invalidReason(of: "") == .empty)
+        #expect(TopicName.invalidReason(of: ".") == .dots)
+        #expect(TopicName.invalidReason(of: "..") == .dots)
+        #expect(TopicName.invalidReason(of: "...") == nil)
+        #expect(TopicName.invalidReason(of: String(repeating: "a", count: 249)) == nil)
+        #expect(TopicName.invalidReason(of: String(repeating: "a", count: 250)) == .tooLong)
+        #expect(TopicName.invalidReason(of: "AZaz09._-") == nil)
         for bad in ["a b", "a/b", "é", "a\0", "a\n", "%DLQ", "a:b", "@", "[", "`", "{"] {
-            #expect(TopicName.fault(of: bad) == .character)
+            #expect(TopicName.invalidReason(of: bad) == .character)
         }
     }
 

@@ -6,16 +6,16 @@ import Testing
 /// Compares the traces of records with a model that remembers every record.
 struct TraceTests {
     private struct Twin {
-        var stored: [RecordName: Int64] = [:]
+        var stored: [RecordIdentity: Int64] = [:]
         /// Records that were said never to be stored.
-        var excluded: Set<RecordName> = []
+        var excluded: Set<RecordIdentity> = []
     }
 
-    private func name(_ producer: ProducerIdentity, _ sequence: Int32, _ key: PartitionKey) -> RecordName {
-        RecordName(key: key, producer: producer, sequence: sequence)
+    private func name(_ producer: ProducerIdentity, _ sequence: Int32, _ key: PartitionKey) -> RecordIdentity {
+        RecordIdentity(key: key, producer: producer, sequence: sequence)
     }
 
-    private func trace(_ leader: Leader, _ name: RecordName) -> RecordStatus? {
+    private func trace(_ leader: Leader, _ name: RecordIdentity) -> RecordStatus? {
         leader.broker.trace(name, admission: leader.admission)
     }
 
@@ -86,7 +86,7 @@ struct TraceTests {
         let stranger = name(ProducerIdentity(id: 77, epoch: 0), 5, key)
         #expect(trace(leader, stranger) == .forgotten(before: 1, isExcluded: false))
         guard case .accepted = leader.admit(batch("b", producer: producer, sequence: 3), key) else {
-            throw TestFailure("not taken")
+            throw TestError("not taken")
         }
     }
 
@@ -100,7 +100,7 @@ struct TraceTests {
             var next: [Int32] = [0, 0]
             var twin = Twin()
             // Offsets of records that are accepted and not applied.
-            var pending: [RecordName: Int64] = [:]
+            var pending: [RecordIdentity: Int64] = [:]
             for _ in 0..<150 {
                 let chosen = random.below(2)
                 switch random.below(12) {
@@ -151,7 +151,7 @@ struct TraceTests {
     }
 
     private func check(
-        _ answer: RecordStatus, _ name: RecordName, _ twin: inout Twin, _ pending: [RecordName: Int64]
+        _ answer: RecordStatus, _ name: RecordIdentity, _ twin: inout Twin, _ pending: [RecordIdentity: Int64]
     ) throws {
         let offset = twin.stored[name]
         switch answer {

@@ -19,7 +19,7 @@ struct TransactionTests {
     ) throws -> ProducerIdentity {
         let result = try leader.run(
             .transactions(.initialize(name: name, timeoutMilliseconds: 60_000, expected: expected)))
-        guard case .producer(let producer) = result else { throw TestFailure("\(result)") }
+        guard case .producer(let producer) = result else { throw TestError("\(result)") }
         return producer
     }
 
@@ -97,14 +97,14 @@ struct TransactionTests {
         let plain = batch("a", producer: producer, sequence: 0)
         #expect(leader.admit(plain, key(topic)) == .rejected(.transactionMismatch))
         guard case .accepted(0, _, _) = leader.admit(transactional("a", producer, 0), key(topic)) else {
-            throw TestFailure("not accepted")
+            throw TestError("not accepted")
         }
         try leader.end("x", commits: false)
         #expect(leader.admission.isEnding(producer.id))
         #expect(leader.admit(transactional("b", producer, 1), key(topic)) == .rejected(.invalidTransactionState))
         // Other producers continue after the marker, before it is applied.
         guard case .accepted(2, _, _) = leader.admit(batch("c"), key(topic)) else {
-            throw TestFailure("not behind the marker")
+            throw TestError("not behind the marker")
         }
         leader.seal()
         for result in try leader.apply() {
@@ -132,7 +132,7 @@ struct TransactionTests {
         #expect(try leader.run(add([key(topic)], new)) == .done)
         #expect(leader.admit(transactional("b", old, 1), key(topic)) == .rejected(.invalidProducerEpoch(current: 1)))
         guard case .accepted(2, _, _) = leader.admit(transactional("b", new, 0), key(topic)) else {
-            throw TestFailure("the new one is refused")
+            throw TestError("the new one is refused")
         }
         try leader.end("x", commits: false, next: .fence)
         #expect(try leader.apply().last == .producer(ProducerIdentity(id: old.id, epoch: 2)))

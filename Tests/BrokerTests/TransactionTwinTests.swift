@@ -39,7 +39,7 @@ struct TransactionTwinTests {
                 let name = "producer-\(number)"
                 let command = Command.transactions(.initialize(name: name, timeoutMilliseconds: 1, expected: nil))
                 guard case .producer(let identity) = try leader.run(command) else {
-                    throw TestFailure("not initialized")
+                    throw TestError("not initialized")
                 }
                 producers.append((name, identity))
             }
@@ -123,7 +123,7 @@ struct TransactionTwinTests {
         var offsets: [Int64] = []
         for range in ranges {
             guard let entry = leader.applied.first(where: { $0.index == range.index }) else {
-                throw TestFailure("no entry \(range.index)")
+                throw TestError("no entry \(range.index)")
             }
             var rest = entry.payload.slice(range.position, range.length)
             while !rest.isEmpty {

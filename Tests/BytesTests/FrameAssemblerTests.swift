@@ -38,7 +38,7 @@ import Testing
         var received: [[UInt8]] = []
         var position = 0
         while position < bytes.count {
-            let target = assembler.room()
+            let target = assembler.writableBuffer()
             let count = min(target.count, 1 + position % 7919, bytes.count - position)
             bytes.slice(position, count).withUnsafeBytes { target.copyMemory(from: $0) }
             assembler.filled(count)
@@ -82,6 +82,6 @@ import Testing
         var assembler = FrameAssembler(maximumFrame: 1 << 30, bufferSize: 64)
         assembler.append(writer.finish())
         #expect(try assembler.next() == nil)
-        #expect(assembler.room().count < 1 << 16)
+        #expect(assembler.writableBuffer().count < 1 << 16)
     }
 }

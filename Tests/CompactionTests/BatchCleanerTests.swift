@@ -43,8 +43,8 @@ struct BatchCleanerTests {
         let first = batch([("a", "1"), ("b", "1"), ("a", "2"), ("c", "1")], at: 10, producer: 9)
         let second = batch([("b", "2")], at: 14)
         var cleaner = BatchCleaner(keys([first, second], rules()), rules())
-        guard case .replaced(let smaller) = cleaner.clean(first) else { throw TestFailure("not replaced") }
-        guard case .kept = cleaner.clean(second) else { throw TestFailure("not kept") }
+        guard case .replaced(let smaller) = cleaner.clean(first) else { throw TestError("not replaced") }
+        guard case .kept = cleaner.clean(second) else { throw TestError("not kept") }
         let before = try RecordBatch.allRecords(of: first)
         #expect(try RecordBatch.allRecords(of: smaller) == [before[2], before[3]])
         try RecordBatch.validateStored(smaller)
@@ -54,14 +54,14 @@ struct BatchCleanerTests {
         #expect(new.partitionLeaderEpoch == 5 && new.baseTimestamp == old.baseTimestamp)
         #expect(new.attributes == old.attributes && new.maxTimestamp == 1_003 && !cleaner.hasTombstones)
         // A second cleaning removes nothing more.
-        guard case .kept = cleaner.clean(smaller) else { throw TestFailure("cleaned twice") }
+        guard case .kept = cleaner.clean(smaller) else { throw TestError("cleaned twice") }
     }
 
     @Test func theMaximumTimestampIsThatOfTheKeptRecords() throws {
         let first = batch([("a", "1"), ("b", "1")], at: 0)
         let second = batch([("b", "2")], at: 2)
         var cleaner = BatchCleaner(keys([first, second], rules()), rules())
-        guard case .replaced(let smaller) = cleaner.clean(first) else { throw TestFailure("not replaced") }
+        guard case .replaced(let smaller) = cleaner.clean(first) else { throw TestError("not replaced") }
         #expect(try RecordBatchHeader(smaller).maxTimestamp == 1_000)
     }
 
@@ -84,13 +84,13 @@ struct BatchCleanerTests {
         let marker = batch([("a", nil)], at: 1)
         let rules = rules(tombstonesBefore: 9)
         var cleaner = BatchCleaner(keys([lying, marker], rules), rules)
-        guard case .kept = cleaner.clean(lying), case .kept = cleaner.clean(marker) else { throw TestFailure("gone") }
+        guard case .kept = cleaner.clean(lying), case .kept = cleaner.clean(marker) else { throw TestError("gone") }
         #expect(cleaner.hasUnreadable && !cleaner.hasTombstones)
         // The next stretch of the same partition keeps them, too.
         var next = BatchCleaner(KeyMap(), rules, hasUnreadable: cleaner.hasUnreadable)
-        guard case .kept = next.clean(marker) else { throw TestFailure("gone") }
+        guard case .kept = next.clean(marker) else { throw TestError("gone") }
         var without = BatchCleaner(KeyMap(), rules)
-        guard case .removed = without.clean(marker) else { throw TestFailure("kept") }
+        guard case .removed = without.clean(marker) else { throw TestError("kept") }
     }
 
     @Test func namesOfHeadersMayBeAnyBytes() throws {
@@ -101,7 +101,7 @@ struct BatchCleanerTests {
         #expect(throws: RecordError.self) { try RecordBatch.allRecords(of: odd) }
         let later = batch([("a", "2")], at: 2)
         var cleaner = BatchCleaner(keys([odd, later], rules()), rules())
-        guard case .replaced(let smaller) = cleaner.clean(odd) else { throw TestFailure("not replaced") }
+        guard case .replaced(let smaller) = cleaner.clean(odd) else { throw TestError("not replaced") }
         #expect(try RecordBatchHeader(smaller).recordCount == 1 && !cleaner.hasUnreadable)
     }
 
@@ -129,8 +129,8 @@ struct BatchCleanerTests {
         #expect(try left(cleaner.clean(aborted), of: aborted).isEmpty)
         #expect(try left(cleaner.clean(committed), of: committed).map(\.offset) == [3])
         // Readers need the abort marker to know where the aborted records end. They never see the commit marker.
-        guard case .kept = cleaner.clean(abort) else { throw TestFailure("no abort") }
-        guard case .removed = cleaner.clean(commit) else { throw TestFailure("a commit") }
+        guard case .kept = cleaner.clean(abort) else { throw TestError("no abort") }
+        guard case .removed = cleaner.clean(commit) else { throw TestError("a commit") }
     }
 
     /// Kept in the last place: an expired delete marker, a record without a key, and the marker of a committed
@@ -148,9 +148,9 @@ struct BatchCleanerTests {
             commits: true, producerId: 4, producerEpoch: 0, baseOffset: 2, leaderEpoch: 1, timestamp: 5)
         for last in [keyless, marker] {
             var cleaner = BatchCleaner(KeyMap(), rules(lastOffset: 2))
-            guard case .kept = cleaner.clean(last) else { throw TestFailure("the last one is gone") }
+            guard case .kept = cleaner.clean(last) else { throw TestError("the last one is gone") }
             var later = BatchCleaner(KeyMap(), rules(lastOffset: 3))
-            guard case .removed = later.clean(last) else { throw TestFailure("it is not the last any more") }
+            guard case .removed = later.clean(last) else { throw TestError("it is not the last any more") }
         }
     }
 
@@ -163,7 +163,7 @@ struct BatchCleanerTests {
         #expect(try RecordBatch.allRecords(of: empty).isEmpty)
         #expect(try RecordBatch.window(of: empty, from: 8, maximumBytes: 1).count == 61)
         var cleaner = BatchCleaner(KeyMap(), rules())
-        guard case .removed = cleaner.clean(empty) else { throw TestFailure("empty") }
+        guard case .removed = cleaner.clean(empty) else { throw TestError("empty") }
     }
 
     private func compressed(_ batch: ByteSlice, _ codec: CompressionCodec) throws -> ByteSlice {
@@ -187,8 +187,8 @@ struct BatchCleanerTests {
         let first = try compressed(plain, codec)
         let second = try compressed(batch([("b", "2")], at: 14), codec)
         var cleaner = BatchCleaner(keys([first, second], rules()), rules())
-        guard case .replaced(let smaller) = cleaner.clean(first) else { throw TestFailure("not replaced") }
-        guard case .kept = cleaner.clean(second) else { throw TestFailure("not kept") }
+        guard case .replaced(let smaller) = cleaner.clean(first) else { throw TestError("not replaced") }
+        guard case .kept = cleaner.clean(second) else { throw TestError("not kept") }
         try RecordBatch.validateStored(smaller)
         #expect(try RecordBatchHeader(smaller).codec == codec && cleaner.hasTombstones)
         let before = try RecordBatch.allRecords(of: plain)
@@ -196,7 +196,7 @@ struct BatchCleanerTests {
         // A body that is not in the format of its codec stays as it is.
         let lying = RecordBatch.changing(
             plain, body: plain.dropFirst(61), codec, recordCount: 4, maxTimestamp: 1_003)
-        guard case .kept = cleaner.clean(lying) else { throw TestFailure("not kept") }
+        guard case .kept = cleaner.clean(lying) else { throw TestError("not kept") }
     }
 
     /// Whatever bytes a batch has, it is kept or replaced by a valid batch.

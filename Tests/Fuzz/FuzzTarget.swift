@@ -31,7 +31,8 @@ struct FuzzTarget: Sendable {
     static let all: [FuzzTarget] = [
         kafkaRequest, kafkaResponse, kafkaSession, login, forwardedRequest, consumerProtocol, frameStream,
         recordBatch, compressedRecords, cleanedBatches, peerFrame, peerHandshake, voteFile, identity, memberships,
-        sidecar, segmentRows, snapshotFile, logRecovery, brokerCommand, brokerLog, brokerSnapshot, httpRequest,
+        segmentIndex, offsetIndex, snapshotFile, logRecovery, brokerCommand, brokerLog, brokerSnapshot,
+        httpRequest,
         httpResponse, adminRequest, json, configuration, peerAuthentication, amqpFrames, amqpTable, amqpMethod,
         amqpSession, planted,
     ]

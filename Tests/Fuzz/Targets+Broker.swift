@@ -128,7 +128,7 @@ extension FuzzTarget {
                 maxTimestamp: 900, producerId: -1, producerEpoch: -1, baseSequence: -1,
                 flags: ProduceItem.logAppendTimeFlag)
         ])
-        delivery.table.place(after: delivery.tail.count)
+        delivery.table.assignPositions(after: delivery.tail.count)
         var (step, move) = (QueueUpdate.Step(queue: 2), QueueUpdate.Move(targets: [2]))
         for range in [0..<1, 2..<3] as [Range<Int64>] { step.settled.insert(range) }
         move.offsets.insert(3..<4)
@@ -146,7 +146,7 @@ extension FuzzTarget {
     /// Replaces batches that the commands before it have stored.
     private static var replacement: Replacement {
         let row = item(nil, sequence: -1, at: 0)
-        let cleaning = Replacement.Cleaning(through: 3, time: 5, hasTombstones: true, usedMark: false)
+        let cleaning = Replacement.Cleaning(through: 3, time: 5, hasTombstones: true, removedTombstones: false)
         let part = Replacement.Part(
             key: row.key, generation: 0, baseOffset: 0, nextOffset: 3, rowCount: 1, storedIndex: 4,
             purpose: .endOfCleaning(cleaning))
@@ -164,7 +164,7 @@ extension FuzzTarget {
 extension Broker {
     fileprivate mutating func apply(
         index: UInt64, term: UInt64, timestamp: Int64, payload: ByteSlice
-    ) throws(BrokerFault) -> ApplyResult {
+    ) throws(ApplyError) -> ApplyResult {
         var changes = BrokerChanges()
         return try apply(index: index, term: term, timestamp: timestamp, payload: payload, changes: &changes)
     }

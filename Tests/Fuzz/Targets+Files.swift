@@ -67,8 +67,8 @@ extension FuzzTarget {
         SegmentIndex(directory: "d", header: segment, count: $0, lastChain: 7)
     }
 
-    static let sidecar = FuzzTarget(
-        "sidecar", "the index file of a sealed segment",
+    static let segmentIndex = FuzzTarget(
+        "segment-index", "the index file of a sealed segment",
         seeds: {
             let entry = LogEntry.make(
                 after: 8, index: 10, term: 2, kind: .command, timestamp: 3, payload: [ByteSlice([1])])
@@ -91,28 +91,28 @@ extension FuzzTarget {
         })
 
     private static let indexed = StoredSegment(
-        first: 1, last: 20, chain: 7, isSealed: true, hasRows: true, hasSidecar: true, path: "d/s",
-        rowsPath: "d/r", segmentIndex: segmentIndexes[0], positions: .resident([]))
+        first: 1, last: 20, chain: 7, isSealed: true, hasOffsetIndex: true, hasSegmentIndex: true, path: "d/s",
+        offsetIndexPath: "d/r", segmentIndex: segmentIndexes[0], positions: .resident([]))
 
-    static let segmentRows = FuzzTarget(
-        "segment-rows", "the index of a segment's batches, with lookups of a partition",
+    static let offsetIndex = FuzzTarget(
+        "offset-index", "the index of a segment's batches, with lookups of a partition",
         seeds: {
-            var rows = SegmentRows(first: indexed.first, last: indexed.last, chain: indexed.chain)
-            let empty = ByteSlice.joined(SegmentRowsFile.encode(rows))
+            var rows = SegmentOffsetIndex(first: indexed.first, last: indexed.last, chain: indexed.chain)
+            let empty = ByteSlice.joined(OffsetIndexFile.encode(rows))
             for (number, command) in commands.enumerated() {
                 try rows.add(index: UInt64(number + 1), payload: command.encode())
             }
-            return [empty, .joined(SegmentRowsFile.encode(rows))]
+            return [empty, .joined(OffsetIndexFile.encode(rows))]
         },
         run: { input in
             let disk = SimulatedDisk(seed: 1)
             try disk.write([input], to: "r", in: indexed.directory)
             for partition in 0..<2 as Range<UInt32> {
                 let key = PartitionKey(topic: 0, partition: partition)
-                guard let slices = try RowJobs.lookUp(disk, indexed, key) else { continue }
+                guard let slices = try OffsetIndexJobs.lookUp(disk, indexed, key) else { continue }
                 require(slices.memoryBytes <= 64 + 4 * input.count, "rows take no more than the file has")
                 for offset in [0, 3, .max - 1] as [Int64] {
-                    guard let rows = slices.rows(holding: offset) else { continue }
+                    guard let rows = slices.offsetIndex(holding: offset) else { continue }
                     var ranges: [StoredRange] = []
                     rows.locate(from: offset, maximumBytes: 1 << 20, into: &ranges)
                     require(ranges.first.map { $0.baseOffset <= offset } == true, "a range holds \(offset)")

@@ -21,7 +21,7 @@ import Testing
         let location = try #require(store.location(of: 1))
         fixture.complete(store.deletePrefix(before: 8), of: store)
         #expect(store.spares.ready.count == 1 && store.spares.ready[0].file != location.file)
-        #expect(throws: DiskFailure.self) { try fixture.disk.read(location.file, offset: 0, count: 1) }
+        #expect(throws: DiskError.self) { try fixture.disk.read(location.file, offset: 0, count: 1) }
     }
 
     @Test func aFileBeingSentIsRemovedInsteadOfRecycled() throws {
@@ -76,7 +76,7 @@ import Testing
         try fixture.snapshot(store, at: 10)
         let snapshot = try #require(store.newestSnapshot)
         let base = LogPoint(index: index, term: 1, chain: try #require(store.chain(at: index)))
-        #expect(store.noteDamage(2))
+        #expect(store.recordDamage(2))
         fixture.complete(try #require(store.reset(to: snapshot, base: base)), of: store)
         #expect(store.isRejoining == (index < 10) && store.damagedRanges.isEmpty)
     }

@@ -15,8 +15,8 @@ final class Fixture {
     var settings: LogStoreSettings
     var nextToken: UInt64 = 1
     var finished: [UInt64] = []
-    var failed: DiskFailure?
-    private var jobs: [UInt64: (DiskFailure?) -> Void] = [:]
+    var failed: DiskError?
+    private var jobs: [UInt64: (DiskError?) -> Void] = [:]
 
     init(seed: UInt64 = 1, segmentBytes: UInt64 = 16384, spares: Int = 1, disk: SimulatedDisk? = nil) {
         self.disk = disk ?? SimulatedDisk(seed: seed)
@@ -78,15 +78,15 @@ final class Fixture {
         }
     }
 
-    func run(_ work: @escaping @Sendable (any Disk) throws(DiskFailure) -> Void) -> DiskFailure? {
-        var outcome: DiskFailure??
+    func run(_ work: @escaping @Sendable (any Disk) throws(DiskError) -> Void) -> DiskError? {
+        var outcome: DiskError??
         start(work) { outcome = $0 }
         queue.runAll()
         return outcome ?? nil
     }
 
     func start(
-        _ work: @escaping @Sendable (any Disk) throws(DiskFailure) -> Void, done: @escaping (DiskFailure?) -> Void
+        _ work: @escaping @Sendable (any Disk) throws(DiskError) -> Void, done: @escaping (DiskError?) -> Void
     ) {
         jobs[nextToken] = done
         queue.run(work, token: nextToken)

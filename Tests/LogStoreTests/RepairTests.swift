@@ -156,7 +156,7 @@ import Testing
         let range = try #require(store.damagedRanges.first)
         let site = try #require(store.repairSite(of: range))
         let found = try fixture.disk.read(site.file, offset: site.offset, count: site.byteCount)
-        guard case .elsewhere(let job) = store.repair(site, found: found, with: Array(copies)) else {
+        guard case .byRebuild(let job) = store.repair(site, found: found, with: Array(copies)) else {
             Issue.record("the copies are taken to fit")
             return nil
         }

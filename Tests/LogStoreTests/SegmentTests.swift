@@ -371,8 +371,8 @@ import Testing
         let old = try #require(store.segmentToIndex(applied: 7, except: []))
         fixture.complete(store.truncate(after: 3), of: store)
         fixture.complete(store.append([store.entry(term: 2, size: 1500)]), of: store)
-        fixture.disk.close(try fixture.disk.open(old.rowsPath, .createNew))
-        store.onRowsWritten(old)
+        fixture.disk.close(try fixture.disk.open(old.offsetIndexPath, .createNew))
+        store.onOffsetIndexWritten(old)
         #expect(!store.mayWriteIndexes)
         fixture.maintain(store)
         #expect(store.mayWriteIndexes)
@@ -421,7 +421,7 @@ import Testing
         var store = try fixture.created()
         fixture.fill(store, sizes: [100])
         let path = fixture.path(FileNames.offsetIndex(1))
-        let failure = fixture.run { (disk: any Disk) throws(DiskFailure) in
+        let failure = fixture.run { (disk: any Disk) throws(DiskError) in
             try disk.replace(path, with: [ByteSlice([1])], directory: Fixture.directory)
         }
         #expect(failure == nil)

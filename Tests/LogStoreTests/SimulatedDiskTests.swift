@@ -21,7 +21,7 @@ import Testing
             try disk.write(other, offset: 0, [ByteSlice([9])])
             try disk.sync(other)
             disk.losePower()
-            #expect(throws: DiskFailure.self) { try disk.read(file, offset: 0, count: 1) }
+            #expect(throws: DiskError.self) { try disk.read(file, offset: 0, count: 1) }
             let bytes = try #require(disk.contents("a"))
             #expect(bytes.prefix(1024).allSatisfy { $0 == 1 })
             let tail = [1024, 1536, 2048, 2560].map { $0 < bytes.count ? bytes[$0] : 0 }
@@ -41,7 +41,7 @@ import Testing
         try disk.syncDirectory("")
         try disk.write(file, offset: 0, [ByteSlice([5])])
         disk.faults = [SimulatedDisk.Fault(operation: "sync")]
-        #expect(throws: DiskFailure.self) { try disk.sync(file) }
+        #expect(throws: DiskError.self) { try disk.sync(file) }
         #expect(try disk.read(file, offset: 0, count: 1).array == [5])
         try disk.sync(file)
         disk.losePower()
@@ -96,7 +96,7 @@ import Testing
         queue.submit([.write(file, offset: 1, [ByteSlice([2])]), .sync(file)], token: 2)
         queue.submit([.sync(file)], token: 3)
         queue.read(file, offset: 0, count: 9, token: 4)
-        queue.run({ (_: any Disk) throws(DiskFailure) in }, token: 5)
+        queue.run({ (_: any Disk) throws(DiskError) in }, token: 5)
         disk.faults = [SimulatedDisk.Fault(operation: "sync", skip: 1)]
         queue.runAll()
         #expect(log == ["finished 1", "failed 2", "failed 3", "read 4 [1, 2]", "job 5 true"])

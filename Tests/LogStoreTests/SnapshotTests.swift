@@ -196,7 +196,7 @@ import Testing
             let store = try filled(fixture)
             let end = try #require(store.sealedEnd(of: 2))
             let location = try #require(store.location(of: 2))
-            #expect(end < 9 && store.noteDamage(2) && store.sealedEnd(of: store.lastIndex) == nil)
+            #expect(end < 9 && store.recordDamage(2) && store.sealedEnd(of: store.lastIndex) == nil)
             let received = try receive(index, of: store, fixture)
             fixture.disk.flip(fixture.path(FileNames.segment(1)), byte: Int(location.payloadOffset) + 50, mask: 1)
             fixture.disk.callsUntilPowerLoss = 1 + Int(seed % 16)
@@ -223,13 +223,13 @@ import Testing
             let fixture = Fixture(seed: seed)
             let store = try crowded(fixture)
             let location = try #require(store.location(of: 2))
-            #expect(store.noteDamage(2) && store.sealedEnd(of: 2) ?? 0 > 4)
+            #expect(store.recordDamage(2) && store.sealedEnd(of: 2) ?? 0 > 4)
             let behind = try #require(store.pointAfter(store.damagedRanges[0]))
             #expect(behind == LogPoint(index: 2, term: 1, chain: try #require(store.chain(at: 2))))
             let received = try receive(index, of: store, fixture)
             fixture.disk.flip(fixture.path(FileNames.segment(1)), byte: Int(location.payloadOffset) + 50, mask: 1)
             fixture.disk.callsUntilPowerLoss = 1 + Int(seed % 8)
-            fixture.submit(store.begin(amid: behind, with: received))
+            fixture.submit(store.begin(insideSegmentAfter: behind, with: received))
             fixture.queue.runAll()
             #expect(store.firstIndex == 3 && store.damagedRanges.isEmpty && store.chain(at: 2) == behind.chain)
             #expect(store.location(of: 2) == nil && store.location(of: 3) != nil && store.term(at: 2) == 1)
@@ -260,10 +260,11 @@ import Testing
             let fixture = Fixture()
             let store = try crowded(fixture)
             let places = try [2, 3].map { try #require(store.location(of: $0)) }
-            #expect(store.noteDamage(2))
+            #expect(store.recordDamage(2))
             try fixture.snapshot(store, at: 9)
             let behind = try #require(store.pointAfter(store.damagedRanges[0]))
-            fixture.complete(store.begin(amid: behind, with: try #require(store.newestSnapshot)), of: store)
+            fixture.complete(
+                store.begin(insideSegmentAfter: behind, with: try #require(store.newestSnapshot)), of: store)
             if grows {
                 for place in places {
                     fixture.disk.flip(fixture.path(FileNames.segment(1)), byte: Int(place.headerOffset) + 20, mask: 1)

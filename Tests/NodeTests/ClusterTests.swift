@@ -15,7 +15,7 @@ import Testing
         settings.log.segmentBytes = segmentBytes
         settings.snapshotIntervalEntries = snapshotEntries
         settings.cacheBytes = 8 * 1024
-        settings.followerReachEntries = 50
+        settings.maximumFollowerLagEntries = 50
         settings.maximumEntryBytes = 8 * 1024
         return settings
     }
@@ -205,7 +205,7 @@ import Testing
         cluster.run(milliseconds: 50)
         let leader = try #require(cluster.leader)
         for number in 0..<10 { try writer.produce("record \(number)") }
-        leader.node?.beginHandOver()
+        leader.node?.beginLeadershipTransfer()
         #expect(cluster.run(until: { cluster.leader.map { $0.id != leader.id } ?? false }))
         #expect(writer.acknowledged == 10)
         #expect(cluster.leader.map { writer.endOffset(at: $0) } == 10)

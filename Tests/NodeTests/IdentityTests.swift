@@ -35,15 +35,15 @@ import Testing
         let disk = cluster.members[0].disk
         for name in NodeIdentity.fileNames { disk.flip(name, byte: 20, mask: 1) }
         #expect { _ = try Node.readIdentity(disk) } throws: { error in
-            if case NodeFault.badIdentity = error { true } else { false }
+            if case NodeError.badIdentity = error { true } else { false }
         }
         disk.loseBlock(0, of: NodeIdentity.fileNames[1])
         #expect { _ = try Node.readIdentity(disk) } throws: { error in
-            if case NodeFault.disk = error { true } else { false }
+            if case NodeError.disk = error { true } else { false }
         }
         for name in NodeIdentity.fileNames { try disk.remove(name) }
         #expect { _ = try Node.readIdentity(disk) } throws: { error in
-            if case NodeFault.notFormatted = error { true } else { false }
+            if case NodeError.notFormatted = error { true } else { false }
         }
     }
 }

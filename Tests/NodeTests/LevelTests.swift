@@ -37,7 +37,7 @@ import Testing
     @Test func theLevelRisesOnlyIfAllMembersSupportIt() throws {
         #expect(try roll([], Self.old).membership.commonLevel() == .first)
         var leader = try roll(Array(cluster.members.prefix(2)), ClusterLevel.supported)
-        #expect(throws: UpgradeObstacle.olderBuild(cluster.member(3).id, Self.old)) {
+        #expect(throws: UpgradeError.olderBuild(cluster.member(3).id, Self.old)) {
             try leader.membership.commonLevel()
         }
         leader = try roll([cluster.member(3)], ClusterLevel.supported)
@@ -45,7 +45,7 @@ import Testing
         #expect(cluster.members.allSatisfy { $0.node?.replica.broker.level == .first })
         let follower = try #require(cluster.members.first { $0.id != leader.node })
         cluster.crash(follower, losesPower: false)
-        #expect(throws: UpgradeObstacle.absent(follower.id)) { try leader.membership.commonLevel() }
+        #expect(throws: UpgradeError.absent(follower.id)) { try leader.membership.commonLevel() }
     }
 
     @Test func aCommandOfAHigherLevelIsNeitherWrittenNorApplied() throws {
@@ -75,7 +75,7 @@ import Testing
         try cluster.start(followers[0])
         let joining = try cluster.addMachine()
         cluster.settle()
-        let atStart = #expect(throws: NodeFault.self) { try cluster.restart(followers[1]) }
+        let atStart = #expect(throws: NodeError.self) { try cluster.restart(followers[1]) }
         for fault in [followers[0].fault, joining.fault, atStart] {
             #expect(fault?.description.hasPrefix("the cluster is at level 2, but this node supports only") == true)
         }

@@ -18,7 +18,7 @@ import Testing
         settings.log.segmentBytes = 16 * 1024
         settings.snapshotIntervalEntries = snapshotEntries
         settings.cacheBytes = 8 * 1024
-        settings.followerReachEntries = 20
+        settings.maximumFollowerLagEntries = 20
         settings.raft.promotionLag = 10
         // Readings of free space would also draw random numbers, and the seeds would reach other cases.
         settings.spaceMilliseconds = 0
@@ -309,7 +309,7 @@ import Testing
         try cluster.replaceDisk(of: others[1], founders: Membership(voters: [1, 2, 3]))
         try cluster.start(others[1])
         #expect(cluster.run(until: { others[1].fault != nil }, limit: 5_000))
-        guard case .foreignData(others[1].id)? = others[1].fault else {
+        guard case .wrongDataDirectory(others[1].id)? = others[1].fault else {
             Issue.record("\(String(describing: others[1].fault))")
             return
         }
@@ -346,7 +346,7 @@ import Testing
         let others = cluster.members.filter { $0.id != cluster.leader?.id }
         let (away, lost) = (others[0], others[1])
         let replica = try #require(away.node?.replica)
-        let former = try #require(replica.consensus.members.acquaintances.introductions[lost.id.rawValue])
+        let former = try #require(replica.consensus.members.peerIdentities.hellos[lost.id.rawValue])
         story.cut(away)
         cluster.crash(lost, losesPower: true)
         try story.make(.remove(lost.id.rawValue))
@@ -357,13 +357,13 @@ import Testing
         }
         try #require(cluster.run(until: { cluster.leader?.node?.replica.log.firstIndex ?? 0 > removal }))
         try story.make(.addLearner(lost.id.rawValue))
-        replica.membership.onIntroduction(former, from: lost.id)
+        replica.membership.onHello(former, from: lost.id)
         for other in cluster.members where ![away.id, lost.id].contains(other.id) {
             cluster.network.setLink(away.id, other.id, up: true)
         }
         #expect(cluster.run(until: { replica.log.firstIndex > removal }))
         #expect(replica.membership.configuration.membership.learners == [lost.id.rawValue])
-        #expect(replica.consensus.members.acquaintances.introductions[lost.id.rawValue]?.incarnation == 0)
+        #expect(replica.consensus.members.peerIdentities.hellos[lost.id.rawValue]?.incarnation == 0)
     }
 
     /// Simulator seed 746356: the machine that has joined under the removed member's id is connected already. It has to
@@ -374,15 +374,15 @@ import Testing
         let member = try #require(cluster.leader)
         let replica = try #require(member.node?.replica)
         let peer = try #require(cluster.members.first { $0.id != member.id })
-        let known = try #require(replica.consensus.members.acquaintances.introductions[peer.id.rawValue])
+        let known = try #require(replica.consensus.members.peerIdentities.hellos[peer.id.rawValue])
         // The configuration at index 0 does not record the directories of the founders.
         let rest = replica.raft.membership.voters.filter { $0 != peer.id.rawValue }
         let later = ConfigurationLog(base: Membership(voters: rest, learners: [peer.id.rawValue]))
         replica.consensus.perform(replica.consensus.members.replace(later, applied: replica.appliedIndex, before: 0))
-        #expect(replica.consensus.members.acquaintances.introductions[peer.id.rawValue]?.incarnation == 0)
+        #expect(replica.consensus.members.peerIdentities.hellos[peer.id.rawValue]?.incarnation == 0)
         cluster.run(milliseconds: 100)
         #expect(
-            replica.consensus.members.acquaintances.introductions[peer.id.rawValue]?.incarnation == known.incarnation)
+            replica.consensus.members.peerIdentities.hellos[peer.id.rawValue]?.incarnation == known.incarnation)
     }
 
     /// Simulator seed 29609: a leader that is cut off removes itself, in vain. The others remove it by an earlier
@@ -536,7 +536,7 @@ import Testing
         try story.produce(5)
         cluster.run(milliseconds: 1_000)
         #expect(lost.fault == nil && lost.node?.replica.raft.lastPosition.index == 0)
-        #expect(cluster.leader?.node?.replica.consensus.members.acquaintances.strangers == [lost.id.rawValue])
+        #expect(cluster.leader?.node?.replica.consensus.members.peerIdentities.unknownPeers == [lost.id.rawValue])
         try story.make(.remove(lost.id.rawValue))
         try story.add(lost)
         try story.checkEqual()

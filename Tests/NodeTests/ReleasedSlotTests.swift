@@ -36,10 +36,10 @@ import Testing
         let member = cluster.member(1)
         try writer.produce(values)
         cluster.run(milliseconds: 300)
-        #expect(try #require(member.node).replica.log.residentSlots < 80)
+        #expect(try #require(member.node).replica.log.residentPositions < 80)
         if !hasIndexFiles { try removeIndexFiles(member) }
         try cluster.restart(member, losesPower: false)
-        #expect(try #require(member.node).replica.log.residentSlots < 80)
+        #expect(try #require(member.node).replica.log.residentPositions < 80)
         try #require(cluster.run(until: { cluster.leader != nil }))
         #expect(try writer.readAll(at: member, cluster) == values)
     }
@@ -100,7 +100,7 @@ import Testing
         member.disk.flip(path, byte: Int(location.headerOffset) + 20, mask: 1)
         if !hasIndexFiles {
             try removeIndexFiles(member)
-            try #require(cluster.run(until: { member.fault?.isCuredByStart == true }))
+            try #require(cluster.run(until: { member.fault?.requiresRestart == true }))
             try cluster.restart(member)
         }
         #expect(cluster.run(until: { member.node?.replica.metrics.repairedEntries == 1 && isReleased(member) }))

@@ -22,8 +22,8 @@ import Testing
             settings.log.segmentBytes = 16 * 1024
             settings.snapshotIntervalEntries = interval
             settings.cacheBytes = 4 * 1024
-            settings.followerReachEntries = 30
-            settings.snapshotPieceBytes = piece
+            settings.maximumFollowerLagEntries = 30
+            settings.snapshotChunkBytes = piece
             cluster = try SimulatedCluster(count: count, seed: UInt64(count), settings: settings)
             writer = try Writer(cluster)
             for number in 0..<5 { try writer.produce("early \(number)") }
@@ -167,7 +167,7 @@ import Testing
             if run.received(away) > 0 { fetching += 1 }
             if run.isInstalling(away) { installing += 1 }
             if handsOver {
-                leader.node?.beginHandOver()
+                leader.node?.beginLeadershipTransfer()
                 cluster.run(milliseconds: 50)
             } else {
                 cluster.crash(leader, losesPower: true)

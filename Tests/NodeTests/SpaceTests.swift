@@ -36,7 +36,7 @@ import Testing
     }
 
     private func isStopped(_ cluster: SimulatedCluster) -> Bool {
-        cluster.leader?.node?.replica.diskSpace.isIntakeStopped == true
+        cluster.leader?.node?.replica.diskSpace.areWritesBlocked == true
     }
 
     @Test func aDiskIsLowBelowTheMarkUntilAQuarterMoreIsFree() throws {
@@ -49,21 +49,21 @@ import Testing
         cluster.run(milliseconds: 1_000)
         #expect(replica.diskSpace.lastReading == SpaceReport(
             space: DiskSpace(free: Self.minimum, total: member.disk.capacity), isLow: false))
-        #expect(!replica.diskSpace.isIntakeStopped && events.isEmpty)
+        #expect(!replica.diskSpace.areWritesBlocked && events.isEmpty)
         leave(Self.minimum - 1, on: member)
         cluster.run(milliseconds: 1_000)
-        #expect(replica.diskSpace.lastReading?.isLow == true && replica.diskSpace.isIntakeStopped)
+        #expect(replica.diskSpace.lastReading?.isLow == true && replica.diskSpace.areWritesBlocked)
         leave(Self.minimum * 5 / 4 - 1, on: member)
         cluster.run(milliseconds: 1_000)
-        #expect(replica.diskSpace.isIntakeStopped, "a little more is not enough")
+        #expect(replica.diskSpace.areWritesBlocked, "a little more is not enough")
         leave(Self.minimum * 5 / 4, on: member)
         cluster.run(milliseconds: 1_000)
-        #expect(replica.diskSpace.lastReading?.isLow == false && !replica.diskSpace.isIntakeStopped)
+        #expect(replica.diskSpace.lastReading?.isLow == false && !replica.diskSpace.areWritesBlocked)
         #expect(events.count == 4, "one line for each change: \(events)")
     }
 
     @Test func aLowEstimateEndsWithAReadingAtTheMark() {
-        var room = DiskRoom(of: NodeID(1), minimumFreeBytes: 800)
+        var room = DiskCapacity(of: NodeID(1), minimumFreeBytes: 800)
         func isLow(afterReading free: UInt64) -> Bool {
             _ = room.beginReading()
             _ = room.onRead(DiskSpace(free: free, total: 10_000))

@@ -37,7 +37,7 @@ import Testing
         for isIdentityDamaged in [false, true] {
             if isIdentityDamaged { disk.flip(path == "identity" ? "identity.copy" : "identity", byte: 20, mask: 1) }
             let changes = disk.changeCount
-            let fault = #expect(throws: NodeFault.self) { try cluster.start(cluster.member(1)) }
+            let fault = #expect(throws: NodeError.self) { try cluster.start(cluster.member(1)) }
             #expect(fault?.description.hasPrefix("\(path) has \(field) 99, which this build cannot read") == true)
             #expect(disk.changeCount == changes)
         }

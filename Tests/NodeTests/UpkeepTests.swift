@@ -28,7 +28,7 @@ import Testing
         let name = try #require(try member.disk.list("group-0").last { $0.name.hasSuffix(".log") }?.name)
         cluster.crash(member, losesPower: true)
         member.disk.flip("group-0/" + name, byte: Int(location.payloadOffset), mask: 1)
-        #expect(throws: NodeFault.self) { try cluster.start(member) }
+        #expect(throws: NodeError.self) { try cluster.start(member) }
     }
 
     /// A full disk has no room for a spare segment. It is prepared ten seconds later, when there is room.

@@ -13,7 +13,7 @@ enum Describe {
         members.map(String.init).joined(separator: ",")
     }
 
-    static func refusal(_ refusal: ChangeRefusal) -> String {
+    static func refusal(_ refusal: ChangeRefusalReason) -> String {
         switch refusal {
         case .notLeader(let leader): "not the leader, that is \(leader.map(String.init) ?? "unknown")"
         case .notReady: "its own no-op is not committed"

@@ -50,11 +50,11 @@ import Testing
             "--transaction-max-timeout-ms", "3600000", "--producer-id-expiration-ms", "5000",
             "--transactional-id-expiration-ms", "6000", "--group-max-session-ms", "7200000",
         ])
-        let (kafka, duties) = (try section(KafkaConfiguration.self, of: made).settings, made.nodeSettings.duties)
+        let (kafka, tasks) = (try section(KafkaConfiguration.self, of: made).settings, made.nodeSettings.tasks)
         #expect(kafka.transactions.maximumTimeoutMilliseconds == 3_600_000)
         #expect(kafka.groups.maximumSessionMilliseconds == 7_200_000)
-        #expect(duties.producerExpirationMilliseconds == 5000 && duties.transactionExpirationMilliseconds == 6000)
-        #expect(duties.expirationCheckMilliseconds == 5000)
+        #expect(tasks.producerExpirationMilliseconds == 5000 && tasks.transactionExpirationMilliseconds == 6000)
+        #expect(tasks.expirationCheckMilliseconds == 5000)
         #expect(complaint(Self.minimum + ["--group-max-session-ms", "100"]).contains("group-min-session-ms 6000"))
     }
 

@@ -52,7 +52,7 @@ import Testing
 
     /// Programs decide by the code whether to try again.
     @Test func everyRefusalHasItsCode() {
-        let refusals: [(ChangeRefusal, Int, String)] = [
+        let refusals: [(ChangeRefusalReason, Int, String)] = [
             (.notLeader(leader: 2), 503, "no-leader"), (.notReady, 503, "not-ready"),
             (.transferring, 503, "transferring"), (.pending(index: 7), 409, "change-pending"),
             (.alreadyMember, 409, "already-member"), (.unknownMember, 404, "not-a-member"),

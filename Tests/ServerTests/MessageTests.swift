@@ -29,7 +29,7 @@ import Testing
     }
 
     @Test func aMissingDataDirectoryIsNamed() {
-        let failure = DiskFailure(operation: "opening", path: "/data", errno: 2, reason: "No such file or directory")
+        let failure = DiskError(operation: "opening", path: "/data", errno: 2, reason: "No such file or directory")
         #expect(ServerError.disk(failure).description.hasPrefix("data: /data does not exist; "))
     }
 }

@@ -88,7 +88,7 @@ struct SimulationTests {
         let plans = (1...40 as ClosedRange<UInt64>).map { SimulationPlan(seed: $0) }
         #expect(plans.contains { $0.groups != nil } && plans.contains { $0.groups == nil })
         for plan in plans where plan.groups == nil {
-            #expect(plan.settings.duties.offsetRetentionMilliseconds == DutySettings().offsetRetentionMilliseconds)
+            #expect(plan.settings.tasks.offsetRetentionMilliseconds == LeaderTaskSettings().offsetRetentionMilliseconds)
         }
     }
 

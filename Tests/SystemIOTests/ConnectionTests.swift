@@ -40,7 +40,7 @@ import Testing
     @Test func clientsWithLongRequestsTakeTurns() throws {
         let loop = try EventLoop()
         var settings = frames()
-        settings.takesTurns = true
+        settings.yieldsWhenBusy = true
         var served: [(turn: UInt64, connection: UInt64)] = []
         let server = try TestServer(loop: loop, settings) { connection, _ in
             served.append((loop.turns, connection.id))

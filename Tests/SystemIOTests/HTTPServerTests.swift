@@ -209,7 +209,7 @@ import Testing
             idle.poll()
             return idle.isAtEnd
         })
-        #expect(server.displacedConnections == 1)
+        #expect(server.evictedConnections == 1)
         server.close()
     }
 }

@@ -69,7 +69,7 @@ import Testing
             for port in 0..<1000 { logger.warning("refused", ["peer": "10.0.0.9:\(port)"]) }
             logger.warning("refused", ["peer": "10.0.0.1:1"])
             logger.finish()
-            #expect(logger.leftOutLines == 980)
+            #expect(logger.suppressedLines == 980)
             logger.warning("refused", ["peer": "10.0.0.9:1"])
         }
         try #require(written.count == 23)

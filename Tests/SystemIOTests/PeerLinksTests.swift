@@ -116,11 +116,11 @@ import Testing
         let loop = try EventLoop()
         let one = try Peer(loop, 1) { $0.queueLimit = 20_000 }
         let two = try Peer(loop, 2)
-        #expect(!one.links.hasRoom(for: 1, to: two.id))
+        #expect(!one.links.hasCapacity(for: 1, to: two.id))
         #expect(connected(loop, one, two))
-        #expect(one.links.hasRoom(for: 10_000, to: two.id) && !one.links.hasRoom(for: 10_001, to: two.id))
+        #expect(one.links.hasCapacity(for: 10_000, to: two.id) && !one.links.hasCapacity(for: 10_001, to: two.id))
         #expect(one.links.send([ByteSlice([UInt8](repeating: 1, count: 4_000))], to: two.id))
-        #expect(one.links.hasRoom(for: 5_000, to: two.id) && !one.links.hasRoom(for: 6_001, to: two.id))
+        #expect(one.links.hasCapacity(for: 5_000, to: two.id) && !one.links.hasCapacity(for: 6_001, to: two.id))
         shutDown(loop, one, two)
     }
 

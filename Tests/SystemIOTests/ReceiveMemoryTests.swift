@@ -84,15 +84,15 @@ import Testing
         defer { server.close() }
         let first = try begin(server, loop)
         #expect(turn(loop) { memory.usedBytes == 30_000 })
-        var isHeldBack = true
-        memory.isHeldBack = { isHeldBack }
+        var isOverloaded = true
+        memory.isOverloaded = { isOverloaded }
         let second = try begin(server, loop)
         #expect(turn(loop) { memory.waitingCount == 1 })
         end(first.client)
         end(second.client)
         #expect(turn(loop) { first.recorder.frames.count == 1 })
         #expect(memory.waitingCount == 1)
-        isHeldBack = false
+        isOverloaded = false
         memory.proceed()
         #expect(turn(loop) { second.recorder.frames.count == 1 })
     }

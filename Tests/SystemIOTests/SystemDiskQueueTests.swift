@@ -69,7 +69,7 @@ import Testing
         #expect(metrics.syncTimes.snapshot().count == 1)
         #expect(metrics.writeBytes.snapshot().count == 1)
         #expect(metrics.writeBytes.snapshot().sum == 800)
-        #expect(metrics.batchesPerBurst.snapshot().maximum == 100)
+        #expect(metrics.batchesPerGroupCommit.snapshot().maximum == 100)
         let expected = (0..<100).flatMap { [UInt8](repeating: $0, count: 8) }
         #expect(try disk.read(file, offset: 0, count: 800).array == expected)
     }
@@ -109,7 +109,7 @@ import Testing
         #expect(turn(bench.loop) { bench.completions.count == 2 })
         bench.queue.shutDown()
         #expect(try bench.disk.list("") == [DirectoryEntry(name: "old", size: 2, isDirectory: false)])
-        #expect(throws: DiskFailure.self) { try bench.disk.size(file) }
+        #expect(throws: DiskError.self) { try bench.disk.size(file) }
     }
 
     @Test func aLateDeletionSparesTheNextFileOfTheSameName() throws {
@@ -174,8 +174,8 @@ import Testing
         try bench.disk.write(file, offset: 0, [ByteSlice([1, 2, 3, 4])])
         bench.queue.read(file, offset: 1, count: 2, token: 1)
         bench.queue.read(DiskFile(id: 999), offset: 1, count: 2, token: 2)
-        bench.queue.run({ disk throws(DiskFailure) in try disk.createDirectory("made") }, token: 3)
-        bench.queue.run({ disk throws(DiskFailure) in try disk.remove("nothing") }, token: 4)
+        bench.queue.run({ disk throws(DiskError) in try disk.createDirectory("made") }, token: 3)
+        bench.queue.run({ disk throws(DiskError) in try disk.remove("nothing") }, token: 4)
         #expect(turn(bench.loop) { bench.completions.count == 4 })
         var seen = Set<UInt64>()
         for completion in bench.completions {
@@ -311,7 +311,7 @@ import Testing
             return
         }
         #expect(failure.path == "short")
-        #expect(throws: DiskFailure.self) {
+        #expect(throws: DiskError.self) {
             try server.recorders[0].connection?.send(file: DiskFile(id: 77), offset: 0, length: 1)
         }
         _ = client

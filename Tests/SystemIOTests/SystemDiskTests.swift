@@ -14,7 +14,7 @@ import Testing
 
     @Test func aMissingDirectoryIsMadeOnlyWhenAsked() throws {
         let root = directory.path + "/data"
-        let missing = #expect(throws: DiskFailure.self) { try SystemDisk(root: root, creating: false) }
+        let missing = #expect(throws: DiskError.self) { try SystemDisk(root: root, creating: false) }
         #expect(missing?.errno == ENOENT && missing?.path == root)
         #expect(access(root, F_OK) == -1)
         #expect(try SystemDisk(root: root).list("").isEmpty)
@@ -83,33 +83,33 @@ import Testing
 
     @Test func failuresNamePathAndReason() throws {
         let disk = try disk()
-        let missing = #expect(throws: DiskFailure.self) { try disk.open("nowhere", .readWrite) }
+        let missing = #expect(throws: DiskError.self) { try disk.open("nowhere", .readWrite) }
         #expect(missing?.errno == ENOENT)
         #expect(missing?.description == "open of nowhere failed: No such file or directory (errno 2)")
         let file = try disk.open("x", .createNew)
-        let exists = #expect(throws: DiskFailure.self) { try disk.open("x", .createNew) }
+        let exists = #expect(throws: DiskError.self) { try disk.open("x", .createNew) }
         #expect(exists?.errno == EEXIST)
-        let isFile = #expect(throws: DiskFailure.self) { try disk.createDirectory("x") }
+        let isFile = #expect(throws: DiskError.self) { try disk.createDirectory("x") }
         #expect(isFile?.errno == EEXIST)
-        let overflow = #expect(throws: DiskFailure.self) {
+        let overflow = #expect(throws: DiskError.self) {
             try disk.write(file, offset: .max, [ByteSlice([1])])
         }
         #expect(overflow?.errno == EINVAL)
-        #expect(throws: DiskFailure.self) { try disk.read(file, offset: .max - 3, count: 10) }
-        #expect(throws: DiskFailure.self) { try disk.truncate(file, size: .max) }
-        #expect(throws: DiskFailure.self) { try disk.list("none") }
-        #expect(throws: DiskFailure.self) { try disk.remove("none") }
-        #expect(throws: DiskFailure.self) { try disk.rename("none", to: "b") }
-        #expect(throws: DiskFailure.self) { try disk.syncDirectory("none") }
+        #expect(throws: DiskError.self) { try disk.read(file, offset: .max - 3, count: 10) }
+        #expect(throws: DiskError.self) { try disk.truncate(file, size: .max) }
+        #expect(throws: DiskError.self) { try disk.list("none") }
+        #expect(throws: DiskError.self) { try disk.remove("none") }
+        #expect(throws: DiskError.self) { try disk.rename("none", to: "b") }
+        #expect(throws: DiskError.self) { try disk.syncDirectory("none") }
         disk.close(file)
-        let closed = #expect(throws: DiskFailure.self) { try disk.size(file) }
+        let closed = #expect(throws: DiskError.self) { try disk.size(file) }
         #expect(closed?.errno == EBADF)
     }
 
     @Test func aFullDeviceIsAFailure() throws {
         let disk = try SystemDisk(root: "/dev", exclusive: false)
         let file = try disk.open("full", .readWrite)
-        let failure = #expect(throws: DiskFailure.self) { try disk.write(file, offset: 0, [ByteSlice([1])]) }
+        let failure = #expect(throws: DiskError.self) { try disk.write(file, offset: 0, [ByteSlice([1])]) }
         #expect(failure?.errno == ENOSPC)
     }
 
@@ -119,14 +119,14 @@ import Testing
         disk.close(first)
         let second = try disk.open("b", .createNew)
         #expect(first != second)
-        #expect(throws: DiskFailure.self) { try disk.write(first, offset: 0, [ByteSlice([1])]) }
+        #expect(throws: DiskError.self) { try disk.write(first, offset: 0, [ByteSlice([1])]) }
         #expect(try disk.size(second) == 0)
     }
 
     @Test func oneDirectoryHasOneUser() throws {
         let path = directory.path + "/locked"
         var first: SystemDisk? = try SystemDisk(root: path)
-        let failure = #expect(throws: DiskFailure.self) { try SystemDisk(root: path) }
+        let failure = #expect(throws: DiskError.self) { try SystemDisk(root: path) }
         #expect(failure?.description.contains("another process is using it") == true)
         #expect(failure?.description.contains(path) == true)
         // Reading without the lock is allowed, for `verify`.
@@ -137,7 +137,7 @@ import Testing
     }
 
     @Test func aMissingParentIsNamed() {
-        let failure = #expect(throws: DiskFailure.self) { try SystemDisk(root: directory.path + "/no/such") }
+        let failure = #expect(throws: DiskError.self) { try SystemDisk(root: directory.path + "/no/such") }
         #expect(failure?.path == directory.path + "/no/such")
     }
 }

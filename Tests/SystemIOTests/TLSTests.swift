@@ -18,7 +18,7 @@ import Testing
     }
 
     private func complaint(certificate: String, key: String, authorities: String? = nil) -> String {
-        do throws(TLSFault) {
+        do throws(TLSSetupError) {
             _ = try TLSContext(TLSFiles(certificate: certificate, key: key, clientAuthorities: authorities))
             return "accepted"
         } catch {

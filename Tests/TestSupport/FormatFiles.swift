@@ -14,9 +14,9 @@ package enum FormatFiles {
                 writer.bytes(sample)
             }
             let bytes = writer.finish().array
-            guard fwrite(bytes, bytes.count, 1, file) == 1 else { throw TestFailure("\(path) cannot be written") }
+            guard fwrite(bytes, bytes.count, 1, file) == 1 else { throw TestError("\(path) cannot be written") }
         }
-        guard let file = fopen(path, "r") else { throw TestFailure("\(path) cannot be read") }
+        guard let file = fopen(path, "r") else { throw TestError("\(path) cannot be read") }
         defer { fclose(file) }
         var bytes: [UInt8] = []
         while let byte = UInt8(exactly: fgetc(file)) { bytes.append(byte) }

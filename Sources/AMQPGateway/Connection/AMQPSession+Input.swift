@@ -83,7 +83,7 @@ extension AMQPSession {
         inputState.framesUntilCheck = 0
         var reading = link.hub.stopwatch?()
         defer { gateway.chargeTime(since: &reading) }
-        if inputState.isBlocked, !gateway.replica.diskSpace.isIntakeStopped { setBlocked(false) }
+        if inputState.isBlocked, !gateway.replica.diskSpace.areWritesBlocked { setBlocked(false) }
         while phase != .closed, link.isOpen, !inputState.isWaiting, !inputState.isStalled {
             if phase == .open, !gateway.hasBudget {
                 guard input.bufferedBytes + inputState.deferredBytes > 0 else { return }
@@ -105,7 +105,8 @@ extension AMQPSession {
 
     private var mustPause: Bool {
         guard phase == .open, input.bufferedBytes + inputState.deferredBytes > 0 else { return false }
-        return gateway.replica.isHandingOver || link.isMuted || unsentBytes > link.hub.settings.maximumQueuedBytes
+        return gateway.replica.isTransferringLeadership || link.isMuted
+            || unsentBytes > link.hub.settings.maximumQueuedBytes
     }
 
     private func nextFrame() -> AMQPFrame? {
@@ -196,7 +197,7 @@ extension AMQPSession {
 
     /// Whether the log takes messages now. If not, `frame` is handled again when it does.
     func mayStore(_ frame: AMQPFrame) -> Bool {
-        if gateway.replica.diskSpace.isIntakeStopped {
+        if gateway.replica.diskSpace.areWritesBlocked {
             inputState.deferFrame(frame, asFirst: true)
             setBlocked(true)
         } else if gateway.replica.isCongested {

@@ -1,10 +1,10 @@
 import HoldfastBytes
 
-extension AclResourceType: Coded {}
-extension AclOperation: Coded {}
-extension ScramMechanism: Coded {}
+extension AclResourceType: BinaryCodable {}
+extension AclOperation: BinaryCodable {}
+extension ScramMechanism: BinaryCodable {}
 
-extension AclResource: Coded {
+extension AclResource: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(type, isPrefix, name) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -14,7 +14,7 @@ extension AclResource: Coded {
     }
 }
 
-extension AclRule: Coded {
+extension AclRule: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(principal, host, operation, isDenial) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -25,7 +25,7 @@ extension AclRule: Coded {
     }
 }
 
-extension AclBinding: Coded {
+extension AclBinding: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(resource, rule) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -34,7 +34,7 @@ extension AclBinding: Coded {
     }
 }
 
-extension ScramCredential: Coded {
+extension ScramCredential: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(salt, iterations, storedKey, serverKey) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

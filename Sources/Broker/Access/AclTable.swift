@@ -51,7 +51,7 @@ package struct AclTable: Sendable {
 // MARK: - Authorization
 
 extension AclTable {
-    package enum Verdict: Equatable, Sendable {
+    package enum Decision: Equatable, Sendable {
         case allowed
         case denied
         /// The resource has no rule at all, for any user. The caller then decides by the setting `allow-without-acl`.
@@ -64,7 +64,7 @@ extension AclTable {
 
         /// Authorizes an operation. A deny rule takes precedence over all allow rules (KIP-11). If `host` is nil, the
         /// user may be at any host that the rules allow.
-        package func verdict(_ operation: AclOperation, by principal: String, at host: String?) -> Verdict {
+        package func authorize(_ operation: AclOperation, by principal: String, at host: String?) -> Decision {
             if denies(operation, by: principal, at: host ?? "") { return .denied }
             let isAllowed = entries.contains { entry in
                 entry.rules.contains {
@@ -74,21 +74,21 @@ extension AclTable {
             return isAllowed ? .allowed : entries.isEmpty ? .withoutACL : .denied
         }
 
-        /// True if a rule denies the operation. Unlike in `verdict`, it is not enough that no rule allows it.
+        /// True if a rule denies the operation. Unlike in `authorize`, it is not enough that no rule allows it.
         package func denies(_ operation: AclOperation, by principal: String, at host: String) -> Bool {
             entries.contains { $0.rules.contains { $0.denies(operation) && $0.matches(principal, at: host) } }
         }
     }
 
     /// Authorizes by the rules that cover `name` itself. Requests of clients use `Broker.rules(for:_:)` instead.
-    func verdict(
+    func authorize(
         _ operation: AclOperation, on type: AclResourceType, _ name: String, by principal: String, at host: String
-    ) -> Verdict {
-        Rules(entries: entries(about: type, name)).verdict(operation, by: principal, at: host)
+    ) -> Decision {
+        Rules(entries: entries(about: type, name)).authorize(operation, by: principal, at: host)
     }
 
     /// True if the rules allow `principal` the operation for at least one resource of this type.
-    package func allowsSomewhere(
+    package func allowsAnyResource(
         _ operation: AclOperation, on type: AclResourceType, by principal: String, at host: String
     ) -> Bool {
         entries.contains { entry in
@@ -96,7 +96,7 @@ extension AclTable {
                 && entry.rules.contains {
                     !$0.isDenial && $0.operation.implies(operation) && $0.matches(principal, at: host)
                 }
-                && verdict(operation, on: type, entry.resource.name, by: principal, at: host) == .allowed
+                && authorize(operation, on: type, entry.resource.name, by: principal, at: host) == .allowed
         }
     }
 
@@ -119,7 +119,7 @@ extension AclTable {
 
 // MARK: - Snapshots
 
-extension AclTable.Entry: Coded {
+extension AclTable.Entry: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(resource, rules) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

@@ -59,7 +59,7 @@ package struct ScramUsers: Sendable {
     }
 }
 
-extension ScramUsers.Entry: Coded {
+extension ScramUsers.Entry: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(name, mechanism, credential) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

@@ -15,7 +15,7 @@ struct SnapshotWriter {
         if writer.count >= Self.chunkBytes { endChunk() }
     }
 
-    mutating func list(_ elements: [some Coded]) {
+    mutating func list(_ elements: [some BinaryCodable]) {
         writer.write(UInt32(elements.count))
         for element in elements {
             element.encode(into: &writer)

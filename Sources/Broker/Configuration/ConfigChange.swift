@@ -11,7 +11,7 @@ package struct ConfigChange: Hashable, Sendable {
     }
 }
 
-extension ConfigChange: Coded {
+extension ConfigChange: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(name, value) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

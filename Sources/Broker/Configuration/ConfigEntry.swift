@@ -11,7 +11,7 @@ package struct ConfigEntry: Hashable, Sendable {
     }
 }
 
-extension ConfigEntry: Coded {
+extension ConfigEntry: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(name, value) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

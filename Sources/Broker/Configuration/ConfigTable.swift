@@ -50,7 +50,7 @@ package struct ConfigTable: Sendable {
     }
 }
 
-extension ConfigTable.Group: Coded {
+extension ConfigTable.Group: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(name, entries) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -94,7 +94,7 @@ extension [ConfigEntry] {
     }
 }
 
-extension ConfigOwner: Coded {
+extension ConfigOwner: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         switch self {
         case .brokers: writer.write(false)

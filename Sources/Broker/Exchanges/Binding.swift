@@ -46,7 +46,7 @@ package struct Binding: Comparable, Sendable {
     }
 }
 
-extension Binding: Coded {
+extension Binding: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         switch destination {
         case .queue(let id): writer.write(key, false, id)

@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastRecords
 
 /// Rule by which an exchange chooses bindings (AMQP 0-9-1, section 3.1.3).
-package enum ExchangeType: UInt8, CaseIterable, Sendable, Coded {
+package enum ExchangeType: UInt8, CaseIterable, Sendable, BinaryCodable {
     case direct, fanout, topic, headers
 
     package var name: String {
@@ -77,7 +77,7 @@ package struct ExchangeDeclaration: Equatable, Sendable {
     }
 }
 
-extension ExchangeDeclaration: Coded {
+extension ExchangeDeclaration: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(name, type, isDurable, isAutoDelete, isInternal, owned) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

@@ -75,8 +75,8 @@ package struct ConsumerMember: Equatable, Sendable {
     package var pattern: String?
     /// Name of the assignor that the member asks for; nil if it does not ask for one.
     package var assignor: String?
-    /// Last epoch of the group that the member has reached; 0 if none, `awayEpoch` while a static member has left
-    /// temporarily.
+    /// Last epoch of the group that the member has reached; 0 if none, `staticLeaveEpoch` while a static member has
+    /// left temporarily.
     package var epoch: Int32
     package var previousEpoch: Int32
     /// Partitions that the member may read, sorted.
@@ -90,9 +90,9 @@ package struct ConsumerMember: Equatable, Sendable {
     package var assignmentEpochs: [AssignmentEpoch] = []
     /// Metadata of a member that uses the classic protocol; nil for the consumer protocol. During a migration, a group
     /// has both kinds.
-    package var classic: ClassicTraits?
+    package var classic: ClassicMemberMetadata?
 
-    package static let awayEpoch: Int32 = -2
+    package static let staticLeaveEpoch: Int32 = -2
 
     package init(
         id: String, instance: String?, rack: String?, clientID: String, clientHost: String,
@@ -132,7 +132,7 @@ package struct AssignmentEpoch: Equatable, Sendable {
 }
 
 /// Data that only members with the classic protocol have.
-package struct ClassicTraits: Equatable, Sendable {
+package struct ClassicMemberMetadata: Equatable, Sendable {
     package var sessionTimeoutMilliseconds: Int32
     /// Assignors that the member supports, the preferred one first.
     package var protocols: [ClassicProtocol]
@@ -186,7 +186,9 @@ package struct ConsumerMembershipChange: Equatable, Sendable {
     /// The change as a cluster at `level` can store it.
     package func limited(to level: ClusterLevel) -> ConsumerMembershipChange {
         var change = self
-        if level < .fourth { for position in changed.indices { change.changed[position].assignmentEpochs = [] } }
+        if level < .transactionsV2 {
+            for position in changed.indices { change.changed[position].assignmentEpochs = [] }
+        }
         return change
     }
 

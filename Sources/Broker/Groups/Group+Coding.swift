@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-extension ConsumerGroup: Coded {
+extension ConsumerGroup: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(generation, membership, emptySince) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -10,7 +10,7 @@ extension ConsumerGroup: Coded {
     }
 }
 
-extension GroupGeneration: Coded {
+extension GroupGeneration: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.write(group, number, protocolType, protocolName, leader, members)
     }
@@ -25,7 +25,7 @@ extension GroupGeneration: Coded {
     }
 }
 
-extension GroupMember: Coded {
+extension GroupMember: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.write(
             id, instance, clientID, clientHost, rebalanceTimeoutMilliseconds, sessionTimeoutMilliseconds, subscription,
@@ -44,7 +44,7 @@ extension GroupMember: Coded {
     }
 }
 
-extension ConsumerMembershipChange: Coded {
+extension ConsumerMembershipChange: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.write(group, epoch, assignor, changed, removed, replacesAll)
     }
@@ -59,7 +59,7 @@ extension ConsumerMembershipChange: Coded {
     }
 }
 
-extension ConsumerMembership: Coded {
+extension ConsumerMembership: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(epoch, assignor, members) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -70,7 +70,7 @@ extension ConsumerMembership: Coded {
     }
 }
 
-extension ConsumerMember: Coded {
+extension ConsumerMember: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.write(
             id, instance, rack, clientID, clientHost, rebalanceTimeoutMilliseconds, topics, pattern, assignor, epoch,
@@ -96,7 +96,7 @@ extension ConsumerMember: Coded {
     }
 }
 
-extension AssignmentEpoch: Coded {
+extension AssignmentEpoch: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(key, epoch) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -129,7 +129,7 @@ extension NameTable<ConsumerGroup> {
     }
 }
 
-extension ClassicTraits: Coded {
+extension ClassicMemberMetadata: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(sessionTimeoutMilliseconds, protocols, version) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -139,7 +139,7 @@ extension ClassicTraits: Coded {
     }
 }
 
-extension ClassicProtocol: Coded {
+extension ClassicProtocol: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(name, subscription) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

@@ -53,7 +53,7 @@ extension [CommittedOffset] {
     var isSorted: Bool { isAscending { $0.key < $1.key } }
 }
 
-extension CommittedOffset: Coded {
+extension CommittedOffset: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(key, offset, leaderEpoch, metadata, committedAt) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

@@ -31,7 +31,7 @@ package struct GroupOffsets: Equatable, Sendable, Named {
     }
 }
 
-extension GroupOffsets: Coded {
+extension GroupOffsets: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(name, createdAt, offsets) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

@@ -15,7 +15,7 @@ extension Broker {
     /// Together, the ranges have at most `maximumBytes`, but the first one is always added: it has up to 128 KiB, or
     /// one larger batch. No range begins at or after `limit`. If `limit` is the last stable offset, none ends after it.
     ///
-    /// If the result is `.sealed`, the index for `offset` is on disk: read it, and call `PartitionRows.locate`.
+    /// If the result is `.sealed`, the index for `offset` is on disk: read it, and call `OffsetIndex.locate`.
     package func locate(
         _ key: PartitionKey, from offset: Int64, before limit: Int64 = .max, maximumBytes: Int,
         into ranges: inout [StoredRange]
@@ -54,23 +54,24 @@ extension Broker {
     }
 
     /// Removes the offset index for log entries up to `index` from memory. It must be on disk. A partition with more
-    /// than `maximumFences` checkpoints merges some of them; the minimum is 4.
-    package mutating func seal(through index: UInt64, maximumFences: Int = .max) {
-        state.directory.seal(through: index, maximumFences: maximumFences)
+    /// than `maximumIndexCheckpoints` checkpoints merges some of them; the minimum is 4.
+    package mutating func seal(through index: UInt64, maximumIndexCheckpoints: Int = .max) {
+        state.directory.seal(through: index, maximumIndexCheckpoints: maximumIndexCheckpoints)
     }
 
     package var lowestUnsealedIndex: UInt64? {
-        directory.unsealed.lazy.compactMap { partition($0)?.lowestRowIndex }.min()
+        directory.unsealed.lazy.compactMap { partition($0)?.lowestIndexInMemory }.min()
     }
 
-    /// Number of offset index rows in memory (`PartitionIndex`), and of checkpoints for the rows on disk (`Fence`).
-    package var indexSize: (rows: Int, fences: Int) {
-        var size = (rows: 0, fences: 0)
+    /// Number of offset index rows in memory (`PartitionIndex`), and of checkpoints for the rows on disk
+    /// (`IndexCheckpoint`).
+    package var indexSize: (rows: Int, checkpoints: Int) {
+        var size = (rows: 0, checkpoints: 0)
         for topic in directory.topics {
             for partition in topic.partitions {
                 for number in 0..<partition.runCount {
                     size.rows += partition.run(number).itemCount
-                    size.fences += partition.run(number).fences.count
+                    size.checkpoints += partition.run(number).checkpoints.count
                 }
             }
         }

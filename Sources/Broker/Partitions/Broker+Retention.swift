@@ -46,8 +46,10 @@ extension PartitionState {
     /// old log segments, only the total size of a partition's batches is known, not which of them are still in use.
     private var sharedByteCount: Int64 {
         (1..<runCount).reduce(0) { sum, number in
-            guard let fence = run(number).fences.first, fence.baseOffset < runEnd(number - 1) else { return sum }
-            return sum + fence.byteCount
+            guard let checkpoint = run(number).checkpoints.first, checkpoint.baseOffset < runEnd(number - 1) else {
+                return sum
+            }
+            return sum + checkpoint.byteCount
         }
     }
 

@@ -55,7 +55,7 @@ package enum DamagedCommand {
             table.items[row].length = UInt32(batches.count - start)
         }
         guard sum == checksum else { return nil }
-        table.place(after: tail.count)
+        table.assignPositions(after: tail.count)
         return (joined(table.encode(kind, tail: tail), batches.finish()), lost)
     }
 
@@ -70,7 +70,7 @@ package enum DamagedCommand {
                     key: gap.key, baseOffset: gap.offsets.lowerBound, recordCount: UInt32(gap.offsets.count),
                     position: 0, length: UInt32(batch.count), maxTimestamp: -1))
         }
-        table.place(after: 0)
+        table.assignPositions(after: 0)
         return joined(table.encode(), batches.finish())
     }
 

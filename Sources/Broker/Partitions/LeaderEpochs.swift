@@ -44,7 +44,7 @@ package struct LeaderEpochs: Hashable, Sendable {
     }
 }
 
-extension LeaderEpochs.Start: Coded {
+extension LeaderEpochs.Start: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(epoch, offset) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -53,7 +53,7 @@ extension LeaderEpochs.Start: Coded {
     }
 }
 
-extension LeaderEpochs: Coded {
+extension LeaderEpochs: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(starts) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

@@ -7,7 +7,7 @@ package enum LocateResult: Hashable, Sendable {
     /// There are no batches: `offset` is the end offset, or not below `limit`.
     case atEnd
     /// Nothing was appended: the part of the partition's index for `offset` is not in memory, but on disk.
-    case sealed(SealedPlace)
+    case sealed(SealedIndexLocation)
     case outOfRange(logStart: Int64, end: Int64)
     case unknownPartition
 }

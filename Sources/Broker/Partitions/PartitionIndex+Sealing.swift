@@ -1,72 +1,73 @@
 import HoldfastBytes
 
 extension PartitionIndex {
-    /// Replaces the index rows for log entries up to `index` by one `Fence`, which takes less memory.
+    /// Replaces the index rows for log entries up to `index` by one `IndexCheckpoint`, which takes less memory.
     mutating func seal(through index: UInt64) {
         guard let first, first.index <= index else { return }
-        var fence = Fence(baseOffset: first.baseOffset, index: first.index, lastIndex: first.index)
+        var checkpoint = IndexCheckpoint(baseOffset: first.baseOffset, index: first.index, lastIndex: first.index)
         let whole = chunks.lowerBound { $0.items[$0.items.count - 1].index <= index }
         for chunk in chunks[..<whole] {
-            fence.add(chunk.items)
+            checkpoint.add(chunk.items)
             itemCount -= chunk.items.count
         }
         chunks.removeFirst(whole)
         if !chunks.isEmpty {
             let part = chunks[0].items.lowerBound { $0.index <= index }
-            fence.add(chunks[0].items[..<part])
+            checkpoint.add(chunks[0].items[..<part])
             itemCount -= part
             chunks[0].items.removeFirst(part)
             chunks[0].maxTimestamp = chunks[0].items.reduce(Int64.min) { max($0, $1.maxTimestamp) }
         }
-        fences.append(fence)
+        checkpoints.append(checkpoint)
     }
 
     /// Merges adjacent checkpoints if there are more than `maximum`, which is at least 4. A merged checkpoint has at
     /// most 4 / `maximum` of all bytes and of all log entries. Retention deletes whole checkpoints, so it may be late
     /// by that fraction.
-    mutating func mergeFences(maximum: Int) {
-        guard fences.count > maximum else { return }
+    mutating func mergeCheckpoints(maximum: Int) {
+        guard checkpoints.count > maximum else { return }
         let bytes = byteCount / Int64(maximum / 4)
-        let entries = (fences[fences.count - 1].lastIndex - fences[0].index) / UInt64(maximum / 4)
-        var merged: [Fence] = []
-        for fence in fences {
-            if let last = merged.last, last.byteCount + fence.byteCount <= bytes,
-                fence.lastIndex - last.index <= entries
+        let entries = (checkpoints[checkpoints.count - 1].lastIndex - checkpoints[0].index) / UInt64(maximum / 4)
+        var merged: [IndexCheckpoint] = []
+        for checkpoint in checkpoints {
+            if let last = merged.last, last.byteCount + checkpoint.byteCount <= bytes,
+                checkpoint.lastIndex - last.index <= entries
             {
-                merged[merged.count - 1].add(fence)
+                merged[merged.count - 1].add(checkpoint)
             } else {
-                merged.append(fence)
+                merged.append(checkpoint)
             }
         }
-        fences = merged
+        checkpoints = merged
     }
 
-    mutating func restore(_ fence: Fence) {
-        byteCount += fence.byteCount
-        fences.append(fence)
+    mutating func restore(_ checkpoint: IndexCheckpoint) {
+        byteCount += checkpoint.byteCount
+        checkpoints.append(checkpoint)
     }
 
-    mutating func trimFences(before offset: Int64, end: Int64) {
+    mutating func trimCheckpoints(before offset: Int64, end: Int64) {
         let sealedEnd = first?.baseOffset ?? end
         let gone =
-            offset >= sealedEnd ? fences.count : max(fences.lowerBound { $0.baseOffset <= offset } - 1, 0)
-        for fence in fences[..<gone] { byteCount -= fence.byteCount }
-        fences.removeFirst(gone)
+            offset >= sealedEnd ? checkpoints.count : max(checkpoints.lowerBound { $0.baseOffset <= offset } - 1, 0)
+        for checkpoint in checkpoints[..<gone] { byteCount -= checkpoint.byteCount }
+        checkpoints.removeFirst(gone)
     }
 
     /// Location on disk of the index row for `offset`; nil if the row is in memory.
-    func sealedPlace(of offset: Int64) -> SealedPlace? {
+    func sealedLocation(of offset: Int64) -> SealedIndexLocation? {
         if let first, first.baseOffset <= offset { return nil }
-        let position = fences.lowerBound { $0.baseOffset <= offset } - 1
-        return position < 0 ? nil : fences[position].location(of: offset)
+        let position = checkpoints.lowerBound { $0.baseOffset <= offset } - 1
+        return position < 0 ? nil : checkpoints[position].location(of: offset)
     }
 
     /// Finds the first batches that may have a record at or after `offset` with this timestamp or a later one.
     func search(reaching timestamp: Int64, from offset: Int64, end: Int64) -> TimeSearch {
-        for (number, fence) in fences.enumerated() where fence.maxTimestamp >= timestamp {
-            let fenceEnd = number + 1 < fences.count ? fences[number + 1].baseOffset : first?.baseOffset ?? end
-            if fenceEnd > offset {
-                return .sealed(fence.location(of: max(offset, fence.baseOffset)))
+        for (number, checkpoint) in checkpoints.enumerated() where checkpoint.maxTimestamp >= timestamp {
+            let checkpointEnd =
+                number + 1 < checkpoints.count ? checkpoints[number + 1].baseOffset : first?.baseOffset ?? end
+            if checkpointEnd > offset {
+                return .sealed(checkpoint.location(of: max(offset, checkpoint.baseOffset)))
             }
         }
         return range(reaching: timestamp, from: offset, end: end).map { .found($0) } ?? .none
@@ -78,7 +79,7 @@ extension PartitionIndex {
         func record(_ timestamp: Int64) {
             if limit.map({ timestamp < $0 }) ?? true { largest = max(largest ?? timestamp, timestamp) }
         }
-        for fence in fences { record(fence.maxTimestamp) }
+        for checkpoint in checkpoints { record(checkpoint.maxTimestamp) }
         for chunk in chunks {
             if let limit, chunk.maxTimestamp >= limit {
                 for item in chunk.items { record(item.maxTimestamp) }

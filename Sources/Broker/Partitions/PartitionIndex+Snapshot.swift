@@ -2,7 +2,7 @@ import HoldfastBytes
 
 extension PartitionIndex {
     func encode(into snapshot: inout SnapshotWriter) {
-        encodeFences(into: &snapshot)
+        encodeCheckpoints(into: &snapshot)
         snapshot.writer.unsignedVarint(UInt64(itemCount))
         var last = Item(index: 0, baseOffset: 0, maxTimestamp: 0, position: 0, length: 0)
         for chunk in chunks {
@@ -18,25 +18,25 @@ extension PartitionIndex {
         }
     }
 
-    private func encodeFences(into snapshot: inout SnapshotWriter) {
-        snapshot.writer.unsignedVarint(UInt64(fences.count))
-        var last = Fence(baseOffset: 0, index: 0, lastIndex: 0)
-        for fence in fences {
-            snapshot.writer.unsignedVarint(fence.index - last.index)
-            snapshot.writer.unsignedVarint(UInt64(fence.baseOffset - last.baseOffset))
-            snapshot.writer.unsignedVarint(fence.lastIndex - fence.index)
-            snapshot.writer.varint(fence.maxTimestamp)
-            snapshot.writer.unsignedVarint(UInt64(fence.byteCount))
+    private func encodeCheckpoints(into snapshot: inout SnapshotWriter) {
+        snapshot.writer.unsignedVarint(UInt64(checkpoints.count))
+        var last = IndexCheckpoint(baseOffset: 0, index: 0, lastIndex: 0)
+        for checkpoint in checkpoints {
+            snapshot.writer.unsignedVarint(checkpoint.index - last.index)
+            snapshot.writer.unsignedVarint(UInt64(checkpoint.baseOffset - last.baseOffset))
+            snapshot.writer.unsignedVarint(checkpoint.lastIndex - checkpoint.index)
+            snapshot.writer.varint(checkpoint.maxTimestamp)
+            snapshot.writer.unsignedVarint(UInt64(checkpoint.byteCount))
             snapshot.endChunkIfFull()
-            last = fence
+            last = checkpoint
         }
     }
 
     /// Restores an index from a snapshot. Rows are not merged, so that nodes have equal rows for the same batches.
     init(from reader: inout ByteReader, end: Int64) throws(DecodeError) {
-        try restoreFences(from: &reader, end: end)
+        try restoreCheckpoints(from: &reader, end: end)
         let count = try Self.count(&reader, minimumSize: 5)
-        let sealed = fences.last
+        let sealed = checkpoints.last
         var last = Item(index: 0, baseOffset: 0, maxTimestamp: 0, position: 0, length: 0)
         for number in 0..<count {
             let item = try Self.item(after: last, &reader)
@@ -50,8 +50,8 @@ extension PartitionIndex {
         }
     }
 
-    private mutating func restoreFences(from reader: inout ByteReader, end: Int64) throws(DecodeError) {
-        var last = Fence(baseOffset: -1, index: 0, lastIndex: 0)
+    private mutating func restoreCheckpoints(from reader: inout ByteReader, end: Int64) throws(DecodeError) {
+        var last = IndexCheckpoint(baseOffset: -1, index: 0, lastIndex: 0)
         for _ in 0..<(try Self.count(&reader, minimumSize: 5)) {
             let start = try Self.rowStart(afterIndex: last.index, offset: max(last.baseOffset, 0), &reader)
             let (lastIndex, isTooFar) = start.index.addingReportingOverflow(try reader.unsignedVarint())
@@ -64,13 +64,13 @@ extension PartitionIndex {
             if start.offset <= last.baseOffset || start.offset >= end {
                 throw .badValue("fence offset", start.offset)
             }
-            let fence = Fence(
+            let checkpoint = IndexCheckpoint(
                 baseOffset: start.offset, index: start.index, lastIndex: lastIndex, maxTimestamp: maxTimestamp,
                 byteCount: byteCount)
             let (_, overflow) = self.byteCount.addingReportingOverflow(byteCount)
             if overflow { throw .badValue("fence bytes", byteCount) }
-            restore(fence)
-            last = fence
+            restore(checkpoint)
+            last = checkpoint
         }
     }
 

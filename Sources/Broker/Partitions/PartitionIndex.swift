@@ -1,8 +1,8 @@
 import HoldfastBytes
 
 /// Offset index of a partition: maps offsets to the locations of batches in the log. Each row (`Item`) covers adjacent
-/// batches. Only the rows for the newest log segments are in memory; each older segment has a `Fence` instead. Rows are
-/// kept in chunks, so that copy-on-write copies only one chunk.
+/// batches. Only the rows for the newest log segments are in memory; each older segment has a `IndexCheckpoint`
+/// instead. Rows are kept in chunks, so that copy-on-write copies only one chunk.
 package struct PartitionIndex: Sendable {
     /// Row of the index: location of adjacent batches in a log entry. Their offsets end where the next row begins.
     struct Item: Hashable, Sendable {
@@ -24,16 +24,16 @@ package struct PartitionIndex: Sendable {
     static let chunkItems = 512
 
     /// Checkpoints for old log segments, sorted by offset. Their batches come before those of the rows in `chunks`.
-    var fences: [Fence] = []
+    var checkpoints: [IndexCheckpoint] = []
     var chunks: [Chunk] = []
     var itemCount = 0
-    /// Size of all batches, in bytes. Deleted batches still count if they share a `Fence` with others.
+    /// Size of all batches, in bytes. Deleted batches still count if they share a `IndexCheckpoint` with others.
     var byteCount: Int64 = 0
 
     var first: Item? { chunks.first?.items.first }
     /// Log index of the entry with the first batch; nil if the index is empty.
-    var lowestIndex: UInt64? { fences.first?.index ?? first?.index }
-    var isEmpty: Bool { chunks.isEmpty && fences.isEmpty }
+    var lowestIndex: UInt64? { checkpoints.first?.index ?? first?.index }
+    var isEmpty: Bool { chunks.isEmpty && checkpoints.isEmpty }
     var last: Item? { chunks.last?.items.last }
 
     /// Adds a row. If `joins` is true, the new row may be merged with the last one. Batches of one row are always read
@@ -79,7 +79,7 @@ package struct PartitionIndex: Sendable {
             self = PartitionIndex()
             return
         }
-        trimFences(before: offset, end: end)
+        trimCheckpoints(before: offset, end: end)
         let keepChunk = chunks.lowerBound { $0.items[0].baseOffset <= offset } - 1
         if keepChunk < 0 { return }
         for chunk in chunks[..<keepChunk] { forget(chunk.items) }

@@ -15,7 +15,7 @@ package struct PartitionKey: Hashable, Comparable, Sendable {
     }
 }
 
-extension PartitionKey: Coded {
+extension PartitionKey: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(topic, partition) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

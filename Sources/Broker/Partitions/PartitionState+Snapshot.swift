@@ -2,7 +2,7 @@ import HoldfastBytes
 
 extension PartitionState {
     func encode(into snapshot: inout SnapshotWriter) {
-        snapshot.writer.write(logStartOffset, endOffset, rowDigest.value, leaderEpochs)
+        snapshot.writer.write(logStartOffset, endOffset, offsetIndexDigest.value, leaderEpochs)
         producers.encode(into: &snapshot)
         transactions.encode(into: &snapshot)
         snapshot.writer.write(generation, storedBefore, cleaning, UInt8(moved.count))
@@ -19,7 +19,7 @@ extension PartitionState {
         logStartOffset = try reader.int64()
         endOffset = try reader.int64()
         if logStartOffset < 0 || endOffset < logStartOffset { throw .badValue("log start offset", logStartOffset) }
-        rowDigest = StateDigest(value: try reader.uint64())
+        offsetIndexDigest = StateDigest(value: try reader.uint64())
         leaderEpochs = try reader.read()
         producers = try ProducerTable(from: &reader)
         transactions = try PartitionTransactions(from: &reader, end: endOffset)
@@ -59,7 +59,7 @@ extension PartitionState {
 
     /// Throws unless the index contains all offsets from `start` to `end`.
     private static func require(_ index: PartitionIndex, from start: Int64, end: Int64) throws(DecodeError) {
-        let firstIndexed = index.fences.first?.baseOffset ?? index.first?.baseOffset ?? end
+        let firstIndexed = index.checkpoints.first?.baseOffset ?? index.first?.baseOffset ?? end
         if firstIndexed > start || index.isEmpty != (start == end) {
             throw .badValue("first indexed offset", firstIndexed)
         }

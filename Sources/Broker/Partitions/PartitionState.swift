@@ -6,7 +6,7 @@ package struct PartitionState: Sendable {
     package internal(set) var producers = ProducerTable()
     package internal(set) var transactions = PartitionTransactions()
     /// Hash of all index rows ever added for this partition. Unlike the rows in memory, it is equal on all nodes.
-    var rowDigest = StateDigest()
+    var offsetIndexDigest = StateDigest()
     /// Index of the partition's last part, to which new batches are appended.
     var index = PartitionIndex()
     /// Indexes of the parts before the last one. Their batches were moved to a later log entry, or compacted.
@@ -34,7 +34,7 @@ package struct PartitionState: Sendable {
     }
 
     /// Log index of the oldest entry that has a row of the partition's index in memory; nil if none has.
-    var lowestRowIndex: UInt64? {
+    var lowestIndexInMemory: UInt64? {
         moved.reduce(index.first?.index) { lowest, run in
             run.index.first.map { min($0.index, lowest ?? $0.index) } ?? lowest
         }
@@ -42,18 +42,18 @@ package struct PartitionState: Sendable {
 
     /// Checkpoints are merged only while no batch was ever replaced. Only then can a binary search find a row's
     /// segment.
-    mutating func seal(through entry: UInt64, maximumFences: Int) {
+    mutating func seal(through entry: UInt64, maximumIndexCheckpoints: Int) {
         for run in moved.indices { moved[run].index.seal(through: entry) }
         index.seal(through: entry)
-        if generation == 0 { index.mergeFences(maximum: maximumFences) }
+        if generation == 0 { index.mergeCheckpoints(maximum: maximumIndexCheckpoints) }
     }
 
     /// Finds the first batches that may have a record at or after `offset` with this timestamp or a later one.
     package func search(reaching timestamp: Int64, from offset: Int64) -> TimeSearch {
         let offset = max(offset, logStartOffset)
         for number in run(holding: offset)..<runCount {
-            // The first `Fence` of an index may also stand for batches that were replaced since. Their offsets now
-            // belong to the index before this one, so the search begins where that index ends.
+            // The first `IndexCheckpoint` of an index may also stand for batches that were replaced since. Their
+            // offsets now belong to the index before this one, so the search begins where that index ends.
             let start = max(offset, number == 0 ? logStartOffset : runEnd(number - 1))
             let found = run(number).search(reaching: timestamp, from: start, end: runEnd(number))
             if found != .none { return found }
@@ -87,7 +87,7 @@ package struct PartitionState: Sendable {
         let number = run(holding: offset)
         let end = runEnd(number)
         let rows = run(number)
-        if let location = rows.sealedPlace(of: offset) { return .sealed(location) }
+        if let location = rows.sealedLocation(of: offset) { return .sealed(location) }
         rows.locate(from: offset, before: limit, end: end, maximumBytes: maximumBytes, into: &ranges)
         return number < moved.count && end < limit && ranges.last?.nextOffset == end ? .foundPart : .found
     }
@@ -133,7 +133,7 @@ package struct PartitionState: Sendable {
     private mutating func take(_ item: ProduceItem, index entryIndex: UInt64, epoch: Int32) {
         leaderEpochs.record(epoch, from: endOffset)
         let row = PartitionIndex.Item(item, index: entryIndex)
-        rowDigest.add(row)
+        offsetIndexDigest.add(row)
         index.append(row, joins: !item.isTransactional)
         endOffset += Int64(item.recordCount)
     }

@@ -33,7 +33,7 @@ package struct ProduceTable: Equatable, Sendable {
     }
 
     /// Sets the positions of the rows. Their batches follow each other, after the table and `tailLength` more bytes.
-    mutating func place(after tailLength: Int) {
+    mutating func assignPositions(after tailLength: Int) {
         var position = prefixLength + tailLength
         for row in items.indices {
             items[row].position = UInt32(position)

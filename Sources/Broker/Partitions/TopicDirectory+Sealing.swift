@@ -1,13 +1,14 @@
 /// Nodes may remove index rows from memory at different times. This changes no answer of `apply`, and no digest.
 extension TopicDirectory {
-    /// Removes the index rows for log entries up to `index` from memory. In each partition, a `Fence` replaces them.
-    mutating func seal(through index: UInt64, maximumFences: Int) {
+    /// Removes the index rows for log entries up to `index` from memory. In each partition, a `IndexCheckpoint`
+    /// replaces them.
+    mutating func seal(through index: UInt64, maximumIndexCheckpoints: Int) {
         let listed = unsealed
         unsealed = []
         for key in listed {
             guard let slot = slot(key.topic) else { continue }
             let partition = Int(key.partition)
-            topics[slot].partitions[partition].seal(through: index, maximumFences: maximumFences)
+            topics[slot].partitions[partition].seal(through: index, maximumIndexCheckpoints: maximumIndexCheckpoints)
             topics[slot].partitions[partition].isInUnsealedList = false
             list(key, slot: slot)
         }
@@ -25,7 +26,7 @@ extension TopicDirectory {
     /// Adds the partition to `unsealed` if it has index rows in memory.
     mutating func list(_ key: PartitionKey, slot: Int) {
         let partition = Int(key.partition)
-        if topics[slot].partitions[partition].lowestRowIndex == nil { return }
+        if topics[slot].partitions[partition].lowestIndexInMemory == nil { return }
         topics[slot].partitions[partition].isInUnsealedList = true
         unsealed.append(key)
     }

@@ -2,7 +2,7 @@
 extension Broker {
     /// Searches for the record; nil if its partition does not exist. The search relies on two guarantees of `apply`: in
     /// a partition, the epochs of a known producer never decrease, and the sequences of an epoch have no gap.
-    package func trace(_ name: RecordName, admission: Admission) -> RecordStatus? {
+    package func trace(_ name: RecordIdentity, admission: Admission) -> RecordStatus? {
         guard let partition = partition(name.key) else { return nil }
         let known = trace(name, in: partition)
         switch known {
@@ -11,7 +11,7 @@ extension Broker {
         }
     }
 
-    private func trace(_ name: RecordName, in partition: PartitionState) -> RecordStatus {
+    private func trace(_ name: RecordIdentity, in partition: PartitionState) -> RecordStatus {
         let registered = state.producers.entry(of: name.producer.id)
         let isFenced = registered.map { name.producer.epoch < $0.epoch } ?? false
         // While a producer's id is registered, partitions remember the producer. So an unknown record was never stored.
@@ -38,7 +38,7 @@ extension Admission {
     /// Finds a record that this leader has accepted, but not applied yet; nil if there is none. The leader knows only
     /// the newest epoch of a producer. For a record of an older epoch, the result is the partition's last entry that is
     /// not applied yet. Once it is applied, ask again.
-    func inFlight(_ name: RecordName) -> RecordStatus? {
+    func inFlight(_ name: RecordIdentity) -> RecordStatus? {
         guard let tail = tail(of: name.key), let state = tail.producer(name.producer.id) else { return nil }
         if state.epoch > name.producer.epoch { return .inFlight(index: tail.lastEntry) }
         guard state.epoch == name.producer.epoch else { return nil }

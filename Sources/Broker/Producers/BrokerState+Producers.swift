@@ -32,7 +32,7 @@ extension TopicDirectory {
 extension PartitionState {
     /// A producer with an open transaction does not expire: a batch that it repeats would be stored twice.
     fileprivate func transactionsBlockingExpiry(at level: ClusterLevel) -> [PartitionTransactions.Open] {
-        level >= .fourth ? transactions.open : []
+        level >= .transactionsV2 ? transactions.open : []
     }
 }
 
@@ -40,7 +40,7 @@ extension Broker {
     /// True if `ProducerCommand.expire` with this time would change the state.
     package func hasExpiredProducers(before time: Int64) -> Bool {
         let index = state.lastIndex(storedBy: time.saturatingAdding(-1))
-        return state.producers.hasExpired(through: index) || state.directory.hasDeparted(through: index)
+        return state.producers.hasExpired(through: index) || state.directory.hasDeletedTopic(through: index)
             || state.directory.topics.contains { topic in
                 topic.partitions.contains {
                     $0.producers.hasExpired(through: index, keeping: $0.transactionsBlockingExpiry(at: level))

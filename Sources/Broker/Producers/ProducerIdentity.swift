@@ -10,7 +10,7 @@ package struct ProducerIdentity: Hashable, Sendable {
     }
 }
 
-extension ProducerIdentity: Coded {
+extension ProducerIdentity: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(id, epoch) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

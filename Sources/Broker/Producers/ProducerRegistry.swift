@@ -49,7 +49,7 @@ struct ProducerRegistry: Sendable {
     init() {}
 }
 
-extension ProducerRegistry.Entry: Coded {
+extension ProducerRegistry.Entry: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(epoch, allocatedAt) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

@@ -66,7 +66,7 @@ package struct ProducerState: Sendable {
     }
 }
 
-extension ProducerState: Coded {
+extension ProducerState: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.write(id, epoch, lastTimestamp, lastIndex, firstStored, UInt8(count))
         for position in 0..<count { writer.write(batch(position)) }
@@ -84,7 +84,7 @@ extension ProducerState: Coded {
     }
 }
 
-extension ProducerState.Batch: Coded {
+extension ProducerState.Batch: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(baseOffset, appendTime, firstSequence, recordCount) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

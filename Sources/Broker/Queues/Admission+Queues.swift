@@ -41,7 +41,7 @@ extension Admission {
             if touched.last != tail { touched.append(tail) }
         }
         let fields = update.tail
-        update.table.place(after: fields.count)
+        update.table.assignPositions(after: fields.count)
         payload[0] = update.table.encode(.queueUpdate, tail: fields)
         for tail in touched { tails[tail].onSealed(index) }
         sealed.append(Sealed(index: index, tails: touched))

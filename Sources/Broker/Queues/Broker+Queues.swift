@@ -20,7 +20,7 @@ extension Broker {
     /// exact, it is the timestamp of a later record in the same log segment.
     package func firstTimestamp(of key: PartitionKey) -> (time: Int64, isExact: Bool)? {
         guard let run = partition(key)?.run(0) else { return nil }
-        return run.fences.first.map { ($0.maxTimestamp, false) } ?? run.first.map { ($0.maxTimestamp, true) }
+        return run.checkpoints.first.map { ($0.maxTimestamp, false) } ?? run.first.map { ($0.maxTimestamp, true) }
     }
 
     /// Offsets above the log start whose records need not be kept: the settled ones of a queue. Abort markers are kept.

@@ -170,7 +170,7 @@ package struct OffsetRanges: Equatable, Sendable {
     }
 }
 
-extension OffsetRanges: Coded {
+extension OffsetRanges: BinaryCodable {
     /// Format: the number of ranges (u32), and the bounds of each.
     func encode(into writer: inout ByteWriter) {
         let start = writer.count

@@ -5,7 +5,7 @@ import HoldfastRecords
 ///
 /// The log has the user as a last argument `hf.owner`. Builds that do not know it ignore it, so it needs no new
 /// cluster level. Clients cannot give that argument.
-struct OwnedArguments: Equatable, Sendable, Coded {
+struct OwnedArguments: Equatable, Sendable, BinaryCodable {
     static let ownerName: ByteString = "hf.owner"
 
     var packed: PackedTable

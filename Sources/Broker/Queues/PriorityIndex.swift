@@ -122,7 +122,7 @@ package struct PriorityIndex: Equatable, Sendable {
     }
 }
 
-extension PriorityIndex.Cover: Coded {
+extension PriorityIndex.Cover: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.uint32(UInt32(ranges.count))
         for range in ranges { writer.write(range.lowerBound, range.upperBound) }
@@ -131,7 +131,7 @@ extension PriorityIndex.Cover: Coded {
     init(from reader: inout ByteReader) throws(DecodeError) { ranges = Array(try OffsetRanges(from: &reader).ranges) }
 }
 
-extension PriorityIndex: Coded {
+extension PriorityIndex: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.write(end, unread, UInt32(levels.count))
         for level in levels { writer.write(level.priority, level.cover) }

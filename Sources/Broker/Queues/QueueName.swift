@@ -41,7 +41,7 @@ package struct QueueName: Hashable, Comparable, Sendable {
     }
 }
 
-extension QueueName: Coded {
+extension QueueName: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(host, name) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -51,7 +51,7 @@ extension QueueName: Coded {
 }
 
 /// Names and routing keys are stored with a length of one byte.
-extension ByteString: Coded {
+extension ByteString: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.uint8(UInt8(count))
         writer.bytes(bytes)
@@ -60,4 +60,4 @@ extension ByteString: Coded {
     init(from reader: inout ByteReader) throws(DecodeError) { self.init(try reader.bytes(Int(try reader.uint8()))) }
 }
 
-extension FieldTable: Coded {}
+extension FieldTable: BinaryCodable {}

@@ -74,7 +74,7 @@ extension QueueState.Marks {
     }
 }
 
-extension QueueDeclaration: Coded {
+extension QueueDeclaration: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(name, isDurable, isAutoDelete, owned) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -85,7 +85,7 @@ extension QueueDeclaration: Coded {
     }
 }
 
-extension QueueState: Coded {
+extension QueueState: BinaryCodable {
     /// Priorities make many gaps. So a queue with an index has its settled offsets behind it, as spans.
     func encode(into writer: inout ByteWriter) {
         writer.write(declaration, deliveredLimit, priorities == nil ? settled : OffsetRanges())

@@ -62,7 +62,7 @@ package struct QueueUpdate: Equatable, Sendable {
     }
 }
 
-extension QueueUpdate.Step: Coded {
+extension QueueUpdate.Step: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.write(queue, settled, moves, deliveredLimit)
         marks.encode(into: &writer, with: priorities)
@@ -77,7 +77,7 @@ extension QueueUpdate.Step: Coded {
     }
 }
 
-extension QueueUpdate.Move: Coded {
+extension QueueUpdate.Move: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(offsets, targets) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

@@ -35,7 +35,7 @@ extension TopicDirectory {
             return .refused(.tooMany("queues", limit: limits.queues))
         }
         let number = nextNumber
-        let recreatedAt = hasDeparted(name) ? index : 0
+        let recreatedAt = hasDeletedTopic(name) ? index : 0
         insert(Topic(QueueState(declaration), number: number, id: id, recreatedAt: recreatedAt, PartitionState()))
         return .topicCreated(number: number)
     }

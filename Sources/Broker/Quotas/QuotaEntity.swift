@@ -39,7 +39,7 @@ extension QuotaEntity {
     }
 }
 
-extension QuotaEntity: Coded {
+extension QuotaEntity: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         for name in [user, client] {
             switch name {

@@ -19,9 +19,9 @@ package struct QuotaChange: Hashable, Sendable {
     }
 }
 
-extension QuotaKind: Coded {}
+extension QuotaKind: BinaryCodable {}
 
-extension QuotaChange: Coded {
+extension QuotaChange: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(kind, bits) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

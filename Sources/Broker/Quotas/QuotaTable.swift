@@ -49,7 +49,7 @@ package struct QuotaTable: Sendable {
     }
 }
 
-extension QuotaTable.Value: Coded {
+extension QuotaTable.Value: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(kind, bits) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -58,7 +58,7 @@ extension QuotaTable.Value: Coded {
     }
 }
 
-extension QuotaTable.Entry: Coded {
+extension QuotaTable.Entry: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(entity, values) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

@@ -98,10 +98,11 @@ extension PartitionState {
 
 extension PartitionIndex {
     /// Offset of the first batch that is stored in a log entry after `index`; `end` if there is none, `Int64.min` if
-    /// all are. Batches whose index rows were replaced by a `Fence` all count as stored in the entry `Fence.index`.
+    /// all are. Batches whose index rows were replaced by a `IndexCheckpoint` all count as stored in the entry
+    /// `IndexCheckpoint.index`.
     fileprivate func end(within index: UInt64, end: Int64) -> Int64 {
-        let sealed = fences.lowerBound { $0.index <= index }
-        if sealed < fences.count { return sealed == 0 ? .min : fences[sealed].baseOffset }
+        let sealed = checkpoints.lowerBound { $0.index <= index }
+        if sealed < checkpoints.count { return sealed == 0 ? .min : checkpoints[sealed].baseOffset }
         var last = sealed > 0 ? first?.baseOffset ?? end : .min
         for chunk in chunks {
             for item in chunk.items {

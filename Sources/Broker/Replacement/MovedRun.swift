@@ -66,13 +66,13 @@ package struct CleaningState: Equatable, Sendable {
         if part.purpose != .move { begun = max(begun, part.nextOffset) }
         guard case .endOfCleaning(let cleaning) = part.purpose else { return }
         through = max(through, cleaning.through)
-        guard cleaning.usedMark || tombstoneOffset < 0 else { return }
+        guard cleaning.removedTombstones || tombstoneOffset < 0 else { return }
         tombstoneOffset = cleaning.hasTombstones ? cleaning.through : -1
         tombstoneTime = cleaning.hasTombstones ? cleaning.time : -1
     }
 }
 
-extension StorageMarks.Mark: Coded {
+extension StorageMarks.Mark: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(endOffset, index) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -81,7 +81,7 @@ extension StorageMarks.Mark: Coded {
     }
 }
 
-extension StorageMarks: Coded {
+extension StorageMarks: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(marks) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -92,7 +92,7 @@ extension StorageMarks: Coded {
     }
 }
 
-extension CleaningState: Coded {
+extension CleaningState: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(through, begun, tombstoneOffset, tombstoneTime) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

@@ -8,9 +8,9 @@ extension PartitionState {
     mutating func replace(
         _ part: Replacement.Part, _ rows: ArraySlice<ProduceItem>, index entryIndex: UInt64
     ) -> BrokerError? {
-        if part.generation != generation { return .replacedMeanwhile }
+        if part.generation != generation { return .staleReplacement }
         // `generation` grows even if the batches are refused below. Otherwise the next replacement could have the same
-        // generation, and `SegmentRows` would ignore it.
+        // generation, and `SegmentOffsetIndex` would ignore it.
         generation += 1
         if part.nextOffset <= logStartOffset || part.nextOffset > lastStableOffset {
             return .offsetOutOfRange(logStart: logStartOffset, end: lastStableOffset)
@@ -20,12 +20,12 @@ extension PartitionState {
         let isBeginning =
             part.baseOffset <= logStartOffset || first > 0 && part.baseOffset == moved[first - 1].endOffset
         let runs = moved.count - (last - first) + (first == 0 ? 1 : 0)
-        if !isBeginning || runs > MovedRun.maximum { return .replacedMeanwhile }
+        if !isBeginning || runs > MovedRun.maximum { return .staleReplacement }
         if last == moved.count { storedBefore.record(before: part.nextOffset, storedBy: part.storedIndex) }
         var target = first == 0 ? MovedRun(endOffset: part.nextOffset) : moved[first - 1]
         for row in rows {
             let item = PartitionIndex.Item(row, index: entryIndex)
-            rowDigest.add(item)
+            offsetIndexDigest.add(item)
             target.index.append(item)
         }
         target.endOffset = part.nextOffset
@@ -65,7 +65,7 @@ extension PartitionState {
     /// Number of the run that contains `offset`. For the end offset, it is the last run.
     func run(holding offset: Int64) -> Int { moved.lowerBound { $0.endOffset <= offset } }
 
-    /// Group of batches that share an index row (`PartitionIndex`) or a `Fence`.
+    /// Group of batches that share an index row (`PartitionIndex`) or a `IndexCheckpoint`.
     struct BatchGroup {
         var baseOffset: Int64
         var endOffset: Int64
@@ -84,11 +84,12 @@ extension PartitionState {
 extension PartitionIndex {
     fileprivate func forEachBatchGroup(end: Int64, _ body: (PartitionState.BatchGroup) -> Bool) -> Bool {
         let firstRow = first?.baseOffset ?? end
-        for (number, fence) in fences.enumerated() {
-            let next = number + 1 < fences.count ? fences[number + 1].baseOffset : firstRow
+        for (number, checkpoint) in checkpoints.enumerated() {
+            let next = number + 1 < checkpoints.count ? checkpoints[number + 1].baseOffset : firstRow
             let group = PartitionState.BatchGroup(
-                baseOffset: fence.baseOffset, endOffset: next, firstIndex: fence.index, lastIndex: fence.lastIndex,
-                maxTimestamp: fence.maxTimestamp, byteCount: fence.byteCount)
+                baseOffset: checkpoint.baseOffset, endOffset: next, firstIndex: checkpoint.index,
+                lastIndex: checkpoint.lastIndex,
+                maxTimestamp: checkpoint.maxTimestamp, byteCount: checkpoint.byteCount)
             if !body(group) { return false }
         }
         var before: Item?

@@ -51,13 +51,13 @@ package struct Replacement: Equatable, Sendable {
         /// True if the compaction has kept tombstones that can be removed later.
         package let hasTombstones: Bool
         /// True if the compaction has removed the tombstones before `CleaningState.tombstoneOffset`.
-        package let usedMark: Bool
+        package let removedTombstones: Bool
 
-        package init(through: Int64, time: Int64, hasTombstones: Bool, usedMark: Bool) {
+        package init(through: Int64, time: Int64, hasTombstones: Bool, removedTombstones: Bool) {
             self.through = through
             self.time = time
             self.hasTombstones = hasTombstones
-            self.usedMark = usedMark
+            self.removedTombstones = removedTombstones
         }
     }
 
@@ -110,7 +110,7 @@ package struct Replacement: Equatable, Sendable {
     }
 }
 
-extension Replacement.Part: Coded {
+extension Replacement.Part: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.write(key, generation, baseOffset, nextOffset, rowCount, storedIndex, purpose)
     }
@@ -136,7 +136,7 @@ extension Replacement.Part: Coded {
     }
 }
 
-extension Replacement.Purpose: Coded {
+extension Replacement.Purpose: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         switch self {
         case .move: writer.uint8(0)
@@ -155,13 +155,13 @@ extension Replacement.Purpose: Coded {
     }
 }
 
-extension Replacement.Cleaning: Coded {
-    func encode(into writer: inout ByteWriter) { writer.write(through, time, hasTombstones, usedMark) }
+extension Replacement.Cleaning: BinaryCodable {
+    func encode(into writer: inout ByteWriter) { writer.write(through, time, hasTombstones, removedTombstones) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         through = try reader.read()
         time = try reader.read()
         hasTombstones = try reader.read()
-        usedMark = try reader.read()
+        removedTombstones = try reader.read()
     }
 }

@@ -10,24 +10,24 @@ extension BrokerState {
     mutating func apply(_ command: ClockCommand) -> ApplyResult {
         switch command {
         case .confirm(let time): confirm(time)
-        case .reportSkew(let time): doubtedSince = min(doubtedSince ?? .max, time)
+        case .reportSkew(let time): unconfirmedSince = min(unconfirmedSince ?? .max, time)
         }
         return .done
     }
 
     private mutating func confirm(_ time: Int64) {
-        guard let start = doubtedSince else { return }
+        guard let start = unconfirmedSince else { return }
         for slot in offsets.elements.indices { offsets[slot].raise(from: start, to: time) }
         for slot in groups.elements.indices where groups[slot].emptySince >= start {
             groups[slot].emptySince = max(groups[slot].emptySince, time)
         }
         transactions.raise(from: start, to: time)
         storageTimes.raise(from: start, to: time, through: appliedIndex)
-        doubtedSince = nil
+        unconfirmedSince = nil
     }
 
-    /// Returns `time`, or `doubtedSince` if that is earlier: all timestamps before the result can be trusted.
-    func confirmed(_ time: Int64) -> Int64 { min(time, doubtedSince ?? .max) }
+    /// Returns `time`, or `unconfirmedSince` if that is earlier: all timestamps before the result can be trusted.
+    func confirmed(_ time: Int64) -> Int64 { min(time, unconfirmedSince ?? .max) }
 
     /// Log index of the last entry that was certainly stored at `time` or earlier; 0 if none is known.
     func lastIndex(storedBy time: Int64) -> UInt64 {

@@ -47,7 +47,7 @@ struct StorageTimes: Equatable, Sendable {
     }
 }
 
-extension StorageTimes.Mark: Coded {
+extension StorageTimes.Mark: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(index, time) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -56,7 +56,7 @@ extension StorageTimes.Mark: Coded {
     }
 }
 
-extension StorageTimes: Coded {
+extension StorageTimes: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(distance, marks) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

@@ -65,7 +65,7 @@ extension Broker {
     /// Names of at most `limit` topics, sorted. The first one is `name` or the next name after it.
     package func topicNames(from name: String, limit: Int) -> [String] { directory.names(from: name, limit: limit) }
 
-    package var directoryStamp: DirectoryStamp {
-        DirectoryStamp(numbers: directory.nextNumber, topics: topicCount, partitions: partitionCount)
+    package var directoryVersion: DirectoryVersion {
+        DirectoryVersion(numbers: directory.nextNumber, topics: topicCount, partitions: partitionCount)
     }
 }

@@ -30,7 +30,8 @@ extension TopicDirectory {
         if let refusal = validateCreate(name, id, partitionCount, configs) { return .refused(refusal) }
         let overrides = configs.sorted { $0.name < $1.name }
         let topic = Topic(
-            number: nextNumber, id: id, name: name, recreatedAt: hasDeparted(name) ? index : 0, overrides: overrides,
+            number: nextNumber, id: id, name: name, recreatedAt: hasDeletedTopic(name) ? index : 0,
+            overrides: overrides,
             settings: TopicSettings(overrides, defaults: defaults),
             partitions: Array(repeating: PartitionState(), count: Int(partitionCount)))
         insert(topic)
@@ -40,7 +41,7 @@ extension TopicDirectory {
     private func validateCreate(
         _ name: String, _ id: TopicID, _ partitionCount: UInt32, _ configs: [ConfigEntry]
     ) -> BrokerError? {
-        if let fault = TopicName.fault(of: name) { return .invalidTopicName(name, fault) }
+        if let fault = TopicName.invalidReason(of: name) { return .invalidTopicName(name, fault) }
         if number(named: name) != nil { return .topicExists(name: name) }
         if let slot = number(collidingWith: name).flatMap(slot) {
             return .topicNameCollision(name: name, existing: topics[slot].name)

@@ -106,9 +106,9 @@ struct TopicDirectory: Sendable {
     }
 
     /// True if a topic with this name was deleted, and producers that wrote to it may still be remembered.
-    func hasDeparted(_ name: String) -> Bool { deletionIndexes[name] != nil }
+    func hasDeletedTopic(_ name: String) -> Bool { deletionIndexes[name] != nil }
 
-    func hasDeparted(through index: UInt64) -> Bool { deletedTopics.first.map { $0.deletedAt <= index } ?? false }
+    func hasDeletedTopic(through index: UInt64) -> Bool { deletedTopics.first.map { $0.deletedAt <= index } ?? false }
 
     /// Forgets topics that were deleted by entries up to `index`.
     mutating func expireDeletedTopics(through index: UInt64) {
@@ -147,7 +147,7 @@ struct TopicDirectory: Sendable {
     }
 }
 
-extension TopicDirectory.DeletedTopic: Coded {
+extension TopicDirectory.DeletedTopic: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(name, deletedAt) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

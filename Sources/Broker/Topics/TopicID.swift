@@ -23,7 +23,7 @@ package struct TopicID: Hashable, Sendable {
     package var automatic: TopicID { TopicID(high: high, low: low << 32 | Self.automaticMark) }
 }
 
-extension TopicID: Coded {
+extension TopicID: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(high, low) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

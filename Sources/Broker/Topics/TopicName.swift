@@ -3,7 +3,7 @@ package enum TopicName {
     package static let maximumLength = 249
 
     /// Returns the reason if the name is not allowed; otherwise nil.
-    package static func fault(of name: String) -> InvalidTopicNameReason? {
+    package static func invalidReason(of name: String) -> InvalidTopicNameReason? {
         if name.isEmpty { return .empty }
         if name == "." || name == ".." { return .dots }
         if name.utf8.count > maximumLength { return .tooLong }

@@ -12,7 +12,7 @@ package struct TopicSettings: Hashable, Sendable {
     /// True if `acks=1` is answered as soon as the leader alone has the record on disk (`holdfast.acks.leader=allow`).
     package private(set) var allowsLeaderAcks = false
     /// True if records are acknowledged once a majority has them in memory, not on disk (`holdfast.flush=async`).
-    package private(set) var flushesLater = false
+    package private(set) var usesAsyncFlush = false
     /// True if `cleanup.policy` contains "delete".
     package private(set) var deletesOldRecords = true
     /// True if `cleanup.policy` contains "compact".
@@ -66,7 +66,7 @@ package struct TopicSettings: Hashable, Sendable {
         case "min.cleanable.dirty.ratio": minimumDirtyMillionths = Self.millionths(value)
         case "min.insync.replicas": minimumInsyncReplicas = Int(value) ?? minimumInsyncReplicas
         case "holdfast.acks.leader": allowsLeaderAcks = value == "allow"
-        case "holdfast.flush": flushesLater = value == "async"
+        case "holdfast.flush": usesAsyncFlush = value == "async"
         default: break
         }
     }

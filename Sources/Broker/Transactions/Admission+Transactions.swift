@@ -34,7 +34,7 @@ extension Admission {
         let refusal = broker.state.transactions.refusal(of: producer, in: key)
         if isEnding(producer.id) { throw refusal ?? .invalidTransactionState }
         guard let refusal else { return false }
-        guard mayJoin, broker.level >= .fourth, refusal == .invalidTransactionState,
+        guard mayJoin, broker.level >= .transactionsV2, refusal == .invalidTransactionState,
             let transaction = broker.transaction(ofProducer: producer.id)
         else { throw refusal }
         // `apply` must not refuse the batch: the offsets of all later batches in the partition would be wrong.
@@ -80,7 +80,7 @@ extension Admission {
             tails[tail].onSealed(index)
             marked.append(tail)
         }
-        end.table.place(after: end.encode().count - end.table.prefixLength)
+        end.table.assignPositions(after: end.encode().count - end.table.prefixLength)
         payload[0] = end.encode()
         sealed.append(Sealed(index: index, tails: marked))
         transactions.end(end.producer.id, index: index)

@@ -32,7 +32,7 @@ extension BrokerState {
                     name: name, producer: producer, timeoutMilliseconds: timeoutMilliseconds, updatedAt: clock))
             return .producer(producer)
         }
-        if let refusal = transactions[slot].refusalToRenew(expected) { return .refused(refusal) }
+        if let refusal = transactions[slot].validateEpochBump(expected) { return .refused(refusal) }
         if transactions[slot].isOngoing { return .refused(.concurrentTransactions) }
         renew(slot, timeoutMilliseconds: timeoutMilliseconds, expected: expected)
         return .producer(transactions[slot].producer)
@@ -58,7 +58,7 @@ extension BrokerState {
             ? producers.allocate(bumping: nil, index: appliedIndex)
             : ProducerIdentity(id: old.id, epoch: old.epoch + 1)
         producers.record(new)
-        let remembersOld = keepsProducer && (!isEpochExhausted || level >= .fourth)
+        let remembersOld = keepsProducer && (!isEpochExhausted || level >= .transactionsV2)
         transactions.update(slot) { transaction in
             transaction.producer = new
             transaction.previous = remembersOld ? old : nil
@@ -70,7 +70,7 @@ extension BrokerState {
         guard let slot = transactions.slot(named: end.name), transactions[slot].producer == end.producer,
             transactions[slot].isOngoing || end.next == .bump && !end.commits
         else { return .refused(.invalidTransactionState) }
-        if case .initialize(_, let expected) = end.next, let refusal = transactions[slot].refusalToRenew(expected) {
+        if case .initialize(_, let expected) = end.next, let refusal = transactions[slot].validateEpochBump(expected) {
             return .refused(refusal)
         }
         for marker in end.table.items {

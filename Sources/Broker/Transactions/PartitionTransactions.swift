@@ -55,7 +55,7 @@ package struct PartitionTransactions: Equatable, Sendable {
     }
 }
 
-extension PartitionTransactions.Open: Coded {
+extension PartitionTransactions.Open: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(producer, firstOffset) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -64,7 +64,7 @@ extension PartitionTransactions.Open: Coded {
     }
 }
 
-extension PartitionTransactions.Aborted: Coded {
+extension PartitionTransactions.Aborted: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(producer, firstOffset, lastOffset, lastStableOffset) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

@@ -3,8 +3,8 @@ import HoldfastBytes
 extension TransactionDirectory {
     func encode(into snapshot: inout SnapshotWriter) { snapshot.list(transactions) }
 
-    /// Writes the previous producer id of each transactional id; -1 if it has none. Below `ClusterLevel.fourth`, a
-    /// previous identity always has the current producer id.
+    /// Writes the previous producer id of each transactional id; -1 if it has none. Below
+    /// `ClusterLevel.transactionsV2`, a previous identity always has the current producer id.
     func encodePreviousIDs(into snapshot: inout SnapshotWriter) {
         snapshot.list(transactions.map { $0.previous?.id ?? -1 })
     }
@@ -31,9 +31,9 @@ extension TransactionDirectory {
     }
 }
 
-extension Transaction.Phase: Coded {}
+extension Transaction.Phase: BinaryCodable {}
 
-extension Transaction: Coded {
+extension Transaction: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.write(
             name, producer, previous?.epoch ?? -1, timeoutMilliseconds, phase, partitions, groups, startIndex,
@@ -59,7 +59,7 @@ extension Transaction: Coded {
     }
 }
 
-extension Transaction.GroupOffsets: Coded {
+extension Transaction.GroupOffsets: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.write(group, offsets) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

@@ -64,7 +64,7 @@ package struct Transaction: Equatable, Sendable {
 
     /// Checks a request for the next epoch. `expected` is the identity that the producer gives; nil for a new producer,
     /// which is never refused. The previous identity is accepted, too: the answer with the current one may be lost.
-    package func refusalToRenew(_ expected: ProducerIdentity?) -> BrokerError? {
+    package func validateEpochBump(_ expected: ProducerIdentity?) -> BrokerError? {
         expected == nil || expected == producer || expected == previous ? nil : .producerFenced
     }
 

@@ -7,7 +7,7 @@ package struct TransactionEnd: Equatable, Sendable {
         /// The producer keeps the transactional id, with the same epoch.
         case keep
         /// The producer loses the transactional id, because its transaction took too long. Its epoch becomes invalid.
-        /// Only clusters below `ClusterLevel.fourth` write this.
+        /// Only clusters below `ClusterLevel.transactionsV2` write this.
         case fence
         /// The producer keeps the transactional id, with the next epoch (KIP-890). It can ask for that epoch with the
         /// old one. An abort of this kind needs no open transaction.
@@ -50,7 +50,7 @@ package struct TransactionEnd: Equatable, Sendable {
     }
 }
 
-extension TransactionEnd.Next: Coded {
+extension TransactionEnd.Next: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         switch self {
         case .keep: writer.uint8(0)

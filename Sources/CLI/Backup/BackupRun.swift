@@ -80,7 +80,7 @@ struct BackupRun {
     private mutating func copyPart(of range: Range<UInt64>, from node: Address) throws -> UInt64 {
         let start = SystemClock.now
         var elapsed: Duration { SystemClock.now - start }
-        let pieceBytes = bytesPerSecond.map { $0 / 4 } ?? BackupServer.pieceBytes
+        let pieceBytes = bytesPerSecond.map { $0 / 4 } ?? BackupServer.chunkBytes
         var pieces: [ByteSlice] = []
         var (next, bytes) = (range.lowerBound, 0)
         repeat {

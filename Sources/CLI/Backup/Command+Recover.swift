@@ -67,7 +67,7 @@ extension Command {
         let entropy = SystemEntropy()
         let key = try ClusterKey.read(inDirectory: disk.root)
         Progress.show("reading \(disk.root)")
-        let survivor = try Survivor(disk, settings: directory.settings, entropy: entropy)
+        let survivor = try SurvivingNode(disk, settings: directory.settings, entropy: entropy)
         try checkOtherNodes(survivor, key: key, arguments)
         try Output.printAll(losses(survivor.image.state))
         try NewDirectory.check(
@@ -94,7 +94,7 @@ extension Command {
     }
 
     /// Asks the other nodes and prints their answers. Throws if the answers forbid the recovery.
-    private static func checkOtherNodes(_ survivor: Survivor, key: ClusterKey?, _ arguments: Arguments) throws {
+    private static func checkOtherNodes(_ survivor: SurvivingNode, key: ClusterKey?, _ arguments: Arguments) throws {
         let own = survivor.identity
         let voters = survivor.voters.filter { $0 != own.node.rawValue }
         if voters.isEmpty, survivor.isDamaged { return }

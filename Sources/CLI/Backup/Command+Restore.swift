@@ -39,7 +39,7 @@ extension Command {
         Progress.show("checking \(source)")
         var image = try namingErrors(with: source, backup.image)
         try NewDirectory.check(image.damage, arguments, advice: "Another copy of the backup may be intact")
-        if arguments.has("keep-records") { image.state.keepOldRecords() }
+        if arguments.has("keep-records") { image.state.disableTimeRetention() }
         let held = image.state.holdExpiry()
         let changes = (image.state.hold ?? "") + image.damage.lines.joined()
         let cluster = try newCluster(arguments, from: backup.manifest, changes: changes)

@@ -12,9 +12,9 @@ struct OtherNodes {
     /// Reasons against the recovery; empty if it may go on.
     private(set) var objections: [String] = []
     private var answering: Set<Int64>
-    private let survivor: Survivor
+    private let survivor: SurvivingNode
 
-    init(of survivor: Survivor, at addresses: [Address], token: AdminToken?, timeoutMilliseconds: Int) {
+    init(of survivor: SurvivingNode, at addresses: [Address], token: AdminToken?, timeoutMilliseconds: Int) {
         self.survivor = survivor
         answering = [Int64(survivor.identity.node.rawValue)]
         for address in addresses {

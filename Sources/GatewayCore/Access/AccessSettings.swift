@@ -9,7 +9,7 @@ package struct AccessSettings: Sendable {
     package var allowsWithoutACL = false
 
     /// Secret from which the salts of unknown users are made. It must be the same on all nodes and after a restart.
-    package var decoySecret = ByteSlice(utf8: "no cluster key")
+    package var mockSaltSecret = ByteSlice(utf8: "no cluster key")
 
     /// Time that a client has to log in. After that, its connection is closed.
     package var loginMilliseconds = 10_000

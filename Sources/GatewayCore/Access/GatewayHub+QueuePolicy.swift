@@ -5,7 +5,7 @@ import HoldfastQueues
 
 /// The leader moves dead letters for a user who need not be connected. That work has the user's rights and quota.
 extension GatewayHub: QueuePolicy {
-    func allows(_ verdict: AclTable.Verdict) -> Bool {
+    func allows(_ verdict: AclTable.Decision) -> Bool {
         verdict == .allowed || verdict == .withoutACL && settings.access.allowsWithoutACL
     }
 
@@ -13,14 +13,14 @@ extension GatewayHub: QueuePolicy {
         guard settings.access.isEnforced else { return true }
         let principal = ClientIdentity.principal(of: user.description)
         return settings.access.superUsers.contains(principal)
-            || allows(broker.rules(for: .topic, queue.topicName).verdict(.write, by: principal, at: nil))
+            || allows(broker.rules(for: .topic, queue.topicName).authorize(.write, by: principal, at: nil))
     }
 
     package func isDenied(_ user: ByteString, exchange: QueueName) -> Bool {
         guard settings.access.isEnforced, !user.isEmpty else { return false }
         let principal = ClientIdentity.principal(of: user.description)
         return !settings.access.superUsers.contains(principal)
-            && broker.rules(for: .topic, exchange.topicName).verdict(.write, by: principal, at: nil) == .denied
+            && broker.rules(for: .topic, exchange.topicName).authorize(.write, by: principal, at: nil) == .denied
     }
 
     package func chargeProduce(_ bytes: Int, to user: ByteString) -> Int {

@@ -37,7 +37,7 @@ extension GatewayHub {
 
     /// Hash of 64 bytes that only the nodes of this cluster can compute.
     private func keyedHash(_ purpose: String, _ name: String) -> ByteSlice {
-        Digest.sha512.authenticate(ByteSlice(utf8: "\(purpose),\(name)"), key: settings.access.decoySecret)
+        Digest.sha512.authenticate(ByteSlice(utf8: "\(purpose),\(name)"), key: settings.access.mockSaltSecret)
     }
 
     /// Ends the sessions of users whose password was changed or deleted after they had logged in with it.

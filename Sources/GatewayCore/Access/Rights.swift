@@ -30,7 +30,7 @@ package final class Rights {
     package func allow(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
         if areUnlimited { return true }
         return decide(Query(operation: operation, type: type, name: name, isAboutDenial: false)) {
-            hub.allows($0.verdict(operation, by: client.principal, at: client.host))
+            hub.allows($0.authorize(operation, by: client.principal, at: client.host))
         }
     }
 
@@ -76,6 +76,6 @@ package final class Rights {
     /// Whether the access rules let the client write to at least one topic. The topic need not exist.
     package var allowWritingSomewhere: Bool {
         if areUnlimited || hub.settings.access.allowsWithoutACL { return true }
-        return hub.broker.acls.allowsSomewhere(.write, on: .topic, by: client.principal, at: client.host)
+        return hub.broker.acls.allowsAnyResource(.write, on: .topic, by: client.principal, at: client.host)
     }
 }

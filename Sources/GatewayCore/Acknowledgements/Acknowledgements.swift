@@ -78,7 +78,7 @@ package final class Acknowledgements {
     func expireWrites(now: Instant) {
         for tracker in trackers { tracker.expire(now: now) }
         for tracker in awaitingFlush {
-            let reachable = hub.replica.membership.votersInTouch
+            let reachable = hub.replica.membership.activeVoterCount
             tracker.failCommitted(needingMoreThan: reachable, with: .notEnoughReplicasAfterAppend)
         }
         for tracker in trackers { tracker.isListed = tracker.delegate?.hasWaitingWrites ?? false }

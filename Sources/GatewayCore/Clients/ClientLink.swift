@@ -7,7 +7,7 @@ import HoldfastPorts
 /// and the node can take more requests, and no quota is exceeded. While leadership changes, received frames wait.
 package final class ClientLink {
     package let hub: GatewayHub
-    package let channel: ForwardChannel
+    package let channel: ProtocolID
     /// Sequence number of the link. The hub numbers its links in the order in which it opens them.
     let number: UInt64
     /// Whether the link serves a single request that another node has forwarded.
@@ -48,7 +48,7 @@ package final class ClientLink {
     private var offloadedBytes = 0 { didSet { hub.offloadedBytes += offloadedBytes - oldValue } }
 
     init(
-        _ hub: GatewayHub, _ channel: ForwardChannel, _ connection: any ClientConnection, _ client: ClientIdentity,
+        _ hub: GatewayHub, _ channel: ProtocolID, _ connection: any ClientConnection, _ client: ClientIdentity,
         isForwarded: Bool
     ) {
         self.hub = hub
@@ -126,7 +126,7 @@ package final class ClientLink {
         summary.receivedBytes += frame.count
         if replica.lacksState { return close(reason: "this node does not have the cluster's state yet") }
         if !held.isEmpty { return hold(frame) }
-        if replica.isHandingOver, !isForwarded { return holdForLeader(frame) }
+        if replica.isTransferringLeadership, !isForwarded { return holdForLeader(frame) }
         session?.receive(frame)
         pauseIfFull()
     }

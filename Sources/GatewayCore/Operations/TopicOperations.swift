@@ -103,7 +103,7 @@ package struct TopicOperations {
     }
 
     private static func checkSpelling(of name: String) throws(OperationError) {
-        if let fault = TopicName.fault(of: name) { throw .refused(.invalidTopicName(name, fault)) }
+        if let fault = TopicName.invalidReason(of: name) { throw .refused(.invalidTopicName(name, fault)) }
     }
 
     /// Checks names and values, and returns the values in the form that the log stores.

@@ -32,7 +32,7 @@ package struct Write {
     /// Error that every write gets on this node now; nil if the node accepts writes.
     package static func error(on replica: Replica) -> OperationError? {
         guard replica.leader != nil else { return .notLeader }
-        return replica.diskSpace.isIntakeStopped ? .writesBlocked : nil
+        return replica.diskSpace.areWritesBlocked ? .writesBlocked : nil
     }
 
     /// Whether the request has asked for the level `leader`, but must wait for a majority.
@@ -54,7 +54,7 @@ package struct Write {
         let settings = replica.broker.settings(ofTopic: key.topic)
         let copies = level == .quorum ? replica.membership.copiesBeyondMajority(settings.minimumInsyncReplicas) : 0
         if copies > 0 {
-            if replica.membership.votersInTouch < copies { return .failure(.notEnoughReplicas) }
+            if replica.membership.activeVoterCount < copies { return .failure(.notEnoughReplicas) }
             required.copies = max(required.copies, copies)
         }
         if required.isLeaderEnough { required.isLeaderEnough = Self.isLeaderEnough(for: batches, settings) }

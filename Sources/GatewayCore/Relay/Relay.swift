@@ -58,7 +58,7 @@ final class Relay: RelayReceiver {
         stream.term == hub.replica.term && stream.link?.peer == hub.replica.leaderID
     }
 
-    private var acceptsClients: Bool { hub.replica.leader != nil && !hub.replica.isHandingOver }
+    private var acceptsClients: Bool { hub.replica.leader != nil && !hub.replica.isTransferringLeadership }
 
     private func routeWaiting() {
         let clients = waiting

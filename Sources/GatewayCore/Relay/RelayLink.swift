@@ -43,7 +43,7 @@ final class RelayLink {
 
     /// Sends the bytes of waiting streams while the link has capacity.
     func proceed() {
-        while !ready.isEmpty, bytesInFlight < Self.budget, node.transport.hasRoom(for: Self.chunkBytes, to: peer) {
+        while !ready.isEmpty, bytesInFlight < Self.budget, node.transport.hasCapacity(for: Self.chunkBytes, to: peer) {
             let stream = ready.removeFirst()
             let limit = min(Self.chunkBytes, Self.budget - bytesInFlight)
             guard let (pieces, count) = stream.takeTurn(limit: limit) else { continue }

@@ -127,9 +127,10 @@ final class RelayStream {
         end?.onBytes(bytes)
     }
 
-    /// Gives the other side credit for all received bytes except `keptBytes`. Small amounts wait, to save messages.
-    func release(keeping keptBytes: Int) {
-        let count = uncreditedBytes - keptBytes
+    /// Gives the other side credit for all received bytes except `retainedBufferBytes`. Small amounts wait, to save
+    /// messages.
+    func release(keeping retainedBufferBytes: Int) {
+        let count = uncreditedBytes - retainedBufferBytes
         guard count >= Self.window / 4 else { return }
         uncreditedBytes -= count
         link?.send(.credit(stream: number, count: UInt32(count)))

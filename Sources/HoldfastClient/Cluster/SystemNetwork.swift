@@ -8,8 +8,8 @@ final class SystemNetwork: ClientNetwork {
 
     /// Reads the certificate and key files that `settings.tls` names.
     init(_ settings: ClientSettings) throws(HoldfastError) {
-        do throws(TLSFault) {
-            tls = try settings.tls.map { tls throws(TLSFault) in
+        do throws(TLSSetupError) {
+            tls = try settings.tls.map { tls throws(TLSSetupError) in
                 try TLSContext(
                     authorities: tls.authorities, certificate: tls.certificate, key: tls.key,
                     verifiesServer: tls.verifiesBrokers)

@@ -10,9 +10,9 @@ extension KafkaGateway {
         let level = replica.appliedIndex > 0 ? broker.level : .first
         // This request is forwarded, and the leader may be an older build.
         let describeGroups = response.apiKeys.firstIndex { $0.apiKey == ApiKey.describeGroups.rawValue }
-        if level < .fourth, let describeGroups { response.apiKeys[describeGroups].maxVersion = 5 }
+        if level < .transactionsV2, let describeGroups { response.apiKeys[describeGroups].maxVersion = 5 }
         let features: [(name: String, supported: Int16, finalized: Int16)] = [
-            ("group.version", 1, 1), ("transaction.version", 2, level >= .fourth ? 2 : 1),
+            ("group.version", 1, 1), ("transaction.version", 2, level >= .transactionsV2 ? 2 : 1),
         ]
         response.supportedFeatures = features.map { .init(name: $0.name, minVersion: 1, maxVersion: $0.supported) }
         response.finalizedFeatures = features.map {

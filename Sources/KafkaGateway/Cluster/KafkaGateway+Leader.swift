@@ -38,7 +38,7 @@ extension KafkaGateway {
     /// Learners are left out, because clients may not find the newest topics there.
     func brokers(by listener: ClientListener) -> [KafkaBroker] {
         let known = voters
-        let nodes = known.isEmpty ? replica.membership.introducedNodes : known
+        let nodes = known.isEmpty ? replica.membership.identifiedNodes : known
         let leaving = replica.leaderID.flatMap { nodes.contains($0) ? nil : $0 }
         let offline = replica.membership.voterStatus?.offline ?? []
         return (nodes + (leaving.map { [$0] } ?? [])).sorted().compactMap { node in

@@ -39,7 +39,7 @@ extension KafkaSession {
 
     /// Whether `name` is a legal topic name that this node does not know. Other nodes may know the topic already.
     func isUnknownHere(_ name: String) -> Bool {
-        gateway.broker.topicNumber(named: name) == nil && TopicName.fault(of: name) == nil
+        gateway.broker.topicNumber(named: name) == nil && TopicName.invalidReason(of: name) == nil
     }
 
     /// Whether a Metadata request waits until the current election ends. If a response names no leader, librdkafka may

@@ -77,7 +77,7 @@ struct MetadataDescriber {
             return .init(errorCode: refusal, name: name, partitions: [])
         }
         if let topic = gateway.broker.topic(named: name) { return describe(topic, replicas) }
-        let isLegal = TopicName.fault(of: name) == nil
+        let isLegal = TopicName.invalidReason(of: name) == nil
         return .init(errorCode: isLegal ? error : .invalidTopicException, name: name, partitions: [])
     }
 

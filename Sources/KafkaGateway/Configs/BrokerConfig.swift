@@ -78,20 +78,20 @@ package struct BrokerConfig {
             fixed("log.dir", settings.dataDirectory, .string, "The node's data directory."),
             fixed("log.dirs", settings.dataDirectory, .string, "The node's data directory."),
             fixed(
-                "log.retention.check.interval.ms", "\(gateway.node.settings.duties.retentionCheckMilliseconds)", .long,
+                "log.retention.check.interval.ms", "\(gateway.node.settings.tasks.retentionCheckMilliseconds)", .long,
                 "Interval between checks for records to delete, in milliseconds."),
             fixed(
                 "num.partitions", "\(settings.defaultPartitions)", .int,
                 "Partitions of a new topic if the request does not give their number."),
             fixed(
-                "producer.id.expiration.ms", "\(gateway.node.settings.duties.producerExpirationMilliseconds)", .int,
+                "producer.id.expiration.ms", "\(gateway.node.settings.tasks.producerExpirationMilliseconds)", .int,
                 "Time after which an idle idempotent producer is forgotten, in milliseconds."),
         ]
     }
 
     private static func groups(_ gateway: KafkaGateway) -> [BrokerConfig] {
         let settings = gateway.settings.groups
-        let duties = gateway.node.settings.duties
+        let tasks = gateway.node.settings.tasks
         return [
             fixed(
                 "group.consumer.heartbeat.interval.ms", "\(settings.consumerHeartbeatMilliseconds)", .int,
@@ -113,11 +113,11 @@ package struct BrokerConfig {
                 "offset.metadata.max.bytes", "\(settings.maximumMetadataBytes)", .int,
                 "Longest text that a client may store with an offset, in bytes."),
             fixed(
-                "offsets.retention.check.interval.ms", "\(duties.offsetCheckMilliseconds)", .long,
+                "offsets.retention.check.interval.ms", "\(tasks.offsetCheckMilliseconds)", .long,
                 "Interval between checks for expired offsets, in milliseconds.", .builtIn),
             fixed(
                 "offsets.retention.minutes",
-                "\(duties.offsetRetentionMilliseconds.converted(from: .milliseconds, to: .minutes))", .int,
+                "\(tasks.offsetRetentionMilliseconds.converted(from: .milliseconds, to: .minutes))", .int,
                 "Time for which the offsets of a group without members are kept, in minutes."),
         ]
     }
@@ -136,7 +136,7 @@ package struct BrokerConfig {
                 "transaction.state.log.replication.factor", replicas(gateway), .int, replicationDescription, .builtIn),
             fixed(
                 "transactional.id.expiration.ms",
-                "\(gateway.node.settings.duties.transactionExpirationMilliseconds)", .int,
+                "\(gateway.node.settings.tasks.transactionExpirationMilliseconds)", .int,
                 "Time after which an idle transactional id is forgotten, in milliseconds."),
         ]
     }

@@ -11,7 +11,7 @@ struct FetchReader {
     /// Part of a partition's index that must be loaded from disk.
     struct MissingIndex {
         let key: PartitionKey
-        let place: SealedPlace
+        let place: SealedIndexLocation
     }
 
     private struct PartitionResult {
@@ -54,11 +54,11 @@ struct FetchReader {
     /// Bytes reserved in the response for the partitions in `missing`.
     private var expectedBytes = 0
     /// Parts of the index that the caller has loaded from disk, by partition; a nil value if they could not be read.
-    private let loaded: [PartitionKey: PartitionRows?]
+    private let loaded: [PartitionKey: OffsetIndex?]
     /// Whether a tool asks for this node's copy, so that a follower answers, too.
     private var readsOwnCopy = false
 
-    init(for session: KafkaSession, loaded: [PartitionKey: PartitionRows?] = [:]) {
+    init(for session: KafkaSession, loaded: [PartitionKey: OffsetIndex?] = [:]) {
         self.session = session
         self.loaded = loaded
     }

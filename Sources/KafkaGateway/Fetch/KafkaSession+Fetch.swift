@@ -110,11 +110,11 @@ extension KafkaSession {
         _ missing: [FetchReader.MissingIndex], _ ticket: ResponseQueue.Ticket, _ header: KafkaRequestHeader,
         _ request: FetchRequest
     ) {
-        var loaded: [PartitionKey: PartitionRows?] = [:]
+        var loaded: [PartitionKey: OffsetIndex?] = [:]
         var waiting = missing.count
         for item in missing {
-            gateway.replica.reader.loadRows(item.key, at: item.place) { [self] rows in
-                loaded.updateValue(rows, forKey: item.key)
+            gateway.replica.reader.loadOffsetIndex(item.key, at: item.place) { [self] offsetIndex in
+                loaded.updateValue(offsetIndex, forKey: item.key)
                 waiting -= 1
                 guard waiting == 0, !isClosed else { return }
                 var reader = FetchReader(for: self, loaded: loaded)

@@ -31,7 +31,7 @@ extension ClassicGroup {
             clientHost: member.clientHost, rebalanceTimeoutMilliseconds: member.rebalanceMilliseconds,
             topics: Set(subscription.topics).sorted(), assignor: nil, epoch: max(generation, 0),
             previousEpoch: max(generation, 0))
-        upgraded.classic = ClassicTraits(
+        upgraded.classic = ClassicMemberMetadata(
             sessionTimeoutMilliseconds: member.sessionMilliseconds,
             protocols: member.protocols.map { .init(name: $0.name, subscription: $0.metadata) },
             version: subscription.version)
@@ -76,7 +76,8 @@ extension ClassicGroup {
 
 extension ClassicMember {
     fileprivate convenience init(
-        _ member: ConsumerMember, _ traits: ClassicTraits, holding held: [ConsumerProtocolPartitions], now: Instant
+        _ member: ConsumerMember, _ traits: ClassicMemberMetadata, holding held: [ConsumerProtocolPartitions],
+        now: Instant
     ) {
         let stored = GroupMember(
             id: member.id, instance: member.instance, clientID: member.clientID, clientHost: member.clientHost,

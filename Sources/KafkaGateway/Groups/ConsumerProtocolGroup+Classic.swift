@@ -146,7 +146,7 @@ extension ConsumerMember {
         topics = Set(subscription.topics).sorted()
         pattern = nil
         assignor = nil
-        classic = ClassicTraits(
+        classic = ClassicMemberMetadata(
             sessionTimeoutMilliseconds: request.sessionTimeoutMs,
             // Copy the metadata: a slice would keep the whole request in memory for as long as the member exists.
             protocols: request.protocols.map { .init(name: $0.name, subscription: $0.metadata.detached()) },
@@ -154,6 +154,6 @@ extension ConsumerMember {
     }
 }
 
-extension ClassicTraits {
+extension ClassicMemberMetadata {
     func supports(_ protocolName: String) -> Bool { protocols.contains { $0.name == protocolName } }
 }

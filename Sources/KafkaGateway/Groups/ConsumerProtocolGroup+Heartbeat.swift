@@ -127,8 +127,8 @@ extension ConsumerProtocolGroup {
         guard let found else { throw GroupError(code: .unknownMemberId) }
         if state[found].id != request.memberId { throw GroupError(code: .fencedInstanceId) }
         var next = state
-        if request.memberEpoch == ConsumerMember.awayEpoch, state[found].instance != nil {
-            next[found].epoch = ConsumerMember.awayEpoch
+        if request.memberEpoch == ConsumerMember.staticLeaveEpoch, state[found].instance != nil {
+            next[found].epoch = ConsumerMember.staticLeaveEpoch
             next[found].revoking = []
         } else {
             remove([request.memberId], from: &next)
@@ -212,7 +212,7 @@ extension ConsumerMember {
 
     /// Whether this static member's process is still in the group, so that no other process may replace it. Classic
     /// members do not report a short absence, so another process may replace them at any time.
-    var holdsInstanceID: Bool { epoch != Self.awayEpoch && classic == nil }
+    var holdsInstanceID: Bool { epoch != Self.staticLeaveEpoch && classic == nil }
 
     /// This static member with the id of its new process. It keeps its partitions and begins with epoch 0.
     func replaced(by id: String) -> ConsumerMember {

@@ -21,7 +21,7 @@ struct SubscribedPatterns {
         /// Number of the first topic that is not compared with the pattern yet.
         var next: UInt32 = 0
         /// Value of `catalog.stamp.directory` at the last update. If it is still the same, the topics have not changed.
-        var stamp: DirectoryStamp?
+        var stamp: DirectoryVersion?
     }
 
     init(_ catalog: TopicCatalog) { self.catalog = catalog }

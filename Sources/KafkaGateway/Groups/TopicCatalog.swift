@@ -10,11 +10,11 @@ struct TopicCatalog {
 
     /// Value that changes with the topics, their partitions, and the access rules.
     struct Stamp: Equatable {
-        let directory: DirectoryStamp
+        let directory: DirectoryVersion
         let rulesChangedAt: UInt64
     }
 
-    var stamp: Stamp { Stamp(directory: broker.directoryStamp, rulesChangedAt: broker.acls.changedAt) }
+    var stamp: Stamp { Stamp(directory: broker.directoryVersion, rulesChangedAt: broker.acls.changedAt) }
     var checksRights: Bool { gateway.hub.settings.access.isEnforced }
 
     func find(_ name: String) -> (number: UInt32, partitions: Int)? {

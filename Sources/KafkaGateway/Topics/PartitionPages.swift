@@ -59,7 +59,7 @@ struct PartitionPages {
             return
         }
         guard let topic = gateway.broker.topic(named: name) else {
-            let isLegal = TopicName.fault(of: name) == nil
+            let isLegal = TopicName.invalidReason(of: name) == nil
             let missing: KafkaErrorCode = isAuthoritative ? .unknownTopicOrPartition : .leaderNotAvailable
             response.topics.append(
                 .init(errorCode: isLegal ? missing : .invalidTopicException, name: name, partitions: []))

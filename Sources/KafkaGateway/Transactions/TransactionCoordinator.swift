@@ -27,7 +27,7 @@ final class TransactionCoordinator {
         if let open, let expected, expected == open.previous, isOpen(open) || open.phase == .committed {
             return completion(.applied(.refused(.producerFenced)))
         }
-        guard let open, isOpen(open), open.refusalToRenew(expected) == nil else {
+        guard let open, isOpen(open), open.validateEpochBump(expected) == nil else {
             let command = Command.transactions(.initialize(
                 name: name, timeoutMilliseconds: timeoutMilliseconds, expected: expected))
             return gateway.hub.propose([command]) { completion($0[0]) }

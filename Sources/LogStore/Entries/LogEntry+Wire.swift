@@ -25,13 +25,13 @@ extension LogEntry {
 
     /// Decodes an entry and verifies its checksums. The caller checks with `continues(_:)` that it fits the log.
     package static func decodeWire(from reader: inout ByteReader) throws(DecodeError) -> LogEntry {
-        let found = try findWire(from: &reader)
+        let found = try salvageWire(from: &reader)
         guard found.isIntact else { throw .badValue("entry payload checksum", Int64(found.entry.payloadChecksum)) }
         return found.entry
     }
 
     /// Like `decodeWire`, but also returns an entry whose payload is damaged.
-    package static func findWire(from reader: inout ByteReader) throws(DecodeError) -> FoundEntry {
+    package static func salvageWire(from reader: inout ByteReader) throws(DecodeError) -> SalvagedEntry {
         let header = try reader.bytes(wireHeaderSize)
         var fields = ByteReader(header)
         let index = try fields.uint64()
@@ -53,6 +53,6 @@ extension LogEntry {
         let entry = LogEntry(
             index: index, term: term, kind: kind, timestamp: timestamp, payload: length == 0 ? [] : [payload],
             payloadLength: Int(length), payloadChecksum: checksum, chain: chain)
-        return FoundEntry(entry, isIntact: checksum == CRC32C.checksum(payload))
+        return SalvagedEntry(entry, isIntact: checksum == CRC32C.checksum(payload))
     }
 }

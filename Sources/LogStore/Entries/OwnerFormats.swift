@@ -7,7 +7,7 @@ package struct OwnerFormats: Sendable {
     /// Checks the first bytes of the state in an intact snapshot.
     package var unknownStateVersion: @Sendable (ByteSlice) -> UInt32? = { _ in nil }
     /// Checks an open offset index (`.rows`).
-    package var unknownRowsVersion: @Sendable (any Disk, DiskFile) throws(DiskFailure) -> UInt32? = { _, _ in
+    package var unknownOffsetIndexVersion: @Sendable (any Disk, DiskFile) throws(DiskError) -> UInt32? = { _, _ in
         nil
     }
 

@@ -15,12 +15,12 @@ struct LogDirectory {
     /// half-created log is never used.
     func format(after base: LogPoint, settings: LogStoreSettings, entropy: () -> UInt64) throws(LogStoreError) {
         let salt = entropy()
-        let isEmpty = try onDisk { () throws(DiskFailure) in
+        let isEmpty = try onDisk { () throws(DiskError) in
             if try !exists() { try disk.createDirectory(directory) }
             return try disk.list(directory).isEmpty
         }
         guard isEmpty else { throw .notEmpty(directory: directory) }
-        try onDisk { () throws(DiskFailure) in
+        try onDisk { () throws(DiskError) in
             let unknown = EntryIdentity(termOnly: base.term)
             let header = SegmentHeader(
                 group: settings.group, first: base.index + 1, salt: salt, previousChain: base.chain,
@@ -40,13 +40,13 @@ struct LogDirectory {
     }
 
     func isFormatted() throws(LogStoreError) -> Bool {
-        try onDisk { () throws(DiskFailure) in
+        try onDisk { () throws(DiskError) in
             guard try exists() else { return false }
             return try disk.list(directory).contains { $0.name == FileNames.state }
         }
     }
 
-    private func exists() throws(DiskFailure) -> Bool {
+    private func exists() throws(DiskError) -> Bool {
         var parent = ""
         var name = Substring(directory)
         if let slash = directory.lastIndex(of: "/") {
@@ -57,7 +57,7 @@ struct LogDirectory {
     }
 
     /// Creates an empty segment durably, and returns its open file.
-    func createSegment(header: SegmentHeader, size: UInt64) throws(DiskFailure) -> DiskFile {
+    func createSegment(header: SegmentHeader, size: UInt64) throws(DiskError) -> DiskFile {
         let path = directory + "/" + FileNames.segment(header.first)
         let file = try disk.createOrReplace(path + FileNames.temporarySuffix)
         do {

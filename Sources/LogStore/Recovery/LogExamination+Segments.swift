@@ -65,7 +65,7 @@ extension LogExamination {
         let hasOffsetIndex = names.contains(FileNames.offsetIndex(first))
         let path = path(FileNames.segment(first))
         let disk = disk
-        let (heads, entry) = try onDisk { () throws(DiskFailure) in
+        let (heads, entry) = try onDisk { () throws(DiskError) in
             let file = try disk.open(path, .readOnly)
             defer { disk.close(file) }
             var heads: [ByteSlice] = []
@@ -116,7 +116,8 @@ extension LogExamination {
                 if next != nil && usesSegmentIndexes && segments[number].hasSegmentIndex {
                     let segmentIndex = FileNames.segmentIndex(segments[number].header.first)
                     obsolete.append(segmentIndex)
-                    report(path(segmentIndex), "sidecar does not match its segment; the segment is read instead")
+                    report(
+                        path(segmentIndex), "the segment index does not match its segment; the segment is read instead")
                 }
                 segments[number].hasSegmentIndex = segments[number].hasSegmentIndex && !usesSegmentIndexes
                 segments[number].scan = try scan(number, limit: next.map { $0.first - 1 })
@@ -158,7 +159,7 @@ extension LogExamination {
         let segmentIndex = SegmentIndex(
             directory: directory, header: segment.header, count: Int(clamping: next.first - segment.header.first),
             lastChain: next.previousChain)
-        return try onDisk { () throws(DiskFailure) in
+        return try onDisk { () throws(DiskError) in
             guard let summary = try segmentIndex.readSummary(disk), summary.end > SegmentHeader.regionSize,
                 summary.end <= segment.size, let records = isReleased ? [] : try segmentIndex.readAll(disk)
             else { return nil }
@@ -171,7 +172,7 @@ extension LogExamination {
         let (header, scan) = (segments[number].header, segments[number].scan)
         let chain = scan.lastChain ?? segments[number + 1].header.previousChain
         let segmentIndex = SegmentIndex(directory: directory, header: header, count: scan.count, lastChain: chain)
-        let records = try onDisk { [disk] () throws(DiskFailure) in try segmentIndex.readAll(disk) }
+        let records = try onDisk { [disk] () throws(DiskError) in try segmentIndex.readAll(disk) }
         // Skip entries before the log's beginning. They may be damaged, and the log ignores them.
         let skipped = Int(max(state.begin.index + 1, header.first) - header.first)
         segments[number].hasWrongIndex = records?.dropFirst(skipped) != scan.records.dropFirst(skipped)
@@ -188,7 +189,7 @@ extension LogExamination {
         if chainBefore == 0 && segment.header.first > 1 {
             chainBefore = number > 0 ? segments[number - 1].scan.lastChain : nil
         }
-        return try onDisk { () throws(DiskFailure) in
+        return try onDisk { () throws(DiskError) in
             let file = try disk.open(path, .readOnly)
             defer { disk.close(file) }
             var scanner = try SegmentScanner(
@@ -271,7 +272,7 @@ extension LogExamination {
         state.begin = .zero
     }
 
-    var tailReadFailure: DiskFailure? { segments.last?.scan.tailReadFailure }
+    var tailReadFailure: DiskError? { segments.last?.scan.tailReadFailure }
 
     /// Determines the last entry of the log.
     mutating func findLastEntry() throws(LogStoreError) {

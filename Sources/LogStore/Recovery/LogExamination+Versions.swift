@@ -22,8 +22,8 @@ extension LogExamination {
     }
 
     private func checkSegmentIndex(_ path: String) throws(LogStoreError) {
-        let head = try onDisk { () throws(DiskFailure) in
-            try disk.reading(path) { (file: DiskFile) throws(DiskFailure) in
+        let head = try onDisk { () throws(DiskError) in
+            try disk.reading(path) { (file: DiskFile) throws(DiskError) in
                 try disk.salvage(file, offset: 0, count: SegmentIndex.headerSize).bytes
             }
         }
@@ -35,9 +35,9 @@ extension LogExamination {
     }
 
     private func checkOffsetIndex(_ path: String) throws(LogStoreError) {
-        let version = try onDisk { () throws(DiskFailure) in
-            try disk.reading(path) { (file: DiskFile) throws(DiskFailure) in
-                try formats.unknownRowsVersion(disk, file)
+        let version = try onDisk { () throws(DiskError) in
+            try disk.reading(path) { (file: DiskFile) throws(DiskError) in
+                try formats.unknownOffsetIndexVersion(disk, file)
             }
         }
         if let version { throw .unknownVersion(path: path, field: "format version", version) }

@@ -60,7 +60,7 @@ struct LogRecovery {
                 header.previousChain = chainBefore ?? 0
             }
             chainBefore = found.scan.lastChain
-            let file = try onDisk { () throws(DiskFailure) in try disk.open(path, .readWrite) }
+            let file = try onDisk { () throws(DiskError) in try disk.open(path, .readWrite) }
             let segment = Segment(file: file, header: header)
             segment.positions = found.scan.records.map { $0.position }
             if let summary = found.scan.summary {
@@ -155,7 +155,7 @@ struct LogRecovery {
         let durableCount = scan.flushedMark < segment.first ? 0 : Int(scan.flushedMark - segment.first) + 1
         let end = segment.end
         let start = segment.positions.dropFirst(durableCount).first { $0.isKnown }?.headerOffset ?? end
-        try onDisk { () throws(DiskFailure) in
+        try onDisk { () throws(DiskError) in
             if let unreadable = scan.unreadable, unreadable.end > start {
                 try disk.reclaim(segment.file, start..<unreadable.end)
             }
@@ -174,7 +174,7 @@ struct LogRecovery {
     /// Creates an empty segment after the last entry.
     private func addSegment() throws(LogStoreError) {
         let header = store.nextSegmentHeader()
-        let file = try onDisk { () throws(DiskFailure) in
+        let file = try onDisk { () throws(DiskError) in
             try LogDirectory(disk, directory).createSegment(header: header, size: store.settings.segmentBytes)
         }
         store.segments.append(Segment(file: file, header: header))
@@ -203,7 +203,7 @@ struct LogRecovery {
         do {
             return try reader.next().map { $0.payload.first ?? .empty }
         } catch {
-            guard case .damaged = error, store.noteDamage(index) else { throw error }
+            guard case .damaged = error, store.recordDamage(index) else { throw error }
             return nil
         }
     }

@@ -32,12 +32,12 @@ package struct LogReplay {
         let segment = segments[segmentNumber]
         let path = directory + "/" + segment.name
         if loadedPositions == nil, let released = segment.released {
-            loadedPositions = try onDisk { [disk] () throws(DiskFailure) in try released.readSlots(disk).all }
+            loadedPositions = try onDisk { [disk] () throws(DiskError) in try released.readPositions(disk).all }
         }
         let position = (loadedPositions ?? segment.positions)[Int(nextIndex - segment.first)]
         guard position.isKnown else { throw .damaged(path: path, index: nextIndex) }
         let index = nextIndex
-        let entry = try onDisk { () throws(DiskFailure) in
+        let entry = try onDisk { () throws(DiskError) in
             try readEntry(position, of: segment, index: index)
         }
         guard let entry else { throw .damaged(path: path, index: nextIndex) }
@@ -47,9 +47,9 @@ package struct LogReplay {
 
     /// Like `next`, but also returns the readable parts of a damaged entry. `term` guesses the term if the header is
     /// lost.
-    package mutating func find(term: (UInt64) -> UInt64) throws(LogStoreError) -> FoundEntry? {
+    package mutating func find(term: (UInt64) -> UInt64) throws(LogStoreError) -> SalvagedEntry? {
         do {
-            return try next().map { FoundEntry($0, isIntact: true) }
+            return try next().map { SalvagedEntry($0, isIntact: true) }
         } catch {
             guard case .damaged = error else { throw error }
         }
@@ -57,7 +57,7 @@ package struct LogReplay {
         let positions = (loadedPositions ?? segment.positions).dropFirst(Int(index - segment.first)).prefix(2)
         nextIndex += 1
         let guessedTerm = term(index)
-        return try onDisk { () throws(DiskFailure) in
+        return try onDisk { () throws(DiskError) in
             var window = try FileWindow(disk, segment.file, windowSize: EntryHeader.size)
             return try Self.salvageEntry(of: index, term: guessedTerm, at: Array(positions), in: &window)
         }
@@ -67,7 +67,7 @@ package struct LogReplay {
     /// header repeats length and checksum of this entry's payload.
     private static func salvageEntry(
         of index: UInt64, term: UInt64, at positions: [EntryPosition], in window: inout FileWindow
-    ) throws(DiskFailure) -> FoundEntry {
+    ) throws(DiskError) -> SalvagedEntry {
         for position in positions where position.isKnown {
             guard let bytes = try window.bytes(at: position.headerOffset, count: EntryHeader.size),
                 let header = EntryHeader.decode(bytes), header.chain == position.chain
@@ -75,20 +75,20 @@ package struct LogReplay {
             let start = position.headerOffset + UInt64(EntryHeader.size)
             if header.index == index {
                 let payload = try window.bytes(at: start, count: header.payloadLength) ?? .empty
-                return FoundEntry(LogEntry(header, payload: payload), isIntact: false)
+                return SalvagedEntry(LogEntry(header, payload: payload), isIntact: false)
             }
             let (known, span) = (header.previous, EntryHeader.span(payloadLength: header.previous.payloadLength))
             guard known.isKnown, span <= start,
                 let payload = try window.bytes(at: start - span, count: known.payloadLength)
             else { continue }
-            return FoundEntry(headless: index, term: term, payload: payload, checksum: known.payloadChecksum)
+            return SalvagedEntry(withoutHeaderAt: index, term: term, payload: payload, checksum: known.payloadChecksum)
         }
-        return FoundEntry(headless: index, term: term)
+        return SalvagedEntry(withoutHeaderAt: index, term: term)
     }
 
     private mutating func readEntry(
         _ position: EntryPosition, of segment: Segment, index: UInt64
-    ) throws(DiskFailure) -> LogEntry? {
+    ) throws(DiskError) -> LogEntry? {
         var window: FileWindow
         if let open = self.window { window = open } else { window = try FileWindow(disk, segment.file) }
         self.window = nil

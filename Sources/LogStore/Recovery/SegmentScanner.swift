@@ -13,9 +13,9 @@ struct SegmentScan {
     /// Last index of the missing entries at the end of the segment; nil if none are missing.
     var missingThrough: UInt64?
     /// End of the last unreadable block, and the reason why it could not be read.
-    var unreadable: (end: UInt64, failure: DiskFailure)?
+    var unreadable: (end: UInt64, failure: DiskError)?
     /// Error from reading the bytes after the last entry, which may hold more entries; nil if they were readable.
-    var tailReadFailure: DiskFailure?
+    var tailReadFailure: DiskError?
     /// Entries up to this index were certainly durable. If one cannot be found now, it is lost, and not just unwritten.
     var flushedMark: UInt64 = 0
     /// Chain checksum of the last entry found; nil if unknown.
@@ -50,7 +50,7 @@ struct SegmentScanner {
     init(
         _ disk: any Disk, _ file: DiskFile, header: SegmentHeader, chainBefore: UInt64?, state: LogState,
         limit: UInt64?, flushedMark: UInt64, verifiesPayloads: Bool = true
-    ) throws(DiskFailure) {
+    ) throws(DiskError) {
         self.verifiesPayloads = verifiesPayloads
         self.header = header
         self.state = state
@@ -64,7 +64,7 @@ struct SegmentScanner {
         scan.lastTerm = header.previous.term
     }
 
-    mutating func run() throws(DiskFailure) -> SegmentScan {
+    mutating func run() throws(DiskError) -> SegmentScan {
         while limit.map({ expected <= $0 }) ?? true {
             let (evidence, found) = try examineHeader()
             var payload = PayloadEvidence.unknown
@@ -97,7 +97,7 @@ struct SegmentScanner {
         return scan
     }
 
-    private mutating func examineHeader() throws(DiskFailure) -> (HeaderEvidence, EntryHeader?) {
+    private mutating func examineHeader() throws(DiskError) -> (HeaderEvidence, EntryHeader?) {
         guard let bytes = try window.bytes(at: offset, count: EntryHeader.size),
             let found = decodeCurrentHeader(bytes)
         else { return (.absent, nil) }
@@ -118,7 +118,7 @@ struct SegmentScanner {
             && !state.isStale(epoch: found.epoch, index: found.index)
     }
 
-    private mutating func isPayloadIntact(_ found: EntryHeader) throws(DiskFailure) -> Bool {
+    private mutating func isPayloadIntact(_ found: EntryHeader) throws(DiskError) -> Bool {
         guard verifiesPayloads else { return true }
         return try window.checksum(at: offset + UInt64(EntryHeader.size), count: found.payloadLength)
             == found.payloadChecksum
@@ -183,7 +183,7 @@ struct SegmentScanner {
 
     /// Finds the header with the next higher index, at which the scan can continue. The next header in the file could
     /// be a misplaced copy of a much later one, and all entries between would then count as lost.
-    private mutating func findSuccessor() throws(DiskFailure) -> HeaderCandidate? {
+    private mutating func findSuccessor() throws(DiskError) -> HeaderCandidate? {
         if candidates == nil {
             let all = try findCandidates()
             candidates = (all, HeaderCandidate.longestSeries(of: all))
@@ -223,7 +223,7 @@ struct SegmentScanner {
     }
 
     /// Finds all valid headers after `offset`, in the order of their offsets.
-    private mutating func findCandidates() throws(DiskFailure) -> [HeaderCandidate] {
+    private mutating func findCandidates() throws(DiskError) -> [HeaderCandidate] {
         var found: [HeaderCandidate] = []
         let step = UInt64(EntryHeader.alignment)
         let chunk = 1 << 18

@@ -25,7 +25,7 @@ package struct DamagedRange: Equatable, Sendable {
     package var identity: EntryIdentity?
 
     /// Entries of the range whose terms are unknown; nil if there are none.
-    package var termless: ClosedRange<UInt64>? {
+    package var indexesWithoutTerm: ClosedRange<UInt64>? {
         if kind == .payload { return nil }
         let end = identity?.isKnown == true ? last - 1 : last
         return first <= end ? first...end : nil

@@ -4,12 +4,12 @@ import HoldfastPorts
 /// Repair of damaged entries with copies from peers. Chain checksums must prove that the copies are right.
 extension LogStore {
     package enum RepairOutcome {
-        /// Operations that write the copies; call `onRepaired` afterwards. `isAsKnown` is false if a copy has
+        /// Operations that write the copies; call `onRepaired` afterwards. `matchesRecovery` is false if a copy has
         /// a different term than `open` reported, or is a configuration that `open` missed. Raft must then restart.
-        case inPlace([DiskOperation], isAsKnown: Bool)
+        case inPlace([DiskOperation], matchesRecovery: Bool)
         /// The copies do not fill the damaged byte range exactly, so the whole segment must be rewritten. Nil while new
         /// entries are still being written to the segment: try again later.
-        case elsewhere(RebuildJob?)
+        case byRebuild(RebuildJob?)
     }
 
     /// Bytes that must be read before a repair: the header of the first entry after the damage.
@@ -22,7 +22,7 @@ extension LogStore {
 
     /// Records that the durable entry `index` is damaged. Returns false if the log lacks it, or if this was known.
     /// A released segment must be restored first.
-    package func noteDamage(_ index: UInt64) -> Bool {
+    package func recordDamage(_ index: UInt64) -> Bool {
         guard index <= flushedIndex, let segment = segment(of: index), !isDamaged(index) else { return false }
         guard !segment.isReleased, let position = position(of: index, in: segment), position.isKnown
         else { return false }
@@ -38,7 +38,7 @@ extension LogStore {
 
     /// Location of an entry with a damaged payload, for another attempt to read it. Nil if the header is damaged too,
     /// or after a repair.
-    package func place(of range: DamagedRange) -> EntryLocation? {
+    package func location(of range: DamagedRange) -> EntryLocation? {
         guard range.kind == .payload, damagedRange(at: range.first) == range,
             let segment = segment(of: range.first), let term = term(at: range.first)
         else { return nil }
@@ -71,7 +71,7 @@ extension LogStore {
     /// 1. Entry 8, the last one of its segment, is lost. The next segment's header does not have its chain checksum.
     /// 2. The header of entry 9 is damaged, too.
     /// 3. Entry 10 is the first one with a known chain checksum, so copies of 8, 9 and 10 are needed.
-    package func endOfProof(of range: DamagedRange) -> UInt64 {
+    package func lastIndexToVerify(of range: DamagedRange) -> UInt64 {
         guard range.chainAfter == nil, let segment = segment(of: range.first), range.last < last.index else {
             return range.last
         }
@@ -81,7 +81,7 @@ extension LogStore {
         return !isAtEnd && known == range.last + 1 ? range.last : known ?? range.last
     }
 
-    /// Decides how to store copies of damaged entries. `entries` are the copies through `endOfProof(of:)`.
+    /// Decides how to store copies of damaged entries. `entries` are the copies through `lastIndexToVerify(of:)`.
     /// `found` has the bytes read at `site`. Nil unless chain checksums prove that the copies are right.
     package func repair(_ site: RepairSite, found: ByteSlice, with entries: [LogEntry]) -> RepairOutcome? {
         let range = site.range
@@ -90,14 +90,14 @@ extension LogStore {
             entries.count >= range.last - range.first + 1
         else { return nil }
         var chain = before
-        var isAsKnown = true
+        var matchesRecovery = true
         for (number, entry) in entries.enumerated() {
             let index = range.first + UInt64(number)
             guard entry.index == index, entry.continues(chain) else { return nil }
             chain = entry.chain
             if index > range.last { continue }
-            isAsKnown = isAsKnown && term(at: index) == entry.term
-            if range.kind != .payload { isAsKnown = isAsKnown && entry.kind != .configuration }
+            matchesRecovery = matchesRecovery && term(at: index) == entry.term
+            if range.kind != .payload { matchesRecovery = matchesRecovery && entry.kind != .configuration }
         }
         let laterCopy = entries.last.flatMap { $0.index > range.last ? $0 : nil }
         let entries = Array(entries.prefix(Int(range.last - range.first + 1)))
@@ -110,12 +110,12 @@ extension LogStore {
         var (batch, positions) = encode(
             entries, in: segment, at: range.offset, epoch: epoch(after: range, successor, in: segment))
         if let size = gapSize(for: range, in: segment), size != UInt64(batch.length) {
-            return .elsewhere(rebuildJob(range, of: segment, with: batch.contents(), nextOffset: range.offset + size))
+            return .byRebuild(rebuildJob(range, of: segment, with: batch.contents(), nextOffset: range.offset + size))
         }
         let number = Int(range.first - segment.first)
         segment.positions.replaceSubrange(number..<number + positions.count, with: positions)
         let reclaim = DiskOperation.reclaim(segment.file, range.offset..<batch.end)
-        return .inPlace([reclaim] + batch.finish(isAtEnd: false), isAsKnown: isAsKnown)
+        return .inPlace([reclaim] + batch.finish(isAtEnd: false), matchesRecovery: matchesRecovery)
     }
 
     /// Whether the damaged entry's header, the next entry or the next segment confirms the chain checksum of `last`.

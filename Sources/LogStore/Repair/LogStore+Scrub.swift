@@ -21,11 +21,11 @@ extension LogStore {
 
     /// Checks the state file and the snapshot in use. A state file that is being written may look damaged. It is then
     /// written once more, which does no harm.
-    package func otherScrubJob() -> SnapshotJob<OtherDamage> {
-        OtherDamage.scrubJob(statePath: path(FileNames.state), snapshot: newestSnapshot, group: settings.group)
+    package func metadataScrubJob() -> SnapshotJob<MetadataDamage> {
+        MetadataDamage.scrubJob(statePath: path(FileNames.state), snapshot: newestSnapshot, group: settings.group)
     }
 
-    package static func isSidecarIntact(_ disk: any Disk, of segment: StoredSegment) throws(DiskFailure) -> Bool {
+    package static func isSegmentIndexIntact(_ disk: any Disk, of segment: StoredSegment) throws(DiskError) -> Bool {
         try segment.segmentIndex.readAll(disk) != nil
     }
 

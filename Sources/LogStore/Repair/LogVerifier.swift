@@ -43,7 +43,7 @@ package struct LogVerifier {
         }
         for segment in examination.segments where segment.hasWrongIndex {
             let path = examination.path(FileNames.segmentIndex(segment.header.first))
-            examination.report(path, "sidecar does not match its segment")
+            examination.report(path, "the segment index does not match its segment")
         }
         if let range = examination.damage.first {
             let file = directory + "/" + range.segment

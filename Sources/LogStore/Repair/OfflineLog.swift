@@ -43,7 +43,7 @@ package struct OfflineLog {
         try maintain()
         try store.execute(store.saveFlushedMark())
         let job = store.snapshotWriteJob(index: last.index, membership: membership) { state }
-        try onDisk { () throws(DiskFailure) in try job.work(store.disk) }
+        try onDisk { () throws(DiskError) in try job.work(store.disk) }
     }
 
     private mutating func flush() throws(LogStoreError) {
@@ -51,13 +51,13 @@ package struct OfflineLog {
         try maintain()
         try store.execute(store.append(batch))
         store.onFlushed(through: last.index)
-        store.releaseSlots(before: last.index)
+        store.releasePositions(before: last.index)
         (batch, bytes) = ([], 0)
     }
 
     private func maintain() throws(LogStoreError) {
         while let job = store.takeMaintenanceJob() {
-            try onDisk { () throws(DiskFailure) in try job.work(store.disk) }
+            try onDisk { () throws(DiskError) in try job.work(store.disk) }
             try store.execute(store.onMaintenanceDone(job, failure: nil))
         }
     }

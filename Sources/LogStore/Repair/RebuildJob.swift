@@ -10,7 +10,7 @@ package struct RebuildJob: Sendable {
     let file: DiskFile
     let end: UInt64
     let epoch: UInt32
-    package let work: @Sendable (any Disk) throws(DiskFailure) -> Void
+    package let work: @Sendable (any Disk) throws(DiskError) -> Void
 
     /// Creates a job that replaces the bytes from the start of `range` to `nextOffset` by `copies` of lost entries.
     init(
@@ -21,13 +21,13 @@ package struct RebuildJob: Sendable {
         file = segment.file
         end = segment.end
         let end = end
-        work = { (disk: any Disk) throws(DiskFailure) in
+        work = { (disk: any Disk) throws(DiskError) in
             let source = try disk.open(path, .readOnly)
             defer { disk.close(source) }
             let temporary = path + FileNames.temporarySuffix
             let target = try disk.createOrReplace(temporary)
             defer { disk.close(target) }
-            do throws(DiskFailure) {
+            do throws(DiskError) {
                 try disk.preallocate(target, size: try disk.size(source))
                 try disk.copy(source, 0..<range.offset, to: target, at: 0, salvages: true)
                 try disk.write(target, offset: range.offset, copies)
@@ -47,7 +47,7 @@ extension Disk {
     /// true, writes filler bytes instead.
     func copy(
         _ source: DiskFile, _ bytes: Range<UInt64>, to target: DiskFile, at offset: UInt64, salvages: Bool = false
-    ) throws(DiskFailure) {
+    ) throws(DiskError) {
         var next = bytes.lowerBound
         while next < bytes.upperBound {
             let count = Int(min(bytes.upperBound - next, 1 << 20))

@@ -7,7 +7,7 @@ package struct ScrubJob: Sendable {
     package let first: UInt64
     /// Index after the last checked entry.
     package let next: UInt64
-    package let work: @Sendable (any Disk) throws(DiskFailure) -> Void
+    package let work: @Sendable (any Disk) throws(DiskError) -> Void
     /// Indexes of entries that look damaged. Check them again before a repair: they may have been truncated meanwhile.
     package var suspects: [UInt64] { result.value ?? [] }
 
@@ -15,7 +15,7 @@ package struct ScrubJob: Sendable {
         self.first = first
         next = first + UInt64(positions.count)
         let result = result
-        work = { (disk: any Disk) throws(DiskFailure) in
+        work = { (disk: any Disk) throws(DiskError) in
             let file = try disk.open(path, .readOnly)
             defer { disk.close(file) }
             var window = try FileWindow(disk, file)

@@ -8,7 +8,7 @@ package struct VerifyJob: Sendable {
 
     private let entries: ArraySlice<EntryLocation>
     private let result = JobResult<[UInt64]>()
-    package let work: @Sendable (any Disk) throws(DiskFailure) -> Void
+    package let work: @Sendable (any Disk) throws(DiskError) -> Void
 
     /// Indexes of entries that look damaged; all if the job failed. Check them again: they may be truncated by now.
     package var suspects: [UInt64] { result.value ?? entries.map(\.index) }
@@ -16,7 +16,7 @@ package struct VerifyJob: Sendable {
     package init(_ entries: ArraySlice<EntryLocation>) {
         self.entries = entries
         let result = result
-        work = { (disk: any Disk) throws(DiskFailure) in
+        work = { (disk: any Disk) throws(DiskError) in
             var suspects: [UInt64] = []
             var first = entries.startIndex
             while first < entries.endIndex {
@@ -44,7 +44,7 @@ package struct VerifyJob: Sendable {
         var window = FileWindow(
             disk, first.file, end: last.headerOffset + UInt64(last.byteCount), windowSize: windowSize)
         for entry in run {
-            do throws(DiskFailure) {
+            do throws(DiskError) {
                 if try !window.holds(entry.position, index: entry.index) { suspects.append(entry.index) }
             } catch {
                 // Entries that look damaged are read again, one by one. That read reports the disk error.

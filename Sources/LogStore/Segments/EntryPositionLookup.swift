@@ -7,7 +7,7 @@ struct EntryPositionPage: Hashable {
     let number: Int
 }
 
-/// Job that reads some positions of released segments. Run `read` with `DiskQueue.lookUp`, then call `onSlotsRead`.
+/// Job that reads some positions of released segments. Run `read` with `DiskQueue.lookUp`, then call `onPositionsRead`.
 package struct EntryPositionLookup: Sendable {
     package struct Found: Sendable {
         var pages: [(page: EntryPositionPage, positions: [EntryPosition])] = []
@@ -31,7 +31,7 @@ package struct EntryPositionLookup: Sendable {
         parts[parts.count - 1].pages.append(pages)
     }
 
-    package func read(_ disk: any Disk) throws(DiskFailure) -> Found {
+    package func read(_ disk: any Disk) throws(DiskError) -> Found {
         var found = Found()
         for (segment, wanted) in parts {
             guard let pages = try segment.segmentIndex.readPages(wanted, disk) else { return Found(unindexed: segment) }

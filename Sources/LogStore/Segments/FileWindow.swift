@@ -10,9 +10,9 @@ struct FileWindow {
     private var buffer = ByteSlice.empty
     private var start: UInt64 = 0
     /// Offset at which the last unreadable block ends, and the error; nil if all blocks so far were readable.
-    private(set) var unreadable: (end: UInt64, failure: DiskFailure)?
+    private(set) var unreadable: (end: UInt64, failure: DiskError)?
 
-    init(_ disk: any Disk, _ file: DiskFile, windowSize: Int = 1 << 20) throws(DiskFailure) {
+    init(_ disk: any Disk, _ file: DiskFile, windowSize: Int = 1 << 20) throws(DiskError) {
         self.init(disk, file, end: try disk.size(file), windowSize: windowSize)
     }
 
@@ -25,7 +25,7 @@ struct FileWindow {
     }
 
     /// Reads `count` bytes at `offset`; nil if the file is too short.
-    mutating func bytes(at offset: UInt64, count: Int) throws(DiskFailure) -> ByteSlice? {
+    mutating func bytes(at offset: UInt64, count: Int) throws(DiskError) -> ByteSlice? {
         guard offset <= size, UInt64(count) <= size - offset else { return nil }
         if offset < start || offset + UInt64(count) > start + UInt64(buffer.count) {
             let wanted = min(UInt64(max(count, windowSize)), size - offset)
@@ -41,7 +41,7 @@ struct FileWindow {
     }
 
     /// CRC-32C of `count` bytes at `offset`; nil if the file is too short.
-    mutating func checksum(at offset: UInt64, count: Int) throws(DiskFailure) -> UInt32? {
+    mutating func checksum(at offset: UInt64, count: Int) throws(DiskError) -> UInt32? {
         guard offset <= size, UInt64(count) <= size - offset else { return nil }
         var sum: UInt32 = 0
         var done = 0
@@ -60,7 +60,7 @@ struct FileWindow {
     }
 
     /// Whether header and payload of entry `index` are intact at `position`.
-    mutating func holds(_ position: EntryPosition, index: UInt64) throws(DiskFailure) -> Bool {
+    mutating func holds(_ position: EntryPosition, index: UInt64) throws(DiskError) -> Bool {
         guard let bytes = try bytes(at: position.headerOffset, count: EntryHeader.size),
             let header = EntryHeader.decode(bytes), header.index == index, header.chain == position.chain,
             header.payloadLength == Int(position.payloadLength)

@@ -32,7 +32,7 @@ struct IndexFiles {
         let result = JobResult<DamagedRange>()
         let (header, last, directory) = (segment.header, segment.last, directory)
         let kind = MaintenanceJob.Kind.segmentIndex(first: segment.first, last: last, result)
-        return MaintenanceJob(kind: kind) { (disk: any Disk) throws(DiskFailure) in
+        return MaintenanceJob(kind: kind) { (disk: any Disk) throws(DiskError) in
             result.value = try SegmentIndex.build(disk, directory: directory, header: header, last: last, state: state)
         }
     }
@@ -63,7 +63,7 @@ struct IndexFiles {
         let (paths, directory) = (outdated, directory)
         outdated = []
         isRemoving = true
-        return MaintenanceJob(kind: .removal(paths)) { (disk: any Disk) throws(DiskFailure) in
+        return MaintenanceJob(kind: .removal(paths)) { (disk: any Disk) throws(DiskError) in
             for path in paths { try disk.removeIfPresent(path) }
             try disk.syncDirectory(directory)
         }

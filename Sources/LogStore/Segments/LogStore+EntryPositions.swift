@@ -7,18 +7,18 @@ extension LogStore {
         /// The positions are in memory again, or the segment was deleted meanwhile.
         case done
         /// Like `done`, but the segment index turned out to be damaged or gone. It will be written again.
-        case sidecarDamaged
+        case segmentIndexDamaged
         /// The segment index and entry headers are both damaged. Run the operations, then open the log again.
         case needsRecovery([DiskOperation])
     }
 
     /// Number of positions in memory.
-    package var residentSlots: Int {
+    package var residentPositions: Int {
         segments.reduce(positionCache.count) { $0 + $1.positions.count }
     }
 
     /// Releases old segments that end below `index`. Entry `index` must be committed and applied.
-    package func releaseSlots(before index: UInt64) {
+    package func releasePositions(before index: UInt64) {
         let limit = min(index, settings.firstResident(activeFrom: segments[segments.count - 1].first))
         var followsDamage = false
         for segment in segments {
@@ -51,12 +51,12 @@ extension LogStore {
 
     /// Creates a job that reads the positions of the entries `indexes`; nil if all are in memory. After each of these
     /// entries, it includes about `followingBytes` of the same segment.
-    package func slotLookUp(of indexes: [UInt64], followingBytes: Int = 0) -> EntryPositionLookup? {
+    package func positionLookup(of indexes: [UInt64], followingBytes: Int = 0) -> EntryPositionLookup? {
         positionCache.lookup(of: indexes, followingBytes: followingBytes) { segment(of: $0) }
     }
 
     /// Caches the positions that a lookup has read, at least until the next call.
-    package func onSlotsRead(_ found: EntryPositionLookup.Found) {
+    package func onPositionsRead(_ found: EntryPositionLookup.Found) {
         positionCache.insert(found)
     }
 
@@ -64,7 +64,7 @@ extension LogStore {
 
     /// Loads all positions of a released segment back into memory, for a repair or because its segment index is
     /// damaged.
-    package func restore(_ positions: ReleasedSegment.Slots, of released: ReleasedSegment) -> RestoreOutcome {
+    package func restore(_ positions: ReleasedSegment.Positions, of released: ReleasedSegment) -> RestoreOutcome {
         guard let segment = segments.first(where: { $0.file == released.file }), segment.isReleased else {
             return .done
         }
@@ -75,7 +75,7 @@ extension LogStore {
         segment.positions = positions.all
         segment.released = nil
         if positions.isFromSegmentIndex || !segment.hasSegmentIndex { return .done }
-        onSidecarDamaged(first: segment.first)
-        return .sidecarDamaged
+        onSegmentIndexDamaged(first: segment.first)
+        return .segmentIndexDamaged
     }
 }

@@ -2,7 +2,7 @@ import HoldfastBytes
 
 extension LogStore {
     /// Location of entry `index` on disk; nil if the entry is damaged or not in the log, or if its position is not in
-    /// memory (see `slotLookUp`).
+    /// memory (see `positionLookup`).
     package func location(of index: UInt64) -> EntryLocation? {
         guard let segment = segment(of: index), let position = position(of: index, in: segment) else { return nil }
         guard position.isKnown, !isDamaged(index), let term = term(at: index) else { return nil }

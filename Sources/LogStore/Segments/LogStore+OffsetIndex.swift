@@ -32,21 +32,21 @@ extension LogStore {
     }
 
     /// Records that `segment` has its offset index. If the segment has changed since, a job removes the file.
-    package func onRowsWritten(_ segment: StoredSegment) {
+    package func onOffsetIndexWritten(_ segment: StoredSegment) {
         if let current = sealedSegment(first: segment.first, last: segment.last) {
             current.hasOffsetIndex = true
         } else {
-            indexFiles.scheduleRemoval(of: segment.rowsPath)
+            indexFiles.scheduleRemoval(of: segment.offsetIndexPath)
         }
     }
 
     /// Marks an offset index as missing, so that it is written again. `first`: first index of its segment.
-    package func onRowsDamaged(first: UInt64) {
+    package func onOffsetIndexDamaged(first: UInt64) {
         segment(of: first)?.hasOffsetIndex = false
     }
 
     /// Marks a segment index as missing, so that it is written again. `first`: first index of its segment.
-    package func onSidecarDamaged(first: UInt64) {
+    package func onSegmentIndexDamaged(first: UInt64) {
         guard let segment = segment(of: first) else { return }
         segment.hasSegmentIndex = false
         // A damaged segment gets no new file that would replace this one.
@@ -68,8 +68,8 @@ extension LogStore {
             directory: directory, header: segment.header, count: numbers.endIndex, lastChain: chain)
         return StoredSegment(
             first: first, last: last, chain: chain, isSealed: isSealed && last == segment.last,
-            hasRows: segment.hasOffsetIndex, hasSidecar: segment.hasSegmentIndex,
-            path: path(segment.name), rowsPath: path(FileNames.offsetIndex(segment.first)),
+            hasOffsetIndex: segment.hasOffsetIndex, hasSegmentIndex: segment.hasSegmentIndex,
+            path: path(segment.name), offsetIndexPath: path(FileNames.offsetIndex(segment.first)),
             segmentIndex: segmentIndex,
             positions: segment.released.map { .released($0, numbers) } ?? .resident(segment.positions[numbers]))
     }

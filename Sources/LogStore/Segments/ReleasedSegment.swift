@@ -3,7 +3,7 @@ import HoldfastPorts
 /// Description of a sealed segment whose entry positions are not in memory, for the jobs that read them.
 package struct ReleasedSegment: Sendable {
     /// All positions of the segment, read from the disk.
-    package struct Slots: Sendable {
+    package struct Positions: Sendable {
         let all: [EntryPosition]
         /// False if the segment index is damaged or gone, so that the segment itself was read.
         let isFromSegmentIndex: Bool
@@ -17,12 +17,12 @@ package struct ReleasedSegment: Sendable {
     package var first: UInt64 { segmentIndex.header.first }
 
     /// Reads the positions from the segment index or, if that is damaged or missing, from the entry headers. Blocks.
-    package func readSlots(_ disk: any Disk) throws(DiskFailure) -> Slots {
+    package func readPositions(_ disk: any Disk) throws(DiskError) -> Positions {
         if let records = try segmentIndex.readAll(disk) {
-            return Slots(all: records.map { $0.position }, isFromSegmentIndex: true)
+            return Positions(all: records.map { $0.position }, isFromSegmentIndex: true)
         }
         let last = first + UInt64(segmentIndex.count) - 1
         let scan = try SegmentIndex.scan(disk, file, header: segmentIndex.header, last: last, state: state)
-        return Slots(all: scan.records.map { $0.position }, isFromSegmentIndex: false)
+        return Positions(all: scan.records.map { $0.position }, isFromSegmentIndex: false)
     }
 }

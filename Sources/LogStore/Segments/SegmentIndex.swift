@@ -68,7 +68,7 @@ struct SegmentIndex: Sendable {
     /// Reads the entry headers of a sealed segment. Payloads are not checked: every later read of them does that.
     static func scan(
         _ disk: any Disk, _ file: DiskFile, header: SegmentHeader, last: UInt64, state: LogState
-    ) throws(DiskFailure) -> SegmentScan {
+    ) throws(DiskError) -> SegmentScan {
         let chainBefore = header.previousChain == 0 && header.first > 1 ? nil : header.previousChain
         var scanner = try SegmentScanner(
             disk, file, header: header, chainBefore: chainBefore, state: state, limit: last, flushedMark: last,
@@ -79,7 +79,7 @@ struct SegmentIndex: Sendable {
     /// Writes the segment index of a sealed segment, or returns the segment's first damage.
     static func build(
         _ disk: any Disk, directory: String, header: SegmentHeader, last: UInt64, state: LogState
-    ) throws(DiskFailure) -> DamagedRange? {
+    ) throws(DiskError) -> DamagedRange? {
         let file = try disk.open(directory + "/" + FileNames.segment(header.first), .readOnly)
         defer { disk.close(file) }
         let scan = try scan(disk, file, header: header, last: last, state: state)
@@ -94,7 +94,7 @@ struct SegmentIndex: Sendable {
 
     // Each function returns nil if the file is gone, belongs to other entries, or is damaged in the part that it reads.
 
-    func readSummary(_ disk: any Disk) throws(DiskFailure) -> SegmentSummary? {
+    func readSummary(_ disk: any Disk) throws(DiskError) -> SegmentSummary? {
         guard let head = try read([0..<Self.headerSize], disk)?.first,
             head.formatVersion(magic: Self.magic, size: Self.headerSize) == Self.version,
             head.uint64(at: 16) == header.first, head.uint64(at: 24) == header.salt, head.uint64(at: 32) == lastChain,
@@ -112,7 +112,7 @@ struct SegmentIndex: Sendable {
     }
 
     /// Records of each page in `wanted`, in the same order.
-    func readPages(_ wanted: [Range<Int>], _ disk: any Disk) throws(DiskFailure) -> [[EntryRecord]]? {
+    func readPages(_ wanted: [Range<Int>], _ disk: any Disk) throws(DiskError) -> [[EntryRecord]]? {
         let ranges = wanted.map { offset(ofPage: $0.lowerBound)..<offset(ofPage: $0.upperBound) }
         guard let parts = try read(ranges, disk) else { return nil }
         var found: [[EntryRecord]] = []
@@ -128,7 +128,7 @@ struct SegmentIndex: Sendable {
     }
 
     /// Reads and checks the whole file.
-    func readAll(_ disk: any Disk) throws(DiskFailure) -> [EntryRecord]? {
+    func readAll(_ disk: any Disk) throws(DiskError) -> [EntryRecord]? {
         guard let summary = try readSummary(disk), let found = try readPages([pages], disk) else { return nil }
         var records: [EntryRecord] = []
         records.reserveCapacity(count)
@@ -150,8 +150,8 @@ struct SegmentIndex: Sendable {
         return records
     }
 
-    private func read(_ ranges: [Range<Int>], _ disk: any Disk) throws(DiskFailure) -> [ByteSlice]? {
-        try disk.reading(path) { (file: DiskFile) throws(DiskFailure) in
+    private func read(_ ranges: [Range<Int>], _ disk: any Disk) throws(DiskError) -> [ByteSlice]? {
+        try disk.reading(path) { (file: DiskFile) throws(DiskError) in
             let size = try disk.size(file)
             var parts: [ByteSlice] = []
             for range in ranges {
@@ -168,8 +168,8 @@ struct SegmentIndex: Sendable {
 extension Disk {
     /// Calls `body` with the open file; nil if the file is gone.
     func reading<Value>(
-        _ path: String, _ body: (DiskFile) throws(DiskFailure) -> Value?
-    ) throws(DiskFailure) -> Value? {
+        _ path: String, _ body: (DiskFile) throws(DiskError) -> Value?
+    ) throws(DiskError) -> Value? {
         let file: DiskFile
         do {
             file = try open(path, .readOnly)
@@ -182,7 +182,7 @@ extension Disk {
     }
 
     /// Replaces a file durably: writes and syncs a temporary file, then renames it.
-    package func replace(_ path: String, with slices: [ByteSlice], directory: String) throws(DiskFailure) {
+    package func replace(_ path: String, with slices: [ByteSlice], directory: String) throws(DiskError) {
         let temporary = path + FileNames.temporarySuffix
         let file = try createOrReplace(temporary)
         do {

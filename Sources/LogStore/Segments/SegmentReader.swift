@@ -20,14 +20,14 @@ package struct SegmentReader {
     /// Index of the entry read last; after a failure, index of the damaged entry.
     package var index: UInt64 { segment.first + UInt64(max(readCount, 1)) - 1 }
 
-    package init(_ disk: any Disk, _ segment: StoredSegment) throws(DiskFailure) {
+    package init(_ disk: any Disk, _ segment: StoredSegment) throws(DiskError) {
         self.segment = segment
         switch segment.positions {
         case .resident(let resident): positions = resident
-        case .released(let released, let numbers): positions = try released.readSlots(disk).all[numbers]
+        case .released(let released, let numbers): positions = try released.readPositions(disk).all[numbers]
         }
         file = try disk.open(segment.path, .readOnly)
-        do throws(DiskFailure) {
+        do throws(DiskError) {
             window = try FileWindow(disk, file, windowSize: Self.windowSize)
         } catch {
             disk.close(file)
@@ -38,7 +38,7 @@ package struct SegmentReader {
     package func close() { window.disk.close(file) }
 
     /// Reads the next command; nil at the end. Fails with `EBADMSG` at the first damaged entry.
-    package mutating func next() throws(DiskFailure) -> Command? {
+    package mutating func next() throws(DiskError) -> Command? {
         while readCount < positions.count {
             let index = segment.first + UInt64(readCount)
             let position = positions[positions.startIndex + readCount]
@@ -60,7 +60,7 @@ package struct SegmentReader {
     }
 
     /// First `count` bytes of the payload, or all of it if it is shorter.
-    package mutating func prefix(_ count: Int, of command: Command) throws(DiskFailure) -> ByteSlice {
+    package mutating func prefix(_ count: Int, of command: Command) throws(DiskError) -> ByteSlice {
         let wanted = min(count, command.payloadLength)
         guard let bytes = try window.bytes(at: command.payloadOffset, count: wanted) else {
             throw .badContents(segment.path, "entry \(command.index) is cut short")

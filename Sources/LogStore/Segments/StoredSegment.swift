@@ -14,10 +14,10 @@ package struct StoredSegment: Sendable {
     package let chain: UInt64
     /// Whether the segment is complete, and `last` is its last entry.
     package let isSealed: Bool
-    package let hasRows: Bool
-    package let hasSidecar: Bool
+    package let hasOffsetIndex: Bool
+    package let hasSegmentIndex: Bool
     package let path: String
-    package let rowsPath: String
+    package let offsetIndexPath: String
     let segmentIndex: SegmentIndex
     let positions: Positions
 

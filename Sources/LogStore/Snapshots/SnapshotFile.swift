@@ -18,7 +18,7 @@ enum SnapshotFile {
     static func write(
         _ disk: any Disk, _ file: DiskFile, group: UInt32, point: LogPoint, baseEpoch: UInt32, membership: ByteSlice,
         state: [ByteSlice]
-    ) throws(DiskFailure) -> SnapshotMetadata {
+    ) throws(DiskError) -> SnapshotMetadata {
         var length = 0
         for slice in state { length += slice.count }
         let checksum = CRC32C.checksum(state)
@@ -73,7 +73,7 @@ enum SnapshotFile {
     /// Reads and verifies a whole file. Returns only the first chunk of the state unless `keepsState` is true.
     static func read(
         _ disk: any Disk, path: String, group: UInt32, keepsState: Bool
-    ) throws(DiskFailure) -> Content {
+    ) throws(DiskError) -> Content {
         let file = try disk.open(path, .readOnly)
         defer { disk.close(file) }
         var window = try FileWindow(disk, file)
@@ -99,7 +99,7 @@ enum SnapshotFile {
 
     private static func readState(
         _ window: inout FileWindow, _ metadata: SnapshotMetadata, keepsState: Bool
-    ) throws(DiskFailure) -> Content {
+    ) throws(DiskError) -> Content {
         var writer = ByteWriter(capacity: keepsState ? Int(metadata.stateLength) : 0)
         var offset = UInt64(headerSize + metadata.membership.count)
         var total: UInt64 = 0

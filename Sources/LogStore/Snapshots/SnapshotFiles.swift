@@ -42,9 +42,9 @@ struct SnapshotFiles {
     ) -> SnapshotJob<SnapshotMetadata> {
         let (group, directory) = (group, directory)
         let finalPath = path(FileNames.snapshot(point.index))
-        return SnapshotJob { (disk: any Disk) throws(DiskFailure) in
+        return SnapshotJob { (disk: any Disk) throws(DiskError) in
             let temporary = finalPath + FileNames.temporarySuffix
-            return try disk.removingOnFailure(temporary) { () throws(DiskFailure) in
+            return try disk.removingOnFailure(temporary) { () throws(DiskError) in
                 let file = try disk.createOrReplace(temporary)
                 defer { disk.close(file) }
                 var metadata = try SnapshotFile.write(
@@ -58,7 +58,7 @@ struct SnapshotFiles {
     }
 
     func readJob(_ metadata: SnapshotMetadata, offset: UInt64, count: Int) -> SnapshotJob<ByteSlice> {
-        SnapshotJob { (disk: any Disk) throws(DiskFailure) in
+        SnapshotJob { (disk: any Disk) throws(DiskError) in
             let file = try disk.open(metadata.path, .readOnly)
             defer { disk.close(file) }
             return try disk.read(file, offset: offset, count: count)
@@ -68,9 +68,9 @@ struct SnapshotFiles {
     func receiveJob(index: UInt64, offset: UInt64, bytes: ByteSlice) -> SnapshotJob<UInt64> {
         let temporary = path(FileNames.received(index) + FileNames.temporarySuffix)
         let directory = directory
-        return SnapshotJob { (disk: any Disk) throws(DiskFailure) in
+        return SnapshotJob { (disk: any Disk) throws(DiskError) in
             if offset == 0 { try disk.removeReceived(in: directory) }
-            return try disk.removingOnFailure(temporary) { () throws(DiskFailure) in
+            return try disk.removingOnFailure(temporary) { () throws(DiskError) in
                 let file = try disk.open(temporary, offset == 0 ? .createNew : .readWrite)
                 defer { disk.close(file) }
                 let size = try disk.size(file)
@@ -85,7 +85,7 @@ struct SnapshotFiles {
         let finalPath = path(FileNames.received(index))
         let directory = directory
         let group = group
-        return SnapshotJob { (disk: any Disk) throws(DiskFailure) in
+        return SnapshotJob { (disk: any Disk) throws(DiskError) in
             let temporary = finalPath + FileNames.temporarySuffix
             let content = try SnapshotFile.read(disk, path: temporary, group: group, keepsState: false)
             if case .unknownVersion(let version) = content { throw .unknownVersion(temporary, version) }
@@ -103,7 +103,7 @@ struct SnapshotFiles {
 
     func loadJob(_ metadata: SnapshotMetadata) -> SnapshotJob<ByteSlice> {
         let group = group
-        return SnapshotJob { (disk: any Disk) throws(DiskFailure) in
+        return SnapshotJob { (disk: any Disk) throws(DiskError) in
             switch try SnapshotFile.read(disk, path: metadata.path, group: group, keepsState: true) {
             case .intact(_, let state): return state
             case .unknownVersion(let version): throw .unknownVersion(metadata.path, version)
@@ -116,14 +116,14 @@ struct SnapshotFiles {
 extension Disk {
     fileprivate func commit(
         _ file: DiskFile, _ temporary: String, as finalPath: String, in directory: String
-    ) throws(DiskFailure) {
+    ) throws(DiskError) {
         try sync(file)
         try rename(temporary, to: finalPath)
         try syncDirectory(directory)
     }
 
     /// Removes unfinished files of received snapshots. Only one snapshot is received at a time.
-    fileprivate func removeReceived(in directory: String) throws(DiskFailure) {
+    fileprivate func removeReceived(in directory: String) throws(DiskError) {
         let suffix = FileNames.receivedSuffix + FileNames.temporarySuffix
         for file in try list(directory) where file.name.hasSuffix(suffix) {
             try removeIfPresent("\(directory)/\(file.name)")
@@ -132,15 +132,15 @@ extension Disk {
 
     /// Runs `body`. If it fails, removes the file at `path`, because the disk may be full.
     fileprivate func removingOnFailure<Value>(
-        _ path: String, _ body: () throws(DiskFailure) -> Value
-    ) throws(DiskFailure) -> Value {
+        _ path: String, _ body: () throws(DiskError) -> Value
+    ) throws(DiskError) -> Value {
         do {
             return try body()
         } catch {
             do {
                 try removeIfPresent(path)
             } catch let removalFailure {
-                throw DiskFailure(
+                throw DiskError(
                     operation: error.operation, path: error.path, errno: error.errno,
                     reason: "\(error.reason); the unfinished file stays until the next start: \(removalFailure.reason)")
             }
@@ -149,7 +149,7 @@ extension Disk {
     }
 
     /// Creates an empty file, and replaces one left over from an earlier attempt.
-    func createOrReplace(_ path: String) throws(DiskFailure) -> DiskFile {
+    func createOrReplace(_ path: String) throws(DiskError) -> DiskFile {
         do {
             return try open(path, .createNew)
         } catch {

@@ -1,7 +1,7 @@
 import HoldfastPorts
 
 extension DiskOperation {
-    package func run(on disk: any Disk) throws(DiskFailure) {
+    package func run(on disk: any Disk) throws(DiskError) {
         switch self {
         case .write(let file, let offset, let slices): try disk.write(file, offset: offset, slices)
         case .reclaim(let file, let range): try disk.reclaim(file, range)

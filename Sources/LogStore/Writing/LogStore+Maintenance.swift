@@ -14,7 +14,7 @@ extension LogStore {
 
     /// Records that `job` has ended. The returned operations remove the file that it prepared, if that is not needed
     /// any more. If the job failed, the log works without the file until `retryMaintenance` permits another attempt.
-    package func onMaintenanceDone(_ job: MaintenanceJob, failure: DiskFailure?) -> [DiskOperation] {
+    package func onMaintenanceDone(_ job: MaintenanceJob, failure: DiskError?) -> [DiskOperation] {
         switch job.kind {
         case .spare(let name, let result): return spares.onPrepared(failure == nil ? result.value : nil, name: name)
         case .segmentIndex(let first, let last, let result):

@@ -61,7 +61,7 @@ extension LogStore {
     }
 
     /// Makes the log begin after `point`, inside a segment. Switches to `snapshot`, which covers `point`.
-    package func begin(amid point: LogPoint, with snapshot: SnapshotMetadata) -> [DiskOperation] {
+    package func begin(insideSegmentAfter point: LogPoint, with snapshot: SnapshotMetadata) -> [DiskOperation] {
         guard point.index <= snapshot.index && point.index < last.index else {
             fatalError("LogStore: to begin after \(point) of \(last) with a snapshot at \(snapshot.index)")
         }

@@ -19,7 +19,7 @@ package struct MaintenanceJob: Sendable {
     }
 
     let kind: Kind
-    package let work: @Sendable (any Disk) throws(DiskFailure) -> Void
+    package let work: @Sendable (any Disk) throws(DiskError) -> Void
 
     /// Indexes of entries that the job found damaged. Check them again before a repair: the log may have changed.
     package var suspects: [UInt64] {

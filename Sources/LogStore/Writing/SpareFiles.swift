@@ -49,7 +49,7 @@ struct SpareFiles {
         for entry in files {
             lastNumber = max(lastNumber, FileNames.number(of: entry.name, suffix: FileNames.spareSuffix) ?? 0)
             if entry.size >= fileSize && !isFull {
-                let file = try onDisk { () throws(DiskFailure) in try disk.open(path(entry.name), .readWrite) }
+                let file = try onDisk { () throws(DiskError) in try disk.open(path(entry.name), .readWrite) }
                 ready.append(SpareFile(file: file, name: entry.name))
             } else {
                 unused.append(entry.name)
@@ -69,16 +69,16 @@ struct SpareFiles {
         let name = nextName()
         let (path, directory, size) = (path(name), directory, fileSize)
         let result = JobResult<DiskFile>()
-        return MaintenanceJob(kind: .spare(name: name, result)) { (disk: any Disk) throws(DiskFailure) in
+        return MaintenanceJob(kind: .spare(name: name, result)) { (disk: any Disk) throws(DiskError) in
             result.value = try SpareFiles.create(disk, path: path, directory: directory, size: size)
         }
     }
 
     private static func create(
         _ disk: any Disk, path: String, directory: String, size: UInt64
-    ) throws(DiskFailure) -> DiskFile {
+    ) throws(DiskError) -> DiskFile {
         let file = try disk.open(path, .createNew)
-        do throws(DiskFailure) {
+        do throws(DiskError) {
             try disk.preallocate(file, size: size)
             try disk.sync(file)
             try disk.syncDirectory(directory)

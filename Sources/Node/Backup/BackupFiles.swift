@@ -14,7 +14,7 @@ package struct BackupFiles {
     package let manifest: BackupManifest
 
     /// Whether the directory holds a backup, complete or not.
-    package static func exists(on disk: any Disk) throws(DiskFailure) -> Bool {
+    package static func exists(on disk: any Disk) throws(DiskError) -> Bool {
         try disk.list("").contains { [manifestName, unfinishedName].contains($0.name) }
     }
 
@@ -49,11 +49,11 @@ package struct BackupFiles {
     }
 
     /// Passes all entries to `body`, in order. Their checksum chain is fully verified only when the call returns.
-    private func forEachEntry(_ body: (FoundEntry) throws -> Void) throws {
+    private func forEachEntry(_ body: (SalvagedEntry) throws -> Void) throws {
         var next = manifest.first
         var previous: LogEntry?
         func skip(to end: UInt64) throws {
-            for index in next..<end { try body(FoundEntry(headless: index, term: previous?.term ?? 1)) }
+            for index in next..<end { try body(SalvagedEntry(withoutHeaderAt: index, term: previous?.term ?? 1)) }
         }
         for name in try disk.list("").map(\.name) where BackupPart.first(ofFile: name) != nil {
             for found in BackupPart.find(in: try salvagedBytes(of: name)) {
@@ -74,7 +74,7 @@ package struct BackupFiles {
         try skip(to: manifest.last.index + 1)
     }
 
-    private func salvagedBytes(of name: String) throws(DiskFailure) -> ByteSlice {
+    private func salvagedBytes(of name: String) throws(DiskError) -> ByteSlice {
         let file = try disk.open(name, .readOnly)
         defer { disk.close(file) }
         return try disk.salvage(file, offset: 0, count: Int(try disk.size(file))).bytes
@@ -93,9 +93,9 @@ extension BackupFiles {
 }
 
 extension Disk {
-    func has(_ name: String) throws(DiskFailure) -> Bool { try list("").contains { $0.name == name } }
+    func has(_ name: String) throws(DiskError) -> Bool { try list("").contains { $0.name == name } }
 
-    func wholeFile(_ name: String) throws(DiskFailure) -> ByteSlice {
+    func wholeFile(_ name: String) throws(DiskError) -> ByteSlice {
         let file = try open(name, .readOnly)
         defer { close(file) }
         return try read(file, offset: 0, count: Int(try size(file)))

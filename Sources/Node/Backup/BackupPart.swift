@@ -25,12 +25,12 @@ package enum BackupPart {
 
     /// All entries with an intact header. After a damaged header, the next one is searched byte by byte. The caller
     /// checks the chain checksums, because a record may look like an entry.
-    static func find(in bytes: ByteSlice) -> [FoundEntry] {
-        var (rest, entries) = (bytes, [FoundEntry]())
+    static func find(in bytes: ByteSlice) -> [SalvagedEntry] {
+        var (rest, entries) = (bytes, [SalvagedEntry]())
         while rest.count >= LogEntry.wireHeaderSize {
             var reader = ByteReader(rest)
             do {
-                entries.append(try LogEntry.findWire(from: &reader))
+                entries.append(try LogEntry.salvageWire(from: &reader))
                 rest = rest.dropFirst(reader.position)
             } catch {
                 rest = rest.dropFirst(1)

@@ -8,7 +8,7 @@ import HoldfastRaft
 /// session, here or on another node, and keeps the entries that it has.
 package final class BackupServer {
     /// Maximum size of one reply in bytes, unless a single entry is larger.
-    package static let pieceBytes = 2 << 20
+    package static let chunkBytes = 2 << 20
 
     private(set) var sessions = BackupSessions()
 
@@ -52,7 +52,7 @@ package final class BackupServer {
         sessions.isBeginning = true
         sessions[id] = .init(
             id: id, next: first, last: last.index, expiry: context.tick(in: BackupSessions.leaseMilliseconds))
-        storage.run({ [state = machine.broker] (_: any Disk) throws(DiskFailure) -> (BackupManifest, ByteSlice) in
+        storage.run({ [state = machine.broker] (_: any Disk) throws(DiskError) -> (BackupManifest, ByteSlice) in
             let pieces = state.encodeSnapshot()
             var writer = ByteWriter(capacity: pieces.reduce(0) { $0 + $1.count })
             for piece in pieces { writer.bytes(piece) }
@@ -74,7 +74,7 @@ package final class BackupServer {
         guard let state = renew(id)?.state, offset < state.count else {
             return .failure(BackupError("node \(context.node) has no backup session with byte \(offset) of a state"))
         }
-        return .success(state.slice(Int(offset), min(state.count - Int(offset), Self.pieceBytes)))
+        return .success(state.slice(Int(offset), min(state.count - Int(offset), Self.chunkBytes)))
     }
 
     /// Reads the first entries of `range`, at least one, in the format for peers. Earlier entries may then be deleted.
@@ -93,7 +93,7 @@ package final class BackupServer {
             sessions[id]?.isReading = false
             answer(result)
         }
-        readApplied(range, maximumBytes: min(maximumBytes, Self.pieceBytes)) { [unowned self] entries in
+        readApplied(range, maximumBytes: min(maximumBytes, Self.chunkBytes)) { [unowned self] entries in
             guard let entries else {
                 let reason = first < storage.log.firstIndex ? "it is deleted" : "it is damaged"
                 return finish(.failure(BackupError("node \(context.node) cannot read entry \(first): \(reason)")))
@@ -121,7 +121,7 @@ package final class BackupServer {
             bytes += entry.wireSize
         }
         if !cached.isEmpty { return completed(cached) }
-        reader.withSlots(of: [range.lowerBound], followingBytes: maximumBytes) { [unowned self] _ in
+        reader.withPositions(of: [range.lowerBound], followingBytes: maximumBytes) { [unowned self] _ in
             let last = min(range.upperBound, storage.log.flushedIndex)
             guard let run = storage.log.readableRun(from: range.lowerBound, through: last, maximumBytes: maximumBytes)
             else { return completed(nil) }

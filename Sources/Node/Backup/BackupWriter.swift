@@ -59,7 +59,7 @@ package struct BackupWriter {
         return next < needed.upperBound ? missing + [next..<needed.upperBound] : missing
     }
 
-    package mutating func store(_ entries: Range<UInt64>, _ pieces: [ByteSlice]) throws(DiskFailure) {
+    package mutating func store(_ entries: Range<UInt64>, _ pieces: [ByteSlice]) throws(DiskError) {
         try disk.replace(BackupPart.name(entries.lowerBound), with: pieces, directory: "")
         parts.append(entries)
     }
@@ -77,7 +77,7 @@ package struct BackupWriter {
         try disk.syncDirectory("")
     }
 
-    private mutating func removeParts(where isUseless: (Range<UInt64>) -> Bool) throws(DiskFailure) {
+    private mutating func removeParts(where isUseless: (Range<UInt64>) -> Bool) throws(DiskError) {
         for part in parts where isUseless(part) { try disk.remove(BackupPart.name(part.lowerBound)) }
         parts.removeAll(where: isUseless)
     }

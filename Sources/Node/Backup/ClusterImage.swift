@@ -107,7 +107,7 @@ package struct ClusterImage {
 
 extension Disk {
     /// Removes those of `names` that exist. A directory is removed with its files.
-    fileprivate func removeDurably(_ names: [String]) throws(DiskFailure) {
+    fileprivate func removeDurably(_ names: [String]) throws(DiskError) {
         for entry in try list("") where names.contains(entry.name) {
             if entry.isDirectory {
                 for file in try list(entry.name) { try remove(entry.name + "/" + file.name) }

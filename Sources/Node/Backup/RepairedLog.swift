@@ -9,7 +9,7 @@ import HoldfastLogStore
 /// its substitute only fills the gaps that it leaves in the offsets (`OffsetGapFinder`).
 struct RepairedLog {
     /// Function that iterates over the entries from the given index to the end.
-    typealias Source = (UInt64, (FoundEntry) throws -> Void) throws -> Void
+    typealias Source = (UInt64, (SalvagedEntry) throws -> Void) throws -> Void
 
     /// Thrown when records turn out to belong to a topic that the lost entry `entry` must have created.
     private struct MissingTopicError: Error {

@@ -26,7 +26,7 @@ package final class ClusterClock {
     }
 
     func onReport(_ milliseconds: Int64, from peer: NodeID) {
-        if !consensus.members.isStranger(peer) {
+        if !consensus.members.isUnknownPeer(peer) {
             clocks.record(milliseconds, of: peer, now: context.clock.now)
         }
     }

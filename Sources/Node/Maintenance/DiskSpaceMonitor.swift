@@ -10,7 +10,7 @@ package final class DiskSpaceMonitor {
 
     /// Called after each reading that finds this node's disk low.
     var onLow: () -> Void = {}
-    private var capacity: DiskRoom
+    private var capacity: DiskCapacity
     /// Earliest tick for the next leadership transfer.
     private var nextTransferTick = 0
 
@@ -24,13 +24,13 @@ package final class DiskSpaceMonitor {
         self.storage = storage
         self.consensus = consensus
         self.transfer = transfer
-        capacity = DiskRoom(of: context.node, minimumFreeBytes: context.settings.minimumFreeBytes)
+        capacity = DiskCapacity(of: context.node, minimumFreeBytes: context.settings.minimumFreeBytes)
     }
 
     /// The last reading of this node's free space; nil before the first one.
     package var lastReading: SpaceReport? { capacity.own }
     /// Whether this leader refuses records, because its own disk is low or too few voters have capacity.
-    package var isIntakeStopped: Bool { capacity.isIntakeStopped }
+    package var areWritesBlocked: Bool { capacity.areWritesBlocked }
     package func isLow(_ member: NodeID) -> Bool { capacity.isLow(member) }
 
     func tick() {
@@ -42,7 +42,7 @@ package final class DiskSpaceMonitor {
         if context.isDue(every: context.settings.clockMilliseconds, atOnce: true) { report(to: consensus.otherMembers) }
         if context.ticks >= nextTransferTick, let successor = capacity.successor(consensus.raft) {
             nextTransferTick = context.tick(in: Self.transferBackoffMilliseconds)
-            context.report(.handingOverForSpace(to: successor))
+            context.report(.transferringForSpace(to: successor))
             transfer.begin(to: successor)
         }
         checkWrites()
@@ -56,13 +56,13 @@ package final class DiskSpaceMonitor {
     func report(to peers: [NodeID]) { consensus.perform(capacity.reports(to: peers)) }
 
     func onReport(_ report: SpaceReport, from peer: NodeID) {
-        if !consensus.members.isStranger(peer) { capacity.record(report, of: peer) }
+        if !consensus.members.isUnknownPeer(peer) { capacity.record(report, of: peer) }
     }
 
     private func readSpace() {
         guard capacity.beginReading() else { return }
         let limit = context.settings.maximumLogBytes
-        let reading = { @Sendable (disk: any Disk) throws(DiskFailure) -> (space: DiskSpace, logBytes: UInt64) in
+        let reading = { @Sendable (disk: any Disk) throws(DiskError) -> (space: DiskSpace, logBytes: UInt64) in
             let space = try disk.space()
             guard limit > 0 else { return (space, 0) }
             let used = try disk.list(Node.groupDirectory).reduce(0) { $0 + $1.size }

@@ -64,7 +64,7 @@ final class LogMaintenance {
         }
     }
 
-    func tick(mayReleaseSlots: Bool) {
+    func tick(mayReleasePositions: Bool) {
         if context.isDue(every: context.settings.rewriteCheckMilliseconds) { snapshots.deleteFirstSegment() }
         // A spool has no peer to repair its entries. After a snapshot, it no longer needs the delivered ones.
         if context.settings.isSpool, context.isDue(every: Self.spoolSnapshotMilliseconds),
@@ -72,8 +72,10 @@ final class LogMaintenance {
         {
             snapshots.requestSnapshot()
         }
-        if mayReleaseSlots, context.isDue(every: Self.releaseMilliseconds), let snapshot = storage.log.newestSnapshot {
-            storage.log.releaseSlots(before: min(snapshot.index, consensus.raft.commitIndex, machine.appliedIndex))
+        if mayReleasePositions, context.isDue(every: Self.releaseMilliseconds),
+            let snapshot = storage.log.newestSnapshot
+        {
+            storage.log.releasePositions(before: min(snapshot.index, consensus.raft.commitIndex, machine.appliedIndex))
         }
         let isIdle = idleDetector.tick(
             isWriting: !storage.isIdle, lastIndex: storage.log.lastIndex,

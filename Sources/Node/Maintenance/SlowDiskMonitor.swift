@@ -49,7 +49,7 @@ final class SlowDiskMonitor {
             let successor = voter(having: majority)
         else { return }
         nextTransferTick = context.tick(in: Self.transferBackoffMilliseconds)
-        context.report(.handingOverForSlowDisk(to: successor, unflushedBytes: appender.unflushedBytes))
+        context.report(.transferringForSlowDisk(to: successor, unflushedBytes: appender.unflushedBytes))
         transfer.begin(to: successor)
     }
 

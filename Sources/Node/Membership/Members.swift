@@ -8,13 +8,13 @@ struct Members {
     /// Index of the last log entry when the process started.
     let recoveredIndex: UInt64
     private(set) var configurations: ConfigurationLog
-    private(set) var acquaintances: Acquaintances
+    private(set) var peerIdentities: PeerIdentities
     private(set) var removedAt: UInt64?
     /// Log index of the newest configuration without this node, as reported by peers; nil if none was reported.
     private var notMemberSince: UInt64?
     /// Whether the node has started from a snapshot. A directory without member records has one only after a restore.
     private let hasSnapshot: Bool
-    /// Connected peers that belong to another cluster with the same id (`Introduction.isForeign`).
+    /// Connected peers that belong to another cluster with the same id (`Hello.isForeign`).
     private(set) var otherClusterPeers: Set<NodeID> = []
 
     init(_ identity: NodeIdentity, _ settings: NodeSettings, _ restored: RestoredReplica) {
@@ -22,7 +22,7 @@ struct Members {
         recoveredIndex = restored.raft.lastIndex
         hasSnapshot = restored.snapshot != nil
         configurations = restored.configurations
-        acquaintances = Acquaintances(identity, settings.advertisement, levels: settings.levels)
+        peerIdentities = PeerIdentities(identity, settings.advertisement, levels: settings.levels)
     }
 
     var newest: GroupConfiguration { configurations.newest }
@@ -31,14 +31,14 @@ struct Members {
 
     mutating func append(_ configuration: GroupConfiguration, at index: UInt64) {
         configurations.append(configuration, at: index)
-        acquaintances.verify(against: newest)
+        peerIdentities.verify(against: newest)
     }
 
     /// Forgets the configurations after `index`. Returns false if there were none.
     mutating func truncate(after index: UInt64) -> Bool {
         guard configurations.lastIndex > index else { return false }
         configurations.truncate(after: index)
-        acquaintances.verify(against: newest)
+        peerIdentities.verify(against: newest)
         return true
     }
 
@@ -48,7 +48,7 @@ struct Members {
         let former = configurations.entry(at: before).configuration
         configurations = known
         let actions = forgetFormerMembers(of: former, applied: applied)
-        acquaintances.verify(against: newest)
+        peerIdentities.verify(against: newest)
         return actions
     }
 
@@ -62,11 +62,11 @@ struct Members {
         let now = configurations.entry(at: applied)
         var actions: [ReplicaAction] = []
         for member in before.members(goneBy: now.configuration) {
-            let isForgotten = acquaintances.removeMember(member, before.record(of: member).incarnation, newest)
+            let isForgotten = peerIdentities.removeMember(member, before.record(of: member).incarnation, newest)
             guard isForgotten, now.configuration.membership.contains(member) else { continue }
             actions.append(.send(.notMember(configuration: now.index), to: NodeID(member)))
         }
-        return actions + notices(to: acquaintances.peers, applied: applied)
+        return actions + notices(to: peerIdentities.peers, applied: applied)
     }
 
     /// `notMember` messages to those of `peers` that the applied configuration does not have as members.
@@ -82,12 +82,12 @@ struct Members {
     // MARK: Peer identities
 
     /// Whether the peer has another data directory than the one that the log records for its id.
-    func isStranger(_ peer: NodeID) -> Bool { acquaintances.strangers.contains(peer.rawValue) }
+    func isUnknownPeer(_ peer: NodeID) -> Bool { peerIdentities.unknownPeers.contains(peer.rawValue) }
 
     /// This node's `Hello`. A restored founder lists its own directory until its log has member records. A newly
     /// formatted founder does not: it may have replaced a lost disk by mistake, and must then stop.
-    private var introduction: Introduction {
-        var own = acquaintances.own
+    private var hello: Hello {
+        var own = peerIdentities.own
         own.directories = newest.records.filter { $0.incarnation != 0 }.map {
             .init(member: $0.id, incarnation: $0.incarnation)
         }
@@ -97,36 +97,37 @@ struct Members {
         return own
     }
 
-    func introduction(to peer: NodeID) -> ReplicaAction { .send(.introduction(introduction), to: peer) }
+    func hello(to peer: NodeID) -> ReplicaAction { .send(.hello(hello), to: peer) }
 
     /// Refuses the peers of another cluster while they are connected. `other` is the `Hello` that `peer` has just sent.
     /// This node stops only if the refused peers are a majority of its voters: then this node is in the wrong cluster.
-    mutating func rejectOtherClusters(after other: Introduction, of peer: NodeID) -> [ReplicaAction] {
-        var (own, candidates) = (introduction, [(id: peer.rawValue, hello: other)])
+    mutating func rejectOtherClusters(after other: Hello, of peer: NodeID) -> [ReplicaAction] {
+        var (own, candidates) = (hello, [(id: peer.rawValue, hello: other)])
         // A restored node without member records also trusts the peers that have none either.
         if newest.records.isEmpty, own.listsOnlyOwnDirectory {
-            candidates += acquaintances.peers.compactMap { id in
-                acquaintances.introductions[id].flatMap { id == peer.rawValue ? nil : (id, $0) }
+            candidates += peerIdentities.peers.compactMap { id in
+                peerIdentities.hellos[id].flatMap { id == peer.rawValue ? nil : (id, $0) }
             }
             own.directories += candidates.filter(\.hello.listsOnlyOwnDirectory).flatMap(\.hello.directories)
         }
         let found = candidates.filter { own.isForeign(node, to: $0.hello, of: $0.id) }.map { NodeID($0.id) }
         if found.isEmpty { return [] }
-        for id in found { acquaintances.remove(id.rawValue) }
+        for id in found { peerIdentities.remove(id.rawValue) }
         otherClusterPeers.formUnion(found)
         let voters = newest.membership.voters
         let isOutvoted = voters.count { otherClusterPeers.contains(NodeID($0)) } >= Quorum.size(voters: voters.count)
-        return found.map { .report(.foreignerRefused($0)) } + (isOutvoted ? [.stop(.foreignData(NodeID(node)))] : [])
+        return found.map { .report(.otherClusterRefused($0)) }
+            + (isOutvoted ? [.stop(.wrongDataDirectory(NodeID(node)))] : [])
     }
 
-    mutating func onIntroduction(
-        _ introduction: Introduction, of peer: NodeID, applied: UInt64
+    mutating func onHello(
+        _ hello: Hello, of peer: NodeID, applied: UInt64
     ) -> [ReplicaAction] {
-        acquaintances.add(peer.rawValue, introduction, newest)
+        peerIdentities.add(peer.rawValue, hello, newest)
         let refusal: [ReplicaAction] =
-            isStranger(peer)
+            isUnknownPeer(peer)
             ? [
-                .report(.strangerRefused(peer)),
+                .report(.unknownPeerRefused(peer)),
                 .send(.incarnationMismatch(configuration: configurations.lastIndex), to: peer),
             ]
             : []
@@ -134,27 +135,27 @@ struct Members {
     }
 
     mutating func remove(_ peer: NodeID) {
-        acquaintances.remove(peer.rawValue)
+        peerIdentities.remove(peer.rawValue)
         otherClusterPeers.remove(peer)
     }
 
     /// Member records that the leader should write into the log; nil if the log has all data directories and addresses.
     mutating func takeRecordUpdate() -> [MemberRecord]? {
-        guard acquaintances.needsRecordUpdate else { return nil }
-        acquaintances.needsRecordUpdate = false
-        return acquaintances.completing(newest, self: node)
+        guard peerIdentities.needsRecordUpdate else { return nil }
+        peerIdentities.needsRecordUpdate = false
+        return peerIdentities.completing(newest, self: node)
     }
 
     /// Called when Raft has refused the entry with the member records, so that they are proposed again.
-    mutating func retryRecordUpdate() { acquaintances.needsRecordUpdate = true }
+    mutating func retryRecordUpdate() { peerIdentities.needsRecordUpdate = true }
 
     // MARK: This node's membership
 
     /// Whether this node's data directory is or was a member's. False for a node that waits to be added.
     private var wasMember: Bool {
-        acquaintances.own.isFounder || configurations.entries.contains { entry in
+        peerIdentities.own.isFounder || configurations.entries.contains { entry in
             let record = entry.configuration.record(of: node)
-            return record.incarnation != 0 && record.incarnation == acquaintances.own.incarnation
+            return record.incarnation != 0 && record.incarnation == peerIdentities.own.incarnation
         }
     }
 
@@ -174,7 +175,7 @@ struct Members {
     /// answers vote requests: its log may be out of date, and the candidate decides whether the vote counts.
     var hasIncarnationMismatch: Bool {
         let known = newest.record(of: node).incarnation
-        return known != 0 && known != acquaintances.own.incarnation
+        return known != 0 && known != peerIdentities.own.incarnation
     }
 
     /// Called when `peer` says that the committed configuration at `index` does not list this node. If this node was a
@@ -186,9 +187,9 @@ struct Members {
         let wasAwaiting = awaitsMembership
         notMemberSince = max(notMemberSince ?? 0, index)
         if awaitsMembership, !wasAwaiting { actions.append(.report(.awaitingMembership)) }
-        if acquaintances.notMemberIndexes[peer.rawValue].map({ $0 < index }) ?? true {
-            acquaintances.notMemberIndexes[peer.rawValue] = index
-            actions.append(introduction(to: peer))
+        if peerIdentities.notMemberIndexes[peer.rawValue].map({ $0 < index }) ?? true {
+            peerIdentities.notMemberIndexes[peer.rawValue] = index
+            actions.append(hello(to: peer))
         }
         return actions
     }
@@ -197,7 +198,7 @@ struct Members {
     /// this log already has that configuration, the message may be outdated, and the newest configuration decides.
     func onIncarnationMismatch(configuration index: UInt64) -> [ReplicaAction] {
         guard index > configurations.lastIndex || hasIncarnationMismatch else { return [] }
-        return [wasMember ? .stop(.foreignData(NodeID(node))) : .report(.knownWithOtherData)]
+        return [wasMember ? .stop(.wrongDataDirectory(NodeID(node))) : .report(.nodeIDInUse)]
     }
 
     mutating func leave(at index: UInt64) -> [ReplicaAction] {

@@ -3,7 +3,7 @@ import HoldfastPorts
 import HoldfastRaft
 
 /// Reason why the cluster level cannot be raised.
-package enum UpgradeObstacle: Error, Equatable, Sendable {
+package enum UpgradeError: Error, Equatable, Sendable {
     /// The member is not connected, so its build is unknown.
     case absent(NodeID)
     case olderBuild(NodeID, ClosedRange<ClusterLevel>)
@@ -16,11 +16,11 @@ extension MembershipManager {
 
     /// Highest level that all members support; the current one if no build supports more. Throws if a member is not
     /// connected, or if only some members support a higher level.
-    package func commonLevel() throws(UpgradeObstacle) -> ClusterLevel {
+    package func commonLevel() throws(UpgradeError) -> ClusterLevel {
         var oldest = (node: context.node, levels: context.settings.levels)
         var highest = context.settings.levels.upperBound
         for member in consensus.otherMembers {
-            guard let levels = consensus.members.acquaintances.introduction(of: member.rawValue)?.levels else {
+            guard let levels = consensus.members.peerIdentities.hello(of: member.rawValue)?.levels else {
                 throw .absent(member)
             }
             highest = max(highest, levels.upperBound)
@@ -43,7 +43,7 @@ extension MembershipManager {
 }
 
 extension NodeSettings {
-    func fault(at level: ClusterLevel?) -> NodeFault? {
+    func fault(at level: ClusterLevel?) -> NodeError? {
         guard let level, !levels.contains(level) else { return nil }
         return .unsupportedLevel(level, supported: levels)
     }

@@ -27,8 +27,8 @@ extension MembershipManager {
     }
 
     private func exchangesVoterReports(with peer: NodeID) -> Bool {
-        context.settings.levels.contains(.fourth)
-            && consensus.members.acquaintances.introduction(of: peer.rawValue)?.levels.contains(.fourth) != false
+        context.settings.levels.contains(.transactionsV2)
+            && consensus.members.peerIdentities.hello(of: peer.rawValue)?.levels.contains(.transactionsV2) != false
     }
 
     private var monotonicMilliseconds: Int64 { context.clock.now.sinceStart.wholeMilliseconds }
@@ -38,7 +38,7 @@ extension MembershipManager {
     }
 
     /// Number of voters that answer this leader, itself included; 0 on a node that does not lead.
-    package var votersInTouch: Int { consensus.raft.membership.voters.count { consensus.raft.isRecentlyActive($0) } }
+    package var activeVoterCount: Int { consensus.raft.membership.voters.count { consensus.raft.isRecentlyActive($0) } }
 
     /// Number of nodes that must have a record before it is acknowledged; 0 if the commit is enough. `minimum` is the
     /// topic's `min.insync.replicas`.
@@ -69,12 +69,12 @@ extension MembershipManager {
         let hasChanged = voterMonitor.update(
             voters, term: consensus.raft.term, commit: consensus.raft.cursors.committed, now: monotonicMilliseconds)
         guard hasChanged || context.isDue(every: Self.voterReportMilliseconds),
-            context.settings.levels.contains(.fourth)
+            context.settings.levels.contains(.transactionsV2)
         else {
             return
         }
         for member in consensus.otherMembers
-        where consensus.members.acquaintances.introduction(of: member.rawValue)?.levels.contains(.fourth) == true {
+        where consensus.members.peerIdentities.hello(of: member.rawValue)?.levels.contains(.transactionsV2) == true {
             consensus.send(.voters(voterMonitor.status), to: member)
         }
     }

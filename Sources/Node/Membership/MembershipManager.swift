@@ -5,7 +5,7 @@ import HoldfastRaft
 
 package enum ChangeOutcome: Equatable, Sendable {
     case committed(index: UInt64)
-    case refused(ChangeRefusal)
+    case refused(ChangeRefusalReason)
     /// Leadership was lost before the change was committed. The next leader's configuration shows whether it was made.
     case unknown
 }
@@ -44,21 +44,21 @@ package final class MembershipManager {
 
     /// Addresses and rack of `member`: from the log or, if the log has none yet, from the member's `Hello`.
     package func advertisement(of member: NodeID) -> Advertisement {
-        if member == context.node { return consensus.members.acquaintances.own.advertisement }
+        if member == context.node { return consensus.members.peerIdentities.own.advertisement }
         let logged = announcedConfiguration.record(of: member.rawValue).advertisement
         if logged != Advertisement() { return logged }
-        return consensus.members.acquaintances.introduction(of: member.rawValue)?.advertisement ?? logged
+        return consensus.members.peerIdentities.hello(of: member.rawValue)?.advertisement ?? logged
     }
 
     /// Whether the log has this node's current addresses, so that the other nodes can tell them to clients.
     var isAdvertised: Bool {
         announcedConfiguration.record(of: context.node.rawValue).advertisement
-            == consensus.members.acquaintances.own.advertisement
+            == consensus.members.peerIdentities.own.advertisement
     }
 
     /// This node and its connected peers, ascending by id. A node that is not a member yet knows no others.
-    package var introducedNodes: [NodeID] {
-        (consensus.members.acquaintances.peers + [context.node.rawValue]).sorted().map { NodeID($0) }
+    package var identifiedNodes: [NodeID] {
+        (consensus.members.peerIdentities.peers + [context.node.rawValue]).sorted().map { NodeID($0) }
     }
 
     // MARK: Changes
@@ -88,7 +88,8 @@ package final class MembershipManager {
     }
 
     /// Confirms leadership first: a deposed leader's member list may be stale.
-    private func confirm(_ refusal: ChangeRefusal, by leader: Leader, _ answer: @escaping (ChangeOutcome) -> Void) {
+    private func confirm(_ refusal: ChangeRefusalReason, by leader: Leader, _ answer: @escaping (ChangeOutcome) -> Void)
+    {
         leader.readBarrier { [unowned self] isCurrent in
             answer(.refused(isCurrent ? refusal : .notLeader(leader: consensus.raft.leader)))
         }
@@ -105,7 +106,7 @@ package final class MembershipManager {
     }
 
     /// Leader: writes into the log which data directory each member has, and at which addresses clients find it.
-    func recordIntroductions(_ leader: Leader) {
+    func recordPeerIdentities(_ leader: Leader) {
         guard consensus.raft.isReady, let records = consensus.members.takeRecordUpdate() else { return }
         leader.flushOpenEntry()
         if case .refused = propose(.restate, records: records, by: leader) { consensus.members.retryRecordUpdate() }
@@ -123,11 +124,11 @@ package final class MembershipManager {
         consensus.perform(consensus.members.leave(at: index))
     }
 
-    func onIntroduction(_ introduction: Introduction, from peer: NodeID) {
-        consensus.perform(consensus.members.rejectOtherClusters(after: introduction, of: peer))
+    func onHello(_ hello: Hello, from peer: NodeID) {
+        consensus.perform(consensus.members.rejectOtherClusters(after: hello, of: peer))
         if consensus.isForeign(peer) { return }
-        sendLevel(to: peer, supporting: introduction.levels)
-        consensus.perform(consensus.members.onIntroduction(introduction, of: peer, applied: machine.appliedIndex))
+        sendLevel(to: peer, supporting: hello.levels)
+        consensus.perform(consensus.members.onHello(hello, of: peer, applied: machine.appliedIndex))
     }
 }
 

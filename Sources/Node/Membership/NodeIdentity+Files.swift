@@ -7,11 +7,11 @@ extension NodeIdentity {
     package static let fileNames = ["identity", "identity.copy"]
     private static let temporaryName = "identity.new"
 
-    func write(to disk: any Disk) throws(DiskFailure) {
+    func write(to disk: any Disk) throws(DiskError) {
         for name in Self.fileNames { try write(to: disk, as: name) }
     }
 
-    private func write(to disk: any Disk, as name: String) throws(DiskFailure) {
+    private func write(to disk: any Disk, as name: String) throws(DiskError) {
         if try disk.list("").contains(where: { $0.name == Self.temporaryName }) { try disk.remove(Self.temporaryName) }
         let file = try disk.open(Self.temporaryName, .createNew)
         defer { disk.close(file) }
@@ -22,9 +22,9 @@ extension NodeIdentity {
     }
 
     /// Reads the identity, and writes a missing or damaged file again. Throws `.notFormatted` if neither file exists.
-    static func read(from disk: any Disk) throws(NodeFault) -> (identity: NodeIdentity, findings: [RecoveryFinding]) {
+    static func read(from disk: any Disk) throws(NodeError) -> (identity: NodeIdentity, findings: [RecoveryFinding]) {
         var found: NodeIdentity?
-        var faults: [(name: String, fault: NodeFault)] = []
+        var faults: [(name: String, fault: NodeError)] = []
         for name in fileNames {
             do {
                 let identity = try read(name, from: disk)
@@ -35,7 +35,7 @@ extension NodeIdentity {
             }
         }
         guard let found else {
-            if try Node.onDisk({ () throws(DiskFailure) in try disk.has(ClusterImage.draftIdentity) }) {
+            if try Node.onDisk({ () throws(DiskError) in try disk.has(ClusterImage.draftIdentity) }) {
                 throw .badIdentity("'holdfast recover' or 'holdfast restore' was interrupted; run that command again")
             }
             // A disk error is reported before any other fault: the file may be readable later.
@@ -63,7 +63,7 @@ extension NodeIdentity {
     }
 
     /// Reads one of the two files, and changes nothing.
-    package static func read(_ name: String, from disk: any Disk) throws(NodeFault) -> NodeIdentity {
+    package static func read(_ name: String, from disk: any Disk) throws(NodeError) -> NodeIdentity {
         let bytes: ByteSlice?
         do {
             bytes = try contents(of: name, on: disk)
@@ -81,7 +81,7 @@ extension NodeIdentity {
         }
     }
 
-    private static func contents(of name: String, on disk: any Disk) throws(DiskFailure) -> ByteSlice? {
+    private static func contents(of name: String, on disk: any Disk) throws(DiskError) -> ByteSlice? {
         guard try disk.list("").contains(where: { $0.name == name }) else { return nil }
         let file = try disk.open(name, .readOnly)
         defer { disk.close(file) }
@@ -89,7 +89,7 @@ extension NodeIdentity {
     }
 }
 
-extension NodeFault {
+extension NodeError {
     fileprivate var reason: String {
         switch self {
         case .notFormatted: "missing"

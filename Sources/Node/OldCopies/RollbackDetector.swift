@@ -8,7 +8,7 @@ final class RollbackDetector {
     /// new members need up to five seconds to connect.
     private static let peerWaitMilliseconds = 7_000
 
-    private var startReports: StartReports
+    private var bootEpochExchange: BootEpochExchange
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -20,17 +20,18 @@ final class RollbackDetector {
         self.storage = storage
         self.consensus = consensus
         self.appender = appender
-        startReports = StartReports(durable: storage.log.starts)
+        bootEpochExchange = BootEpochExchange(durable: storage.log.bootEpochs)
     }
 
-    var savedStarts: Starts { startReports.durable }
+    var savedBootEpochs: BootEpochs { bootEpochExchange.durable }
 
     private var isOldCopy: Bool { storage.log.isOldCopy }
-    private var directory: UInt64 { consensus.members.acquaintances.own.incarnation }
+    private var directory: UInt64 { consensus.members.peerIdentities.own.incarnation }
 
-    private var ownReport: StartReport {
-        StartReport(
-            directory: directory, starts: startReports.durable, term: consensus.raft.term, isOldCopy: isOldCopy,
+    private var ownReport: BootEpochReport {
+        BootEpochReport(
+            directory: directory, bootEpochs: bootEpochExchange.durable, term: consensus.raft.term,
+            isOldCopy: isOldCopy,
             last: consensus.raft.lastPosition, membership: consensus.raft.membership)
     }
 
@@ -42,33 +43,34 @@ final class RollbackDetector {
                 matched: Position(index: progress.matched, term: consensus.raft.term(at: progress.matched) ?? 0),
                 lossCount: lossCount)
         }
-        consensus.send(.starts(report), to: peer)
+        consensus.send(.bootEpochs(report), to: peer)
     }
 
-    func onReport(_ report: StartReport, from peer: NodeID) {
-        let isFirst = startReports.received.updateValue(report, forKey: peer.rawValue) == nil
+    func onReport(_ report: BootEpochReport, from peer: NodeID) {
+        let isFirst = bootEpochExchange.received.updateValue(report, forKey: peer.rawValue) == nil
         if isFirst, let matched = consensus.raft.progress(of: peer.rawValue)?.matched, report.last.index < matched {
             context.report(.followerLostEntries(peer, acknowledged: matched, last: report.last.index))
         }
-        let operations = storage.log.remember(report.starts, of: report.directory)
-        if !operations.isEmpty { saveStarts(operations) }
+        let operations = storage.log.remember(report.bootEpochs, of: report.directory)
+        if !operations.isEmpty { saveBootEpochs(operations) }
         guard provesOldCopy(report) else { return }
         if !isOldCopy {
             context.report(.oldCopy(knownBy: peer, isLate: consensus.raft.leader != nil && !consensus.raft.isRejoining))
         }
         let lossCount = report.acknowledged.directory == directory ? report.acknowledged.lossCount : 0
-        announceStarts(after: storage.log.noteOldCopy(start: report.starts.newest(of: directory), lossCount: lossCount))
+        announceBootEpochs(
+            after: storage.log.recordOldCopy(start: report.bootEpochs.newest(of: directory), lossCount: lossCount))
         appender.reportLoss()
         consensus.raft.mustNotCampaign = true
         consensus.raft.revertToFollower(term: consensus.raft.term)
         consensus.drain()
     }
 
-    func onDisconnected(_ peer: NodeID) { startReports.onDisconnected(peer.rawValue) }
+    func onDisconnected(_ peer: NodeID) { bootEpochExchange.onDisconnected(peer.rawValue) }
 
     /// Whether the sender remembers a boot epoch, a loss or an acknowledgement that this node does not know.
-    private func provesOldCopy(_ report: StartReport) -> Bool {
-        if let start = report.starts.newest(of: directory), !storage.log.starts.includes(start) { return true }
+    private func provesOldCopy(_ report: BootEpochReport) -> Bool {
+        if let start = report.bootEpochs.newest(of: directory), !storage.log.bootEpochs.includes(start) { return true }
         let acknowledged = report.acknowledged
         // A later leader may have replaced the entries that a leader of an earlier term remembers.
         guard acknowledged.directory == directory, report.term >= consensus.raft.term else { return false }
@@ -77,48 +79,48 @@ final class RollbackDetector {
     }
 
     func tick() {
-        if context.ticks == 1 { markStart() }
+        if context.ticks == 1 { writeBootMarker() }
         if isOldCopy { return learnTerm() }
         // A copy of a running node has the current boot epoch, so the epoch must also change while the node runs.
-        if context.isDue(every: context.settings.startRenewalMilliseconds) { startReports.isRenewalDue = true }
-        guard startReports.isRenewalDue, consensus.raft.leader != nil, !startReports.received.isEmpty,
-            startReports.durable == storage.log.starts
+        if context.isDue(every: context.settings.bootEpochRenewalMilliseconds) { bootEpochExchange.isRenewalDue = true }
+        guard bootEpochExchange.isRenewalDue, consensus.raft.leader != nil, !bootEpochExchange.received.isEmpty,
+            bootEpochExchange.durable == storage.log.bootEpochs
         else { return }
-        startReports.isRenewalDue = false
-        announceStarts(after: storage.log.renewStart())
+        bootEpochExchange.isRenewalDue = false
+        announceBootEpochs(after: storage.log.renewBootEpoch())
     }
 
     private func learnTerm() {
         // The loss must be durable before a leader lowers its match index, which may be the only proof of it.
-        guard startReports.durable == storage.log.starts else { return }
+        guard bootEpochExchange.durable == storage.log.bootEpochs else { return }
         // A founder's directory that was formatted again knows no terms, either.
-        var reports = startReports.received.filter {
-            $0.value.term > 0 || !consensus.members.isStranger(NodeID($0.key))
+        var reports = bootEpochExchange.received.filter {
+            $0.value.term > 0 || !consensus.members.isUnknownPeer(NodeID($0.key))
         }
         let isSoleVoter =
             context.settings.isSpool || context.ticks * context.settings.tickMilliseconds >= Self.peerWaitMilliseconds
         guard !reports.isEmpty || isSoleVoter else { return }
         reports[context.node.rawValue] = ownReport
-        guard let term = StartReports.currentTerm(by: reports) else { return }
+        guard let term = BootEpochExchange.currentTerm(by: reports) else { return }
         consensus.raft.revertToFollower(term: term)
         consensus.drain()
-        announceStarts(after: storage.log.endOldCopy())
+        announceBootEpochs(after: storage.log.endOldCopy())
         context.report(.termLearned(term))
     }
 
-    private func saveStarts(_ operations: [DiskOperation], then completed: @escaping () -> Void = {}) {
-        storage.submit(operations) { [unowned self, saved = storage.log.starts] in
-            startReports.durable = saved
+    private func saveBootEpochs(_ operations: [DiskOperation], then completed: @escaping () -> Void = {}) {
+        storage.submit(operations) { [unowned self, saved = storage.log.bootEpochs] in
+            bootEpochExchange.durable = saved
             completed()
         }
     }
 
-    private func markStart() { storage.run(storage.log.markerJob(startReports.durable)) { _ in } }
+    private func writeBootMarker() { storage.run(storage.log.bootMarkerJob(bootEpochExchange.durable)) { _ in } }
 
-    private func announceStarts(after operations: [DiskOperation]) {
-        saveStarts(operations) { [unowned self] in
-            markStart()
-            for peer in consensus.members.acquaintances.peers { report(to: NodeID(peer)) }
+    private func announceBootEpochs(after operations: [DiskOperation]) {
+        saveBootEpochs(operations) { [unowned self] in
+            writeBootMarker()
+            for peer in consensus.members.peerIdentities.peers { report(to: NodeID(peer)) }
         }
     }
 }

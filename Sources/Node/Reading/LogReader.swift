@@ -6,18 +6,18 @@ import HoldfastRecords
 
 /// Reads log entries and parts of them, from memory or the disk. It reports each entry that it cannot read.
 ///
-/// Slots tell where entries are in their files. Memory holds the newest ones; the others come from index files.
+/// Positions tell where entries are in their files. Memory holds the newest ones; the others come from index files.
 final class LogReader {
-    /// Continues work that has waited for slots. `isFound` is false if they cannot be read now.
-    typealias SlotWaiter = (_ isFound: Bool) -> Void
+    /// Continues work that has waited for positions. `isFound` is false if they cannot be read now.
+    typealias PositionWaiter = (_ isFound: Bool) -> Void
 
     /// Approximate number of bytes that one job verifies, so that a large answer does not block the reader thread.
     private static let verifyBytes = 4 << 20
 
     /// Called with the index of an entry that may be damaged.
     var onSuspect: (UInt64) -> Void = { _ in }
-    /// Work that waits for all slots of a segment, by the segment's file.
-    private var slotWaiters: [DiskFile: [SlotWaiter]] = [:]
+    /// Work that waits for all positions of a segment, by the segment's file.
+    private var positionWaiters: [DiskFile: [PositionWaiter]] = [:]
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -28,7 +28,7 @@ final class LogReader {
     }
 
     /// Forgets the reads that wait. Called when a simulated process has ended.
-    func abandon() { slotWaiters = [:] }
+    func abandon() { positionWaiters = [:] }
 
     // MARK: Damage
 
@@ -52,11 +52,11 @@ final class LogReader {
     /// Finds the bytes of `ranges` for a client: in memory if the entries are recent, otherwise as parts of files.
     /// Bytes from files are verified before every answer. Damaged entries are not sent, and their repair begins.
     func open(_ ranges: [StoredRange], _ answer: @escaping (StoredRead) -> Void) {
-        withSlots(of: uncached(ranges)) { [unowned self] _ in openLocated(ranges, answer) }
+        withPositions(of: uncached(ranges)) { [unowned self] _ in openLocated(ranges, answer) }
     }
 
-    /// Entries whose slots are needed to read `ranges`. If one is needed, all are: the entry cache may drop the others
-    /// while slots are read.
+    /// Entries whose positions are needed to read `ranges`. If one is needed, all are: the entry cache may drop the
+    /// others while positions are read.
     private func uncached(_ ranges: [StoredRange]) -> [UInt64] {
         ranges.contains { !isInMemory($0.index) } ? ranges.map { $0.index } : []
     }
@@ -107,13 +107,13 @@ final class LogReader {
 
     /// Answers nil if `range` cannot be read now. If it is in memory, `answer` is called before this function returns.
     func read(_ range: StoredRange, _ answer: @escaping (ByteSlice?) -> Void) {
-        withSlots(of: uncached([range])) { [unowned self] _ in readLocated(range, answer) }
+        withPositions(of: uncached([range])) { [unowned self] _ in readLocated(range, answer) }
     }
 
     /// Answers with the time at which the entry at `index` was made, in milliseconds since 1970; nil if it is gone.
     func readTime(ofEntry index: UInt64, _ answer: @escaping (Int64?) -> Void) {
         if let entry = storage.cache.entry(index) { return answer(entry.timestamp) }
-        withSlots(of: [index]) { [unowned self] _ in
+        withPositions(of: [index]) { [unowned self] _ in
             guard let location = storage.log.location(of: index) else { return answer(nil) }
             storage.readEntry(location) { answer($0?.timestamp) }
         }
@@ -122,7 +122,7 @@ final class LogReader {
     /// Like `read`, but takes only `range` from the disk, not its whole entry, which may have batches of many queues.
     /// The batches' own checksums then vouch for the records, though not for the leader epochs in their headers.
     func readRecords(_ range: StoredRange, _ answer: @escaping (ByteSlice?) -> Void) {
-        withSlots(of: uncached([range])) { [unowned self] _ in
+        withPositions(of: uncached([range])) { [unowned self] _ in
             guard storage.cache.entry(range.index) == nil, let location = storage.log.location(of: range.index),
                 range.position + range.length <= location.payloadLength
             else { return readLocated(range, answer) }
@@ -171,41 +171,45 @@ final class LogReader {
         answer(writer.finish())
     }
 
-    // MARK: Slots
+    // MARK: Entry positions
 
     /// Calls `body` when the log can locate the entries `indexes`; at once if it can do so now. The log may change
-    /// meanwhile. See `LogStore.slotLookUp` for `followingBytes`.
-    func withSlots(of indexes: [UInt64], followingBytes: Int = 0, _ body: @escaping SlotWaiter) {
-        guard let job = storage.log.slotLookUp(of: indexes, followingBytes: followingBytes) else { return body(true) }
-        let retry: SlotWaiter = { [unowned self] isFound in
-            isFound ? withSlots(of: indexes, followingBytes: followingBytes, body) : body(false)
+    /// meanwhile. See `LogStore.positionLookup` for `followingBytes`.
+    func withPositions(of indexes: [UInt64], followingBytes: Int = 0, _ body: @escaping PositionWaiter) {
+        guard let job = storage.log.positionLookup(of: indexes, followingBytes: followingBytes) else {
+            return body(true)
+        }
+        let retry: PositionWaiter = { [unowned self] isFound in
+            isFound ? withPositions(of: indexes, followingBytes: followingBytes, body) : body(false)
         }
         storage.lookUp(job.read) { [unowned self] result in
             if let failure = result.failure { context.report(.jobFailed(failure)) }
             guard let found = result.value else { return body(false) }
-            if let segment = found.unindexed { return restoreSlots(of: segment, then: retry) }
-            storage.log.onSlotsRead(found)
+            if let segment = found.unindexed { return restorePositions(of: segment, then: retry) }
+            storage.log.onPositionsRead(found)
             retry(true)
         }
     }
 
-    /// Takes all slots of `segment` back into memory. One job serves all callers.
-    func restoreSlots(of segment: ReleasedSegment, then waiter: @escaping SlotWaiter) {
-        slotWaiters[segment.file, default: []].append(waiter)
-        guard slotWaiters[segment.file]?.count == 1 else { return }
-        storage.run(segment.readSlots, reportsFailure: false) { [unowned self] result in
-            let isFound = slotsRead(result, of: segment)
-            for waiter in slotWaiters.removeValue(forKey: segment.file) ?? [] { waiter(isFound) }
+    /// Takes all positions of `segment` back into memory. One job serves all callers.
+    func restorePositions(of segment: ReleasedSegment, then waiter: @escaping PositionWaiter) {
+        positionWaiters[segment.file, default: []].append(waiter)
+        guard positionWaiters[segment.file]?.count == 1 else { return }
+        storage.run(segment.readPositions, reportsFailure: false) { [unowned self] result in
+            let isFound = positionsRead(result, of: segment)
+            for waiter in positionWaiters.removeValue(forKey: segment.file) ?? [] { waiter(isFound) }
         }
     }
 
-    private func slotsRead(_ result: Result<ReleasedSegment.Slots, DiskFailure>, of segment: ReleasedSegment) -> Bool {
+    private func positionsRead(_ result: Result<ReleasedSegment.Positions, DiskError>, of segment: ReleasedSegment)
+        -> Bool
+    {
         guard case .notNeeded = storage.restart else { return false }
         // The segment may be deleted by now. A failure then means nothing.
         guard storage.log.releasedSegment(of: segment.first)?.file == segment.file else { return true }
         switch result.map({ storage.log.restore($0, of: segment) }) {
         case .success(.done): return true
-        case .success(.sidecarDamaged):
+        case .success(.segmentIndexDamaged):
             reportDamagedIndex(first: segment.first)
             return true
         case .success(.needsRecovery(let operations)):

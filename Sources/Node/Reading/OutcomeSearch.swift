@@ -25,7 +25,7 @@ final class OutcomeSearch {
     private static let maximumReads = 4096
 
     private let reader: PartitionReader
-    private let name: RecordName
+    private let name: RecordIdentity
     /// The record's offset, if it is already known. The search then only finds the log entry that has the record.
     private let known: Int64?
     private let answer: (Result) -> Void
@@ -37,7 +37,7 @@ final class OutcomeSearch {
     private let cursor: PartitionCursor
 
     init(
-        _ reader: PartitionReader, _ name: RecordName, below offset: Int64, bytes: Int, known: Int64? = nil,
+        _ reader: PartitionReader, _ name: RecordIdentity, below offset: Int64, bytes: Int, known: Int64? = nil,
         _ answer: @escaping (Result) -> Void
     ) {
         self.reader = reader

@@ -19,7 +19,7 @@ final class PartitionCursor {
     /// Number of times that a part of the index had to be loaded.
     private(set) var indexLoads = 0
     /// Part of the index that was loaded last. The cursor keeps it, because the cache may drop it.
-    private var rows: PartitionRows?
+    private var offsetIndex: OffsetIndex?
 
     init(_ reader: PartitionReader, _ key: PartitionKey, at offset: Int64) {
         self.reader = reader
@@ -30,14 +30,16 @@ final class PartitionCursor {
     /// Locates about `maximumBytes` of batches from `offset` on, but at least one range.
     func locate(before end: Int64 = .max, maximumBytes: Int = 0, _ answer: @escaping (Location) -> Void) {
         var ranges: [StoredRange] = []
-        switch reader.locate(key, from: offset, before: end, maximumBytes: maximumBytes, held: rows, into: &ranges) {
+        switch reader.locate(
+            key, from: offset, before: end, maximumBytes: maximumBytes, held: offsetIndex, into: &ranges)
+        {
         case .found: answer(.found(ranges))
         case .atEnd, .outOfRange, .unknownPartition: answer(.absent)
         case .missing(let place):
             indexLoads += 1
-            reader.loadRows(key, at: place) { [self] loaded in
+            reader.loadOffsetIndex(key, at: place) { [self] loaded in
                 guard let loaded, loaded.holds(offset) else { return answer(.unreadable) }
-                rows = loaded
+                offsetIndex = loaded
                 locate(before: end, maximumBytes: maximumBytes, answer)
             }
         }
@@ -46,7 +48,7 @@ final class PartitionCursor {
     /// Locates the range with the batch at `offset` without the disk; nil if the index in memory does not have it.
     func locateInMemory() -> StoredRange? {
         var ranges: [StoredRange] = []
-        _ = reader.locate(key, from: offset, maximumBytes: 0, held: rows, into: &ranges)
+        _ = reader.locate(key, from: offset, maximumBytes: 0, held: offsetIndex, into: &ranges)
         return ranges.first
     }
 

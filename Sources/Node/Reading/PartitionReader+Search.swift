@@ -44,7 +44,7 @@ extension PartitionReader {
     /// Searches from offset `start` on. `held` are rows that were just read from an index file. `latest` is the largest
     /// timestamp in the index files searched so far; `answer` gets its final value.
     private func search(
-        _ key: PartitionKey, reaching timestamp: Int64, from start: Int64, latest: Int64?, held: PartitionRows? = nil,
+        _ key: PartitionKey, reaching timestamp: Int64, from start: Int64, latest: Int64?, held: OffsetIndex? = nil,
         _ answer: @escaping (SearchOutcome, Int64?) -> Void
     ) {
         var offset = start
@@ -55,20 +55,22 @@ extension PartitionReader {
             case .none: return answer(.none, latest)
             case .sealed(let place):
                 let held = held.flatMap { $0.holds(place.offset) ? $0 : nil }
-                guard let rows = held ?? recentRows(of: key, at: place) else {
-                    return loadRows(key, at: place) { [unowned self] rows in
+                guard let offsetIndex = held ?? recentOffsetIndexes(of: key, at: place) else {
+                    return loadOffsetIndex(key, at: place) { [unowned self] offsetIndex in
                         // Missing rows are no error if their records were deleted meanwhile.
                         let logStart = machine.broker.partition(key)?.logStartOffset
-                        if rows == nil, let logStart, logStart <= place.offset { return answer(.unreadable, latest) }
-                        search(key, reaching: timestamp, from: place.offset, latest: latest, held: rows, answer)
+                        if offsetIndex == nil, let logStart, logStart <= place.offset {
+                            return answer(.unreadable, latest)
+                        }
+                        search(key, reaching: timestamp, from: place.offset, latest: latest, held: offsetIndex, answer)
                     }
                 }
-                if let range = rows.range(reaching: timestamp, from: place.offset) {
+                if let range = offsetIndex.range(reaching: timestamp, from: place.offset) {
                     return answer(.found(range), latest)
                 }
-                let newest = rows.maxTimestamp(from: place.offset)
+                let newest = offsetIndex.maxTimestamp(from: place.offset)
                 latest = max(latest ?? newest, newest)
-                offset = rows.endOffset
+                offset = offsetIndex.endOffset
             }
         }
         answer(.none, latest)

@@ -7,8 +7,9 @@ package enum LocateOutcome {
     /// At least one range was appended. `isCut` means that more ranges follow, although `maximumBytes` is not reached.
     case found(isCut: Bool)
     case atEnd
-    /// The positions of the batches (index rows) must first be read from a file: call `loadRows`, then `locate` again.
-    case missing(SealedPlace)
+    /// The positions of the batches (index rows) must first be read from a file: call `loadOffsetIndex`, then `locate`
+    /// again.
+    case missing(SealedIndexLocation)
     case outOfRange
     case unknownPartition
 }
@@ -18,7 +19,7 @@ package enum LocateOutcome {
 /// An index row tells where in the log some batches of a partition are stored. For each sealed segment, a background
 /// job writes the rows to an index file, and memory drops them. They are read again for older records.
 package final class PartitionReader {
-    private var rows: RowIndexes
+    private var offsetIndex: OffsetIndexes
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -30,12 +31,12 @@ package final class PartitionReader {
         self.storage = storage
         self.machine = machine
         self.entries = entries
-        rows = RowIndexes(cacheBytes: context.settings.rowCacheBytes)
+        offsetIndex = OffsetIndexes(cacheBytes: context.settings.offsetIndexCacheBytes)
     }
 
     /// Forgets the reads that wait. Called when a simulated process has ended.
     func abandon() {
-        rows = RowIndexes(cacheBytes: 0)
+        offsetIndex = OffsetIndexes(cacheBytes: 0)
         entries.abandon()
     }
 
@@ -64,41 +65,42 @@ package final class PartitionReader {
 
     /// Called after a snapshot of the broker's state, with its index rows, was loaded into memory.
     func onStateLoaded() {
-        rows.reset(sealedThrough: (machine.broker.lowestUnsealedIndex ?? machine.appliedIndex + 1) - 1, storage.log)
-        sealRows()
+        offsetIndex.reset(
+            sealedThrough: (machine.broker.lowestUnsealedIndex ?? machine.appliedIndex + 1) - 1, storage.log)
+        sealOffsetIndexes()
     }
 
     /// Removes the index rows of a segment from memory when they are in an index file and the segment is applied.
-    func sealRows() {
-        while let end = rows.takeSeal(applied: machine.appliedIndex, storage.log) {
-            machine.broker.seal(through: end, maximumFences: context.settings.maximumFences)
+    func sealOffsetIndexes() {
+        while let end = offsetIndex.takeSeal(applied: machine.appliedIndex, storage.log) {
+            machine.broker.seal(through: end, maximumIndexCheckpoints: context.settings.maximumIndexCheckpoints)
         }
     }
 
     /// Begins to write the index file of the next sealed segment, unless another one is being written.
     func indexSegments() {
-        guard !rows.isIndexing,
-            let segment = storage.log.segmentToIndex(applied: machine.appliedIndex, except: rows.failed)
+        guard !offsetIndex.isIndexing,
+            let segment = storage.log.segmentToIndex(applied: machine.appliedIndex, except: offsetIndex.failed)
         else {
             return
         }
-        rows.isIndexing = true
-        let build = RowBuild(segment: segment)
+        offsetIndex.isIndexing = true
+        let build = OffsetIndexBuilder(segment: segment)
         storage.run(build.makeFile) { [unowned self] result in
-            rows.isIndexing = false
+            offsetIndex.isIndexing = false
             if result.failure != nil { return buildFailed(build) }
             context.metrics.indexesWritten += 1
-            storage.log.onRowsWritten(segment)
-            rows.indexWritten(storage.log)
-            sealRows()
+            storage.log.onOffsetIndexWritten(segment)
+            offsetIndex.indexWritten(storage.log)
+            sealOffsetIndexes()
         }
     }
 
     /// Permits another attempt for the segments whose index file could not be made.
-    func forgetFailures() { rows.forgetFailures() }
+    func forgetFailures() { offsetIndex.forgetFailures() }
 
-    private func buildFailed(_ build: RowBuild) {
-        rows.noteFailure(of: build)
+    private func buildFailed(_ build: OffsetIndexBuilder) {
+        offsetIndex.noteFailure(of: build)
         if let index = build.damage.value { entries.suspect(index) }
     }
 
@@ -108,7 +110,7 @@ package final class PartitionReader {
     /// which the caller has loaded, or from the cache. In that case, only ranges from one segment are appended.
     package func locate(
         _ key: PartitionKey, from offset: Int64, before limit: Int64 = .max, maximumBytes: Int,
-        held: PartitionRows? = nil, into ranges: inout [StoredRange]
+        held: OffsetIndex? = nil, into ranges: inout [StoredRange]
     ) -> LocateOutcome {
         switch machine.broker.locate(key, from: offset, before: limit, maximumBytes: maximumBytes, into: &ranges) {
         case .found: return .found(isCut: false)
@@ -117,7 +119,8 @@ package final class PartitionReader {
         case .outOfRange: return .outOfRange
         case .unknownPartition: return .unknownPartition
         case .sealed(let place):
-            guard let found = held.flatMap({ $0.holds(offset) ? $0 : nil }) ?? recentRows(of: key, at: place) else {
+            guard let found = held.flatMap({ $0.holds(offset) ? $0 : nil }) ?? recentOffsetIndexes(of: key, at: place)
+            else {
                 return .missing(place)
             }
             found.locate(from: offset, before: limit, maximumBytes: maximumBytes, into: &ranges)
@@ -129,84 +132,92 @@ package final class PartitionReader {
         storage.log.storedSegment(of: index, applied: machine.appliedIndex)
     }
 
-    private func segments(of key: PartitionKey, at place: SealedPlace) -> SegmentSearch {
+    private func segments(of key: PartitionKey, at place: SealedIndexLocation) -> SegmentSearch {
         SegmentSearch(place, isAscending: machine.broker.partition(key)?.generation == 0, in: storage.log)
     }
 
     /// Finds cached index rows for `place.offset`.
-    func recentRows(of key: PartitionKey, at place: SealedPlace) -> PartitionRows? {
+    func recentOffsetIndexes(of key: PartitionKey, at place: SealedIndexLocation) -> OffsetIndex? {
         var search = segments(of: key, at: place)
-        return cachedRows(of: key, &search)
+        return cachedOffsetIndex(of: key, &search)
     }
 
     /// Advances `search` as far as the cache has its segments.
-    private func cachedRows(of key: PartitionKey, _ search: inout SegmentSearch) -> PartitionRows? {
+    private func cachedOffsetIndex(of key: PartitionKey, _ search: inout SegmentSearch) -> OffsetIndex? {
         while let segment = search.next.flatMap(storedSegment), segment.isSealed,
-            let found = rows.cache.rows(.init(segment, key))
+            let found = offsetIndex.cache.offsetIndex(.init(segment, key))
         {
-            if let rows = found.rows(holding: search.offset) { return rows }
+            if let offsetIndex = found.offsetIndex(holding: search.offset) { return offsetIndex }
             search.missed(found, in: segment)
         }
         return nil
     }
 
     /// Reads the index rows that cover `place.offset`. Answers nil if they are deleted or cannot be read now.
-    package func loadRows(
-        _ key: PartitionKey, at place: SealedPlace, _ answer: @escaping (PartitionRows?) -> Void
+    package func loadOffsetIndex(
+        _ key: PartitionKey, at place: SealedIndexLocation, _ answer: @escaping (OffsetIndex?) -> Void
     ) {
-        loadRows(key, by: segments(of: key, at: place), answer)
+        loadOffsetIndex(key, by: segments(of: key, at: place), answer)
     }
 
-    private func loadRows(_ key: PartitionKey, by begun: SegmentSearch, _ answer: @escaping (PartitionRows?) -> Void) {
+    private func loadOffsetIndex(
+        _ key: PartitionKey, by begun: SegmentSearch, _ answer: @escaping (OffsetIndex?) -> Void
+    ) {
         var search = begun
-        if let rows = cachedRows(of: key, &search) { return answer(rows) }
+        if let offsetIndex = cachedOffsetIndex(of: key, &search) { return answer(offsetIndex) }
         guard let segment = search.next.flatMap(storedSegment) else { return answer(nil) }
-        let waiter = RowWaiter(partition: key) { [unowned self] found in
+        let waiter = OffsetIndexWaiter(partition: key) { [unowned self] found in
             guard let found else { return answer(nil) }
-            if let rows = found.rows(holding: search.offset) { return answer(rows) }
+            if let offsetIndex = found.offsetIndex(holding: search.offset) { return answer(offsetIndex) }
             search.missed(found, in: segment)
-            loadRows(key, by: search, answer)
+            loadOffsetIndex(key, by: search, answer)
         }
-        if segment.isSealed, segment.hasRows { lookUp(segment, for: waiter) } else { build(segment, for: waiter) }
+        if segment.isSealed, segment.hasOffsetIndex {
+            lookUp(segment, for: waiter)
+        } else {
+            build(segment, for: waiter)
+        }
     }
 
-    private func lookUp(_ segment: StoredSegment, for waiter: RowWaiter) {
+    private func lookUp(_ segment: StoredSegment, for waiter: OffsetIndexWaiter) {
         context.metrics.indexLookUps += 1
         let partition = waiter.partition
-        storage.lookUp({ (disk: any Disk) throws(DiskFailure) in try RowJobs.lookUp(disk, segment, partition) }) {
-            [unowned self] in rowsLookedUp(result: $0.value ?? nil, in: segment, for: waiter)
+        storage.lookUp({ (disk: any Disk) throws(DiskError) in try OffsetIndexJobs.lookUp(disk, segment, partition) }) {
+            [unowned self] in offsetIndexLookedUp(result: $0.value ?? nil, in: segment, for: waiter)
         }
     }
 
-    private func rowsLookedUp(result: PartitionSlices?, in segment: StoredSegment, for waiter: RowWaiter) {
+    private func offsetIndexLookedUp(
+        result: OffsetIndexSlices?, in segment: StoredSegment, for waiter: OffsetIndexWaiter
+    ) {
         if let result {
-            rows.cache.insert(result, .init(segment, waiter.partition))
+            offsetIndex.cache.insert(result, .init(segment, waiter.partition))
             return waiter.answer(result)
         }
         guard let current = storedSegment(of: segment.first), current.isSealed, current.last == segment.last,
             current.chain == segment.chain
         else { return waiter.answer(nil) }
-        if current.hasRows {
-            storage.log.onRowsDamaged(first: segment.first)
+        if current.hasOffsetIndex {
+            storage.log.onOffsetIndexDamaged(first: segment.first)
             entries.reportDamagedIndex(first: segment.first)
         }
         build(current, for: waiter)
     }
 
     /// Makes index rows from the segment's entries, on the reader thread: consumers must not wait for background jobs.
-    private func build(_ segment: StoredSegment, for waiter: RowWaiter) {
-        let range = RowIndexes.Range(segment)
-        if !rows.hasWaiters(for: range), rows.isUnreadable(segment) { return waiter.answer(nil) }
-        guard rows.add(waiter, for: range) else { return }
-        let build = RowBuild(segment: segment)
+    private func build(_ segment: StoredSegment, for waiter: OffsetIndexWaiter) {
+        let range = OffsetIndexes.Range(segment)
+        if !offsetIndex.hasWaiters(for: range), offsetIndex.isUnreadable(segment) { return waiter.answer(nil) }
+        guard offsetIndex.add(waiter, for: range) else { return }
+        let build = OffsetIndexBuilder(segment: segment)
         storage.lookUp(build.make) { [unowned self] result in
             if let failure = result.failure {
                 context.report(.jobFailed(failure))
                 buildFailed(build)
             }
-            for waiter in rows.takeWaiters(for: range) {
-                let found = build.rows.value?.slices(of: waiter.partition)
-                if let found, segment.isSealed { rows.cache.insert(found, .init(segment, waiter.partition)) }
+            for waiter in offsetIndex.takeWaiters(for: range) {
+                let found = build.offsetIndex.value?.slices(of: waiter.partition)
+                if let found, segment.isSealed { offsetIndex.cache.insert(found, .init(segment, waiter.partition)) }
                 waiter.answer(found)
             }
         }

@@ -11,7 +11,7 @@ extension Replica {
         readBarrier { [unowned self] isCurrent in
             guard isCurrent, let leader else { return answer(.notLeading) }
             guard let number = broker.topicNumber(named: topic) else { return answer(.unknownPartition) }
-            let name = RecordName(
+            let name = RecordIdentity(
                 key: PartitionKey(topic: number, partition: partition), producer: producer, sequence: sequence)
             guard let trace = broker.trace(name, admission: leader.admission) else {
                 return answer(.unknownPartition)

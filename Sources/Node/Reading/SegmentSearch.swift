@@ -1,7 +1,7 @@
 import HoldfastBroker
 import HoldfastLogStore
 
-/// Chooses the segments in whose index files to look for the row of an offset. A fence may cover many segments.
+/// Chooses the segments in whose index files to look for the row of an offset. A checkpoint may cover many segments.
 ///
 /// If batches of the partition were ever replaced, the newest segment with the offset counts, so the search goes back
 /// segment by segment. Otherwise offsets ascend with the log, and the search is binary.
@@ -16,7 +16,7 @@ struct SegmentSearch {
     /// First entry after the segments that were looked at since the last halving; nil before the first of them.
     private var above: UInt64?
 
-    init(_ place: SealedPlace, isAscending: Bool, in log: LogStore) {
+    init(_ place: SealedIndexLocation, isAscending: Bool, in log: LogStore) {
         (offset, self.isAscending) = (place.offset, isAscending)
         (low, high) = (max(place.index, log.firstIndex), min(place.lastIndex, log.flushedIndex))
         halve()
@@ -26,7 +26,7 @@ struct SegmentSearch {
     var next: UInt64? { low <= high ? probe : nil }
 
     /// Called when `slices`, the partition's rows in `segment`, lack the offset.
-    mutating func missed(_ slices: PartitionSlices, in segment: StoredSegment) {
+    mutating func missed(_ slices: OffsetIndexSlices, in segment: StoredSegment) {
         let above = above ?? segment.last + 1
         if !isAscending || slices.firstEnd.map({ $0 > offset }) == true {
             high = segment.first - 1

@@ -51,7 +51,7 @@ final class LogRepair {
     /// Reads entry `index` again before it counts as damaged: its file may have been truncated or reused meanwhile.
     func suspect(_ index: UInt64) {
         if let segment = storage.log.releasedSegment(of: index) {
-            return reader.restoreSlots(of: segment) { [unowned self] isFound in if isFound { suspect(index) } }
+            return reader.restorePositions(of: segment) { [unowned self] isFound in if isFound { suspect(index) } }
         }
         guard let location = storage.log.location(of: index), index <= storage.log.flushedIndex else { return }
         recheck(location)
@@ -67,11 +67,12 @@ final class LogRepair {
     }
 
     private func onEntryRechecked(_ location: EntryLocation, _ entry: LogEntry?) {
-        if let range = storage.log.damagedRange(at: location.index), storage.log.place(of: range) == location {
+        if let range = storage.log.damagedRange(at: location.index), storage.log.location(of: range) == location {
             if let entry, !repair.isWriting { readableAgain(range, entry) }
             return
         }
-        guard storage.log.location(of: location.index) == location, entry == nil, storage.log.noteDamage(location.index)
+        guard storage.log.location(of: location.index) == location, entry == nil,
+            storage.log.recordDamage(location.index)
         else { return }
         context.metrics.damagedEntries += 1
         context.report(.damageFound(first: location.index, last: location.index))
@@ -82,7 +83,7 @@ final class LogRepair {
     private func readableAgain(_ range: DamagedRange, _ entry: LogEntry) {
         storage.log.onRepaired(range)
         context.report(.readableAgain(index: range.first))
-        repaired(range, isAsKnown: isKnownToRaft(entry))
+        repaired(range, matchesRecovery: isKnownToRaft(entry))
     }
 
     /// Tells Raft which entries are damaged now.
@@ -91,10 +92,12 @@ final class LogRepair {
         if consensus.raft.isReceivingSnapshot, storage.log.damagedRanges.isEmpty { return }
         repair.follow(storage.log)
         let answer = consensus.leaderID.flatMap { repair.answer(of: $0) }
-        let termless = storage.log.damagedRanges.compactMap(\.termless)
+        let indexesWithoutTerm = storage.log.damagedRanges.compactMap(\.indexesWithoutTerm)
         consensus.raft.onDamage(
             from: storage.log.damagedRanges.first?.first, isReplaceable: answer?.lacksEntries ?? false,
-            guessed: termless.first.map { $0.lowerBound...termless[termless.count - 1].upperBound })
+            guessed: indexesWithoutTerm.first.map {
+                $0.lowerBound...indexesWithoutTerm[indexesWithoutTerm.count - 1].upperBound
+            })
     }
 
     // MARK: Requesting copies
@@ -124,9 +127,9 @@ final class LogRepair {
         // The configuration entry that makes the leader a member may itself be damaged. So the leader is always asked.
         if let leader = consensus.leaderID, leader != context.node, !asked.contains(leader) { asked.append(leader) }
         let question = PeerFrame.repairRead(
-            first: repair.request?.next ?? range.first, last: storage.log.endOfProof(of: range))
+            first: repair.request?.next ?? range.first, last: storage.log.lastIndexToVerify(of: range))
         for member in asked { consensus.send(question, to: member) }
-        if let place = storage.log.place(of: range) { recheck(place) }
+        if let place = storage.log.location(of: range) { recheck(place) }
     }
 
     /// Stops the node if the damaged entries may be committed and no member can have a copy. If the voters are not
@@ -161,7 +164,7 @@ final class LogRepair {
         let next = wanted.lowerBound + UInt64(copies.count)
         let ahead =
             next < wanted.upperBound ? min(context.settings.maximumRepairBytes, context.settings.coldReadBytes) : 0
-        reader.withSlots(of: [next], followingBytes: ahead) { [unowned self] isFound in
+        reader.withPositions(of: [next], followingBytes: ahead) { [unowned self] isFound in
             // Entries that cannot be located now are not absent. The peer will ask again.
             guard !copies.isEmpty || isFound && storage.log.damagedRange(at: next) == nil else { return }
             readLocatedCopies(of: wanted, copies, byteCount: byteCount, for: peer)
@@ -191,7 +194,7 @@ final class LogRepair {
     func onAnswer(first: UInt64, _ answer: PeerFrame.RepairAnswer, from peer: NodeID) {
         // Answers do not count if the peer's data directory is not the one that the configuration names for this peer.
         // But the leader's answers always count, because this node's configuration may be damaged or outdated.
-        if consensus.members.isStranger(peer), peer != consensus.leaderID { return }
+        if consensus.members.isUnknownPeer(peer), peer != consensus.leaderID { return }
         if recovery.isProof(answer, first: first, from: peer) { return }
         guard let request = repair.request(from: first) else { return }
         switch answer {
@@ -207,7 +210,7 @@ final class LogRepair {
         guard !entries.isEmpty, let site = storage.log.repairSite(of: range), let next = repair.add(entries) else {
             return
         }
-        let end = storage.log.endOfProof(of: range)
+        let end = storage.log.lastIndexToVerify(of: range)
         if next <= end { return consensus.send(.repairRead(first: next, last: end), to: peer) }
         let copies = repair.beginWriting()
         storage.readBytes(site.file, offset: site.offset, count: site.byteCount) { [unowned self] found in
@@ -225,23 +228,25 @@ final class LogRepair {
             repair.record(.mismatch, of: peer)
             onDamageChanged()
             context.report(.repairRefused(first: range.first, last: range.last, from: peer))
-        case .inPlace(let operations, let isAsKnown)?:
-            let isAsKnown = isAsKnown && copies.allSatisfy(isKnownToRaft)
-            storage.submit(operations) { [unowned self] in copiesWritten(range, from: peer, isAsKnown: isAsKnown) }
-        case .elsewhere(let job?)?:
+        case .inPlace(let operations, let matchesRecovery)?:
+            let matchesRecovery = matchesRecovery && copies.allSatisfy(isKnownToRaft)
+            storage.submit(operations) { [unowned self] in
+                copiesWritten(range, from: peer, matchesRecovery: matchesRecovery)
+            }
+        case .byRebuild(let job?)?:
             storage.run(job.work) { [unowned self] result in
                 if result.failure == nil { segmentRebuilt(job) } else { repair.endWriting() }
             }
-        case .elsewhere(nil)?: repair.endWriting()
+        case .byRebuild(nil)?: repair.endWriting()
         }
     }
 
-    private func copiesWritten(_ range: DamagedRange, from peer: NodeID, isAsKnown: Bool) {
+    private func copiesWritten(_ range: DamagedRange, from peer: NodeID, matchesRecovery: Bool) {
         repair.endWriting()
         storage.log.onRepaired(range)
         context.metrics.repairedEntries += range.last - range.first + 1
         context.report(.repaired(first: range.first, last: range.last, from: peer))
-        repaired(range, isAsKnown: isAsKnown)
+        repaired(range, matchesRecovery: matchesRecovery)
     }
 
     /// Called when the segment was written to a new file, because the copies did not fit into the old one. If the
@@ -261,10 +266,10 @@ final class LogRepair {
             || consensus.members.configurations.entry(at: entry.index).index == entry.index
     }
 
-    /// Ends the repair of `range`. `isAsKnown` is false if Raft has a wrong term for a repaired entry, or does not know
-    /// the list of members in it. Then the process must start again, so that Raft learns the right values.
-    private func repaired(_ range: DamagedRange, isAsKnown: Bool) {
-        if !isAsKnown { return context.stop(.restartAfterRepair(first: range.first, last: range.last)) }
+    /// Ends the repair of `range`. `matchesRecovery` is false if Raft has a wrong term for a repaired entry, or does
+    /// not know the list of members in it. Then the process must start again, so that Raft learns the right values.
+    private func repaired(_ range: DamagedRange, matchesRecovery: Bool) {
+        if !matchesRecovery { return context.stop(.restartAfterRepair(first: range.first, last: range.last)) }
         onDamageChanged()
         onReadable()
         onRepaired()

@@ -37,13 +37,14 @@ struct Scrub {
 
 /// Compares the index files of a sealed segment with their checksums.
 struct IndexCheck {
-    let isSidecarIntact: Bool
-    let areRowsIntact: Bool
+    let isSegmentIndexIntact: Bool
+    let isOffsetIndexIntact: Bool
 
     init(_ disk: any Disk, of segment: StoredSegment) {
         // A file that is gone or unreadable is rebuilt, like a damaged one.
-        isSidecarIntact = !segment.hasSidecar
-            || Result { try LogStore.isSidecarIntact(disk, of: segment) }.value == true
-        areRowsIntact = !segment.hasRows || Result { try RowJobs.isIntact(disk, of: segment) }.value == true
+        isSegmentIndexIntact = !segment.hasSegmentIndex
+            || Result { try LogStore.isSegmentIndexIntact(disk, of: segment) }.value == true
+        isOffsetIndexIntact =
+            !segment.hasOffsetIndex || Result { try OffsetIndexJobs.isIntact(disk, of: segment) }.value == true
     }
 }

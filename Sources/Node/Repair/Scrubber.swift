@@ -34,7 +34,7 @@ final class Scrubber {
     private func checkEntries() {
         scrub.isBusy = true
         let first = max(scrub.next, storage.log.firstIndex)
-        reader.withSlots(of: [first], followingBytes: context.settings.scrubBytes) { [unowned self] isFound in
+        reader.withPositions(of: [first], followingBytes: context.settings.scrubBytes) { [unowned self] isFound in
             scrub.isBusy = false
             if isFound, first >= storage.log.firstIndex { checkLocatedEntries() }
         }
@@ -78,12 +78,12 @@ final class Scrubber {
         guard let segment = storedSegment(of: checked.last), segment.chain == checked.chain, segment.isSealed else {
             return
         }
-        if !check.isSidecarIntact, segment.hasSidecar {
-            storage.log.onSidecarDamaged(first: segment.first)
+        if !check.isSegmentIndexIntact, segment.hasSegmentIndex {
+            storage.log.onSegmentIndexDamaged(first: segment.first)
             reader.reportDamagedIndex(first: segment.first)
         }
-        if !check.areRowsIntact, segment.hasRows {
-            storage.log.onRowsDamaged(first: segment.first)
+        if !check.isOffsetIndexIntact, segment.hasOffsetIndex {
+            storage.log.onOffsetIndexDamaged(first: segment.first)
             reader.reportDamagedIndex(first: segment.first)
         }
     }
@@ -92,13 +92,13 @@ final class Scrubber {
     func checkMetadataFiles() {
         if scrub.isBusy { return }
         scrub.isBusy = true
-        storage.run(storage.log.otherScrubJob()) { [unowned self] result in
+        storage.run(storage.log.metadataScrubJob()) { [unowned self] result in
             scrub.isBusy = false
             if let damage = result.value { onMetadataChecked(damage) }
         }
     }
 
-    private func onMetadataChecked(_ damage: OtherDamage) {
+    private func onMetadataChecked(_ damage: MetadataDamage) {
         if damage.isStateDamaged {
             context.report(.fileDamaged("term-and-vote"))
             context.metrics.rewrittenFiles += 1
@@ -125,7 +125,7 @@ final class Scrubber {
         let voters = consensus.raft.membership.voters
         guard index <= consensus.raft.commitIndex, let own = storage.log.chain(at: index),
             voters.contains(peer.rawValue),
-            !consensus.members.isStranger(peer)
+            !consensus.members.isUnknownPeer(peer)
         else { return }
         consensus.perform(scrub.compareChain(own, with: chain, of: peer, at: index, voters: voters.count))
     }

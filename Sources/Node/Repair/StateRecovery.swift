@@ -135,7 +135,8 @@ final class StateRecovery {
         if transfers.isReplacingLog { return }
         if let snapshot = storage.log.newestSnapshot, snapshot.index >= point.index {
             storage.restartProcess(
-                .damageSkipped(through: point.index), after: storage.log.begin(amid: point, with: snapshot))
+                .damageSkipped(through: point.index),
+                after: storage.log.begin(insideSegmentAfter: point, with: snapshot))
         } else if snapshots.canTake {
             snapshots.take()
         }
@@ -229,7 +230,8 @@ final class StateRecovery {
             if !operations.isEmpty { storage.restartProcess(.damageSkipped(through: end), after: operations) }
         } else if let point = storage.log.pointAfter(range), point.index <= snapshot.index {
             storage.restartProcess(
-                .damageSkipped(through: point.index), after: storage.log.begin(amid: point, with: snapshot))
+                .damageSkipped(through: point.index),
+                after: storage.log.begin(insideSegmentAfter: point, with: snapshot))
         }
     }
 

@@ -127,7 +127,7 @@ final class Applier {
         context.metrics.appliedEntries += 1
         var result: ApplyResult?
         if entry.kind.isCommand {
-            do throws(BrokerFault) {
+            do throws(ApplyError) {
                 result = try machine.broker.apply(
                     index: entry.index, term: entry.term, timestamp: entry.timestamp, payload: entry.payload[0],
                     changes: &machine.changes)

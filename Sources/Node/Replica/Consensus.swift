@@ -103,5 +103,5 @@ enum ReplicaAction {
     case report(ReplicaEvent)
     /// This node was removed from the cluster, by the configuration at this log index.
     case leave(UInt64)
-    case stop(NodeFault)
+    case stop(NodeError)
 }

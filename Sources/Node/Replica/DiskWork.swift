@@ -5,7 +5,7 @@ import HoldfastPorts
 struct DiskWork {
     typealias BatchContinuation = () -> Void
     typealias ReadContinuation = (ByteSlice?) -> Void
-    typealias JobContinuation = (DiskFailure?) -> Void
+    typealias JobContinuation = (DiskError?) -> Void
 
     /// Pending batches. They complete in the order in which they were submitted.
     private var batches = Deque<(token: UInt64, completed: BatchContinuation)>()

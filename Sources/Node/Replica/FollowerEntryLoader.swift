@@ -48,7 +48,7 @@ final class FollowerEntryLoader {
     /// Gets the entries of `request` into memory, and tells Raft.
     func load(_ request: EntryRequest, for peer: MemberID) {
         if storage.cache.entry(request.first) != nil { return loadLocated(request, for: peer) }
-        reader.withSlots(of: [request.first], followingBytes: request.maximumBytes) { [unowned self] _ in
+        reader.withPositions(of: [request.first], followingBytes: request.maximumBytes) { [unowned self] _ in
             loadLocated(request, for: peer)
         }
     }

@@ -26,8 +26,8 @@ extension Replica {
         case .clock(let milliseconds): clusterClock.onReport(milliseconds, from: peer)
         case .space(let report): diskSpace.onReport(report, from: peer)
         case .voters(let status): membership.onVoterReport(status, from: peer)
-        case .introduction(let introduction): membership.onIntroduction(introduction, from: peer)
-        case .starts(let report): rollback.onReport(report, from: peer)
+        case .hello(let hello): membership.onHello(hello, from: peer)
+        case .bootEpochs(let report): rollback.onReport(report, from: peer)
         case .level(let level): consensus.requireSupport(of: level)
         case .notMember(let index): consensus.perform(consensus.members.onNotMember(by: peer, configuration: index))
         case .incarnationMismatch(let index):
@@ -38,7 +38,7 @@ extension Replica {
     }
 
     private func step(_ message: RaftMessage, _ entries: [LogEntry], from peer: NodeID) {
-        if consensus.members.isStranger(peer), !Self.isHeardFromStrangers(message) { return }
+        if consensus.members.isUnknownPeer(peer), !Self.isAcceptedFromUnknownPeers(message) { return }
         if case .preVoteRequest = message {
             consensus.perform(consensus.members.notices(to: [peer.rawValue], applied: machine.appliedIndex))
         }
@@ -51,7 +51,7 @@ extension Replica {
     /// Whether a message counts even if the log records another data directory for the sender's id. The directory may
     /// have been replaced while this node was down, and the sender may be the only node that can lead. Replies never
     /// count, because they could be votes or acknowledgements.
-    private static func isHeardFromStrangers(_ message: RaftMessage) -> Bool {
+    private static func isAcceptedFromUnknownPeers(_ message: RaftMessage) -> Bool {
         switch message {
         case .append, .heartbeat, .timeoutNow, .preVoteRequest, .voteRequest: true
         default: false
@@ -76,7 +76,7 @@ extension Replica {
     }
 
     func onConnected(_ peer: NodeID) {
-        consensus.perform([consensus.members.introduction(to: peer)])
+        consensus.perform([consensus.members.hello(to: peer)])
         rollback.report(to: peer)
         diskSpace.report(to: [peer])
         consensus.raft.onPeerConnected(peer.rawValue)

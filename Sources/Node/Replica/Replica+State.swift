@@ -23,7 +23,7 @@ extension Replica {
     package var callbacks: ReplicaCallbacks { context.callbacks }
     package var metrics: ReplicaMetrics { context.metrics }
     /// Reason why this replica has stopped; nil while it runs.
-    package var fault: NodeFault? { context.fault }
+    package var fault: NodeError? { context.fault }
     /// Number of ticks since this node has started.
     package var ticks: Int { context.ticks }
     /// Value that `ticks` will have after `milliseconds`.
@@ -47,7 +47,7 @@ extension Replica {
     package var lacksState: Bool { consensus.raft.lacksState }
     /// Whether this node ignores Raft's messages, because it may have forgotten terms and votes.
     package var isOldCopy: Bool { storage.log.isOldCopy }
-    package var savedStarts: Starts { rollback.savedStarts }
+    package var savedBootEpochs: BootEpochs { rollback.savedBootEpochs }
     /// The newest cluster level in the log, committed or not.
     package var level: ClusterLevel { membership.level }
     /// Memory for the entries that wait for this node's disk, in bytes.
@@ -59,7 +59,7 @@ extension Replica {
 
     /// Whether this node transfers leadership, and no new leader is known yet. Gateways then hold requests back. A
     /// client that got the error "not the leader" at once would look for the new leader too early, and then pause.
-    package var isHandingOver: Bool { transfer.isInProgress }
+    package var isTransferringLeadership: Bool { transfer.isInProgress }
 
     /// Asks `target` to take over leadership (thesis §3.10).
     @discardableResult package func transferLeadership(to target: NodeID) -> TransferResult {

@@ -119,7 +119,7 @@ package final class Replica {
         consensus.drain()
         appender.sync()
         transfer.tick()
-        if let leader { membership.recordIntroductions(leader) }
+        if let leader { membership.recordPeerIdentities(leader) }
         rollback.tick()
         snapshotTransfers.restartLogIfPossible()
         tickMaintenance()
@@ -143,7 +143,7 @@ package final class Replica {
             backups.expireSessions()
         }
         // An entry that is being rechecked may need its position for a repair.
-        maintenance.tick(mayReleaseSlots: !repair.isRechecking)
+        maintenance.tick(mayReleasePositions: !repair.isRechecking)
     }
 
     /// Whether this node must not campaign: its id belongs to another data directory, it is an old copy, or its log
@@ -236,7 +236,7 @@ package final class Replica {
         leader?.onProgress()
         context.callbacks.onApplied?(machine.changes)
         machine.changes = BrokerChanges()
-        reader.sealRows()
+        reader.sealOffsetIndexes()
         snapshots.takeIfDue()
     }
 

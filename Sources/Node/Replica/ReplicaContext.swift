@@ -22,11 +22,11 @@ final class ReplicaContext {
     }
 
     /// Reason why the replica has stopped; nil while it runs. A stopped replica does not vote, acknowledge or apply.
-    var fault: NodeFault? { callbacks.fault }
+    var fault: NodeError? { callbacks.fault }
 
     func report(_ event: ReplicaEvent) { callbacks.onEvent?(event) }
 
-    func stop(_ fault: NodeFault) {
+    func stop(_ fault: NodeError) {
         guard callbacks.fault == nil else { return }
         callbacks.fault = fault
         onStop()
@@ -54,7 +54,7 @@ package final class ReplicaCallbacks {
     /// Called when an entry that this leader proposed was applied, with the time since the proposal.
     package var onOwnCommit: ((Duration) -> Void)?
     /// Called once, with the fault that stopped this replica; at once if it has stopped already.
-    package var onFault: ((NodeFault) -> Void)? {
+    package var onFault: ((NodeError) -> Void)? {
         didSet { if let fault { onFault?(fault) } }
     }
     /// Called when the newest configuration in the log has changed.
@@ -62,7 +62,7 @@ package final class ReplicaCallbacks {
     /// Called when this node was removed from the cluster, with the log index of the configuration that removed it.
     package var onRemoved: ((UInt64) -> Void)?
     package var onEvent: ((ReplicaEvent) -> Void)?
-    fileprivate var fault: NodeFault?
+    fileprivate var fault: NodeError?
 }
 
 package typealias RoleChangeHandler = (RoleChange) -> Void

@@ -7,7 +7,7 @@ package enum ReplicaEvent {
     case snapshotWritten(index: UInt64, bytes: UInt64)
     case snapshotReceived(index: UInt64, bytes: UInt64)
     /// A background job failed; it will be tried again.
-    case jobFailed(DiskFailure)
+    case jobFailed(DiskError)
     case prefixDeleted(from: UInt64, before: UInt64)
     /// An index file of the segment that begins with entry `first` is missing or damaged. It is written again.
     case indexDamaged(first: UInt64)
@@ -25,18 +25,18 @@ package enum ReplicaEvent {
     /// An entry that a follower needs could not be read.
     case unreadable(first: UInt64)
     /// The peer's data directory is not the one recorded for its id. Its votes and acknowledgements are ignored.
-    case strangerRefused(NodeID)
+    case unknownPeerRefused(NodeID)
     /// The peer belongs to another cluster with the same id. All its messages are ignored.
-    case foreignerRefused(NodeID)
+    case otherClusterRefused(NodeID)
     /// Free space on this node's disk has fallen below `minimumFreeBytes`, or is well above it again.
     case diskLow(DiskSpace)
-    case diskHasRoom(DiskSpace)
+    case diskHasCapacity(DiskSpace)
     /// This leader refuses records because the disks of these voters are low, or accepts records again.
-    case intakeStopped(low: [NodeID])
-    case intakeResumed
-    case handingOverForSpace(to: NodeID)
+    case writesBlocked(low: [NodeID])
+    case writesUnblocked
+    case transferringForSpace(to: NodeID)
     /// This leader's disk is much slower than the disks of a majority.
-    case handingOverForSlowDisk(to: NodeID, unflushedBytes: Int)
+    case transferringForSlowDisk(to: NodeID, unflushedBytes: Int)
     /// This leader has compacted a partition up to this offset.
     case cleaned(PartitionKey, through: Int64)
     /// This leader has moved this many bytes of batches to the end of the log, so that old segments can be deleted.
@@ -55,7 +55,7 @@ package enum ReplicaEvent {
     /// The other nodes do not know this node as a member yet.
     case awaitingMembership
     /// A member with this node's id has another data directory. That member must be removed before this node can join.
-    case knownWithOtherData
+    case nodeIDInUse
 }
 
 /// Counters since the process started.

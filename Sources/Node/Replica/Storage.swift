@@ -33,7 +33,7 @@ final class Storage {
     }
 
     /// Writes `operations`, then stops the process with `fault`. After such a fault, the process starts again at once.
-    func restartProcess(_ fault: NodeFault, after operations: [DiskOperation], replacesLog: Bool = false) {
+    func restartProcess(_ fault: NodeError, after operations: [DiskOperation], replacesLog: Bool = false) {
         restart = .writing(replacesLog: replacesLog || restart.hasReplacedLog)
         submit(operations) { [context] in context.stop(fault) }
     }
@@ -73,18 +73,18 @@ final class Storage {
 
     /// Runs a long blocking job on a background thread.
     func run<Value: Sendable>(
-        _ job: @escaping @Sendable (any Disk) throws(DiskFailure) -> Value, reportsFailure: Bool = true,
-        then completed: @escaping (Result<Value, DiskFailure>) -> Void
+        _ job: @escaping @Sendable (any Disk) throws(DiskError) -> Value, reportsFailure: Bool = true,
+        then completed: @escaping (Result<Value, DiskError>) -> Void
     ) {
         let result = JobResult<Value>()
         let token = work.addJob { [context] failure in
             if let failure, reportsFailure { context.report(.jobFailed(failure)) }
             completed(result.outcome(failure))
         }
-        disk.run({ (disk: any Disk) throws(DiskFailure) in result.value = try job(disk) }, token: token)
+        disk.run({ (disk: any Disk) throws(DiskError) in result.value = try job(disk) }, token: token)
     }
 
-    func run<Value>(_ job: SnapshotJob<Value>, then completed: @escaping (Result<Value, DiskFailure>) -> Void) {
+    func run<Value>(_ job: SnapshotJob<Value>, then completed: @escaping (Result<Value, DiskError>) -> Void) {
         run(job.work) { result in
             completed(result.map { _ in
                 guard let value = job.result else { fatalError("a snapshot job succeeded without a result") }
@@ -95,12 +95,12 @@ final class Storage {
 
     /// Runs a short blocking job on the reader thread. Unlike `run`, it reports no event if the job fails.
     func lookUp<Value: Sendable>(
-        _ job: @escaping @Sendable (any Disk) throws(DiskFailure) -> Value,
-        then completed: @escaping (Result<Value, DiskFailure>) -> Void
+        _ job: @escaping @Sendable (any Disk) throws(DiskError) -> Value,
+        then completed: @escaping (Result<Value, DiskError>) -> Void
     ) {
         let result = JobResult<Value>()
         let token = work.addJob { completed(result.outcome($0)) }
-        disk.lookUp({ (disk: any Disk) throws(DiskFailure) in result.value = try job(disk) }, token: token)
+        disk.lookUp({ (disk: any Disk) throws(DiskError) in result.value = try job(disk) }, token: token)
     }
 
     /// Runs `job` on another thread. It may compute for long, but not use the disk.
@@ -117,14 +117,14 @@ final class Storage {
 
     func onBatchFinished(_ token: UInt64) { work.endBatch(token)() }
     func onRead(_ token: UInt64, _ bytes: ByteSlice?) { work.endRead(token)?(bytes) }
-    func onJobEnded(_ token: UInt64, _ failure: DiskFailure?) { work.endJob(token)?(failure) }
+    func onJobEnded(_ token: UInt64, _ failure: DiskError?) { work.endJob(token)?(failure) }
 
     /// Forgets the work that is in progress. Called when a simulated process has ended.
     func abandon() { work = DiskWork() }
 }
 
 extension JobResult {
-    fileprivate func outcome(_ failure: DiskFailure?) -> Result<Value, DiskFailure> {
+    fileprivate func outcome(_ failure: DiskError?) -> Result<Value, DiskError> {
         if let failure { return .failure(failure) }
         guard let value else { fatalError("a job succeeded without a result") }
         return .success(value)

@@ -115,7 +115,7 @@ final class Cleaning: RewriteTask {
         guard part.rows.last?.nextOffset == part.nextOffset else { return rewriter.finish() }
         guard let time = replica.clusterClock.agreedMilliseconds else { return rewriter.finish() }
         let summary = Replacement.Cleaning(
-            through: reader.end, time: time, hasTombstones: hasTombstones, usedMark: plan.tombstonesBefore > 0)
+            through: reader.end, time: time, hasTombstones: hasTombstones, removedTombstones: plan.tombstonesBefore > 0)
         step.close(part, by: isFinished ? .endOfCleaning(summary) : .cleaning)
         self.part = nil
         rewriter.propose(&step)

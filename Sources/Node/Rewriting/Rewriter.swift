@@ -30,7 +30,7 @@ final class Rewriter: CommitWaiter {
     }
 
     func tick() {
-        if isDiskLow != replica.diskSpace.isIntakeStopped {
+        if isDiskLow != replica.diskSpace.areWritesBlocked {
             isDiskLow.toggle()
             stop()
         }

@@ -38,7 +38,7 @@ enum SnapshotCodec {
     /// Reads and verifies a whole snapshot file. Blocks.
     static func load(
         _ snapshot: SnapshotMetadata, of log: LogStore, from disk: any Disk
-    ) throws(NodeFault) -> (Broker, ConfigurationLog) {
+    ) throws(NodeError) -> (Broker, ConfigurationLog) {
         let job = log.snapshotLoadJob(snapshot)
         do {
             try job.work(disk)

@@ -55,7 +55,7 @@ final class SnapshotTransfers {
         self.appender = appender
         self.snapshots = snapshots
         self.scrubber = scrubber
-        download = SnapshotDownload(chunkBytes: context.settings.snapshotPieceBytes)
+        download = SnapshotDownload(chunkBytes: context.settings.snapshotChunkBytes)
     }
 
     /// Whether a snapshot is being fetched.
@@ -77,7 +77,7 @@ final class SnapshotTransfers {
             return sendNoSnapshot(to: peer)
         }
         snapshots.onServed(from: offset)
-        let count = Int(min(UInt64(length), UInt64(context.settings.snapshotPieceBytes), newest.fileSize - offset))
+        let count = Int(min(UInt64(length), UInt64(context.settings.snapshotChunkBytes), newest.fileSize - offset))
         storage.run(storage.log.snapshotReadJob(newest, offset: offset, count: count)) { [unowned self] result in
             guard let bytes = result.value else {
                 scrubber.checkMetadataFiles()

@@ -156,7 +156,7 @@ final class Snapshotter {
     }
 
     /// Deletes the oldest segments if the newest snapshot covers them, no partition needs records from them, and no
-    /// follower within `followerReachEntries` still has to get them.
+    /// follower within `maximumFollowerLagEntries` still has to get them.
     /// - A follower that lacks entries up to `damaged` cannot get them from this node. It gets a snapshot instead.
     /// - While this disk is low, a silent follower also gets a snapshot: a dead node must not stop producers.
     /// - After the log was replaced, Raft's `appliedIndex` may be behind the broker's state. Entries after it stay.
@@ -170,7 +170,7 @@ final class Snapshotter {
             for member in consensus.raft.membership.voters + consensus.raft.membership.learners {
                 guard let matched = consensus.raft.progress(of: member)?.matched, matched >= damaged else { continue }
                 if diskSpace.isLow(context.node), !consensus.raft.isRecentlyActive(member) { continue }
-                if consensus.raft.lastPosition.index - matched <= context.settings.followerReachEntries {
+                if consensus.raft.lastPosition.index - matched <= context.settings.maximumFollowerLagEntries {
                     keep = min(keep, matched + 1)
                 }
             }

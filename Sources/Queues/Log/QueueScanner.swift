@@ -45,7 +45,7 @@ final class QueueScanner {
         (self.context, self.scheduler, self.reader, self.log) = (context, scheduler, reader, log)
     }
 
-    private var savesPriorities: Bool { context.broker.level >= .fourth }
+    private var savesPriorities: Bool { context.broker.level >= .transactionsV2 }
 
     /// Reads the sizes of new messages, if the queue limits them. Returns false if deliveries must wait for that.
     @discardableResult func scanSizes(of queue: LeaderQueue) -> Bool {

@@ -29,7 +29,7 @@ final class QueueRegistry {
 
     init(_ context: QueueContext, _ scheduler: QueueScheduler, _ monitor: QueueMonitor, _ reader: MessageReader) {
         (self.context, self.scheduler, self.monitor, self.reader) = (context, scheduler, monitor, reader)
-        inheritedBelow = context.broker.directoryStamp.numbers
+        inheritedBelow = context.broker.directoryVersion.numbers
         startedAt = context.now
         router = Router(maximumSteps: context.settings.maximumRoutingSteps)
         unexamined = context.broker.queueCount > 0 ? context.broker.topicNumbers[...] : []

@@ -39,7 +39,7 @@ struct AdminError: Error {
     }
 
     /// Describes why Raft has refused a change of the membership. `node` is the member that the change concerns.
-    init(_ refusal: ChangeRefusal, node: String, members: String) {
+    init(_ refusal: ChangeRefusalReason, node: String, members: String) {
         switch refusal {
         case .notLeader: self.init(503, "no-leader", "leadership was lost; ask again")
         case .notReady: self = .notReady
@@ -61,7 +61,7 @@ struct AdminError: Error {
         }
     }
 
-    init(_ obstacle: UpgradeObstacle) {
+    init(_ obstacle: UpgradeError) {
         switch obstacle {
         case .absent(let node):
             self.init(409, "member-absent", "node \(node) is not connected; start it, or remove it from the cluster")
@@ -79,7 +79,7 @@ struct AdminError: Error {
         case .refused(let error):
             switch error {
             case .topicExists: self.init(409, "conflict", error.description)
-            case .offsetsExhausted, .offsetMismatch, .replacedMeanwhile: self.init(503, "refused", error.description)
+            case .offsetsExhausted, .offsetMismatch, .staleReplacement: self.init(503, "refused", error.description)
             case .entryFull, .queueFull: self.init(503, "outcome-unknown", error.description)
             default: self = .badRequest(error.description)
             }

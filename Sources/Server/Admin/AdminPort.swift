@@ -14,7 +14,7 @@ final class AdminPort {
     private let status: StatusReporter
     private var metrics: MetricsReporter?
     private var server: HTTPServer?
-    private(set) var refusals = RefusalFilter()
+    private(set) var refusals = RefusalLogFilter()
     /// Number of unanswered requests, by host.
     private var pendingRequests: [String: Int] = [:]
 
@@ -35,7 +35,7 @@ final class AdminPort {
         server = try HTTPServer(loop: context.loop, settings: settings) { [unowned self] in admit($0, $1) }
     }
 
-    var displacedConnections: UInt64 { server?.displacedConnections ?? 0 }
+    var evictedConnections: UInt64 { server?.evictedConnections ?? 0 }
 
     func close() { server?.close() }
 

@@ -30,7 +30,7 @@ final class ClientListeners {
     ) throws(ServerError) {
         (self.loop, self.files, self.hub, self.logger) = (loop, files, hub, logger)
         memory = ReceiveMemory(loop: loop, limit: configuration.arrivingRequestBytes)
-        memory.isHeldBack = { [limit = configuration.arrivingRequestBytes] in
+        memory.isOverloaded = { [limit = configuration.arrivingRequestBytes] in
             hub.replica.isCongested || hub.offloadedBytes > limit
         }
         maximumConnections = Self.connectionLimit(configuration, logger)
@@ -63,7 +63,7 @@ final class ClientListeners {
         _ port: ListenerConfiguration, for gateway: any Gateway, _ certificate: TLSFiles?
     ) throws(ServerError) -> Listener {
         var connection = ConnectionSettings(receive: .raw)
-        connection.takesTurns = true
+        connection.yieldsWhenBusy = true
         if case .lengthPrefixed(let maximum) = gateway.descriptor.framing {
             connection.receive = .frames(maximum: maximum)
             connection.receiveBuffer = 128 * 1024
@@ -92,7 +92,7 @@ final class ClientListeners {
                 decrypted.adopt(arrival.descriptor, peer: arrival.peer, makeHandler)
             }
         }
-        do throws(TLSFault) {
+        do throws(TLSSetupError) {
             tls.append(try TLSListener(
                 host: port.address.host, port: port.address.port, files: certificate,
                 maximumConnections: maximumConnections, hosts: hosts, logger: logger

@@ -55,7 +55,7 @@ final class GatewayConnection: ConnectionHandler, ClientConnection {
 
     /// Describes for the log why a connection ended, for example because the client used another protocol.
     static func describe(_ reason: CloseReason, hasReceived: Bool, protocolName: String) -> String {
-        switch hasReceived ? nil : reason.foreignProtocol {
+        switch hasReceived ? nil : reason.unexpectedProtocol {
         case .http?: "an HTTP client connected to the \(protocolName) port"
         case .tls?: "a TLS client connected to the plain port"
         case nil: reason.description

@@ -19,7 +19,7 @@ extension Configuration {
         settings.snapshotIntervalBytes = snapshotBytes
         settings.levels = levels
         settings.rewriteCheckMilliseconds = rewriteCheckMilliseconds
-        settings.duties = duties
+        settings.tasks = tasks
         let listeners = access.listeners.compactMap { port in
             port.advertised.map { ListenerAddress(port.listener.name, $0.endpoint) }
         }
@@ -37,7 +37,7 @@ extension Configuration {
     }
 }
 
-extension DutySettings {
+extension LeaderTaskSettings {
     init(_ values: SettingValues) throws(ConfigurationError) {
         self.init()
         retentionCheckMilliseconds = try values.integer("retention-check-ms", in: 100...86_400_000)

@@ -22,7 +22,7 @@ package struct Configuration: Sendable {
     var topicsInMetrics: Int
     var groupsInMetrics: Int
     package var defaultPartitions: Int
-    package var duties: DutySettings
+    package var tasks: LeaderTaskSettings
     package var rewriteCheckMilliseconds: Int
     package var maximumRequestBytes: Int
     package var arrivingRequestBytes: Int
@@ -58,7 +58,7 @@ package struct Configuration: Sendable {
         rack = try values.optionalText("rack") ?? ""
         guard rack.utf8.count <= 255 else { throw ConfigurationError("rack is longer than 255 bytes") }
         defaultPartitions = try values.integer("default-partitions", in: 1...10_000)
-        duties = try DutySettings(values)
+        tasks = try LeaderTaskSettings(values)
         rewriteCheckMilliseconds = try values.integer("rewrite-check-ms", in: 100...86_400_000)
         maximumRequestBytes = try values.integer("max-request-bytes", in: 1024...(1 << 30))
         arrivingRequestBytes = try values.integer("arriving-request-bytes", in: (1 << 20)...(1 << 40))

@@ -49,7 +49,7 @@ extension Configuration {
     /// Starts TLS for the links between nodes; nil if it is not configured.
     func startPeerTLS(_ loop: EventLoop) throws(ServerError) -> PeerTLS? {
         guard let files = trust.peerFiles else { return nil }
-        do throws(TLSFault) {
+        do throws(TLSSetupError) {
             return try PeerTLS(loop: loop, files: files, node: node)
         } catch {
             throw .configuration(ConfigurationError(error.description))

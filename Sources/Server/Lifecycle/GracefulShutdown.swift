@@ -47,7 +47,7 @@ final class GracefulShutdown {
         wasLeader = hub.replica.isLeader
         logger.info("stopping", ["leader": wasLeader ? "yes" : "no"])
         listeners.close()
-        hub.node.beginHandOver()
+        hub.node.beginLeadershipTransfer()
     }
 
     /// Takes the next step of the shutdown if it is due, and stops the event loop after the last one.
@@ -71,7 +71,7 @@ final class GracefulShutdown {
 
     /// Returns whether another node leads, and clients have had time to learn of it.
     private func redirectClients() -> Bool {
-        if hub.replica.isLeader || hub.replica.isHandingOver { return false }
+        if hub.replica.isLeader || hub.replica.isTransferringLeadership { return false }
         if redirectDeadline == nil, wasLeader, hasClients(.redirectClients) {
             redirectDeadline = loop.now + Self.gracePeriod
         }

@@ -13,7 +13,7 @@ struct LogRebuild {
 
     /// Writes a marker, so that the next start rebuilds the log. The marker is needed because a start checks only the
     /// newest entries. Returns false if a rebuild cannot repair `fault`, or if the marker cannot be written.
-    func schedule(after fault: NodeFault, of replica: Replica) -> Bool {
+    func schedule(after fault: NodeError, of replica: Replica) -> Bool {
         let alone = Membership(voters: [configuration.node.rawValue])
         guard case .noCopyLeft = fault, replica.raft.membership == alone else { return false }
         do {
@@ -40,7 +40,7 @@ struct LogRebuild {
         try translatingErrors {
             let (settings, entropy) = (configuration.nodeSettings.log, SystemEntropy())
             logger.warning("the log is damaged, and no other node has a copy; all needed entries are checked")
-            let survivor = try Survivor(disk, settings: settings, entropy: entropy, mayLoseEnd: false)
+            let survivor = try SurvivingNode(disk, settings: settings, entropy: entropy, mayLoseEnd: false)
             guard survivor.isAlone else { return }
             let damage = survivor.image.damage
             for line in damage.lines { logger.log(damage.isHarmless ? .warning : .error, "damage", ["finding": line]) }

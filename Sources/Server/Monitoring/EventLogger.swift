@@ -87,14 +87,14 @@ struct EventLogger {
             logger.error("disk is low on space; free some, or lower min-free-bytes", [
                 "free": space.free, "total": space.total, "minimum": configuration.minimumFreeBytes,
             ])
-        case .diskHasRoom(let space):
+        case .diskHasCapacity(let space):
             logger.info("disk has enough free space again", ["free": space.free, "total": space.total])
-        case .intakeStopped(let low):
+        case .writesBlocked(let low):
             let nodes = low.map { "\($0)" }.joined(separator: ",")
             logger.error("records are refused until disks have enough free space", ["low": nodes])
-        case .intakeResumed: logger.info("records are accepted again")
-        case .handingOverForSpace(let peer): logger.warning("leadership moves to a node with free space", ["to": peer])
-        case .handingOverForSlowDisk(let peer, let bytes):
+        case .writesUnblocked: logger.info("records are accepted again")
+        case .transferringForSpace(let peer): logger.warning("leadership moves to a node with free space", ["to": peer])
+        case .transferringForSlowDisk(let peer, let bytes):
             logger.warning("this disk is slow: leadership moves to another node", ["to": peer, "unflushed": bytes])
         case .cleaned(let key, let offset):
             logger.info("partition compacted", ["topic": key.topic, "partition": key.partition, "through": offset])
@@ -114,12 +114,12 @@ struct EventLogger {
             logger.warning(
                 "a follower has lost entries that it had acknowledged; it must rejoin",
                 ["peer": peer, "acknowledged": acknowledged, "last": last])
-        case .strangerRefused(let peer):
+        case .unknownPeerRefused(let peer):
             logger.error("peer uses another data directory than before; its messages are ignored", ["peer": peer])
-        case .foreignerRefused(let peer):
+        case .otherClusterRefused(let peer):
             logger.error("peer belongs to another cluster with this id, such as an earlier restore", ["peer": peer])
         case .awaitingMembership: logger.warning("not a member yet: add this node with 'holdfast cluster add'")
-        case .knownWithOtherData:
+        case .nodeIDInUse:
             logger.error(
                 "the cluster knows this node's id with another data directory; remove that member first: "
                     + "'holdfast cluster remove --node \(configuration.node)'")

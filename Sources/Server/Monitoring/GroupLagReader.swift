@@ -89,7 +89,7 @@ final class GroupLagReader: AdminHandler {
         let outcome = replica.reader.locate(key, from: offset, maximumBytes: 0, into: &ranges)
         if case .missing(let position) = outcome, pendingReads < Self.maximumPendingReads {
             pendingReads += 1
-            replica.reader.loadRows(key, at: position) { [self] _ in pendingReads -= 1 }
+            replica.reader.loadOffsetIndex(key, at: position) { [self] _ in pendingReads -= 1 }
         }
         // Records without a timestamp have -1.
         return ranges.first.map { $0.maxTimestamp < 0 ? 0 : max(context.loop.wallMilliseconds - $0.maxTimestamp, 0) }

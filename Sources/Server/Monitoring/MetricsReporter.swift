@@ -101,7 +101,7 @@ final class MetricsReporter: AdminHandler {
             "holdfast_direct_writes_total", "writes that bypassed the page cache",
             disk.directWrites.load(ordering: .relaxed))
         page.histogram(
-            "holdfast_commit_group_batches", "batches made durable by one fsync", disk.batchesPerBurst.snapshot(),
+            "holdfast_commit_group_batches", "batches made durable by one fsync", disk.batchesPerGroupCommit.snapshot(),
             .counts)
         page.histogram(
             "holdfast_commit_seconds", "time from proposing an entry to applying it on the leader",
@@ -111,7 +111,7 @@ final class MetricsReporter: AdminHandler {
     private func addSpaceMetrics(_ status: NodeStatus, to page: inout MetricsPage) {
         page.gauge(
             "holdfast_intake_stopped", "1 on a leader that refuses records because disks are low on space",
-            status.isIntakeStopped ? 1 : 0)
+            status.areWritesBlocked ? 1 : 0)
         guard let disk = status.diskSpace else { return }
         page.gauge("holdfast_disk_low", "1 when free disk space is below min-free-bytes", disk.isLow ? 1 : 0)
         page.gauge("holdfast_disk_free_bytes", "free space on the data disk", disk.space.free)
@@ -147,7 +147,8 @@ final class MetricsReporter: AdminHandler {
             "holdfast_lost_log_lines_total", "log lines dropped because the reader was too slow",
             context.logger.lostLines)
         page.counter(
-            "holdfast_left_out_log_lines_total", "log lines suppressed by rate limiting", context.logger.leftOutLines)
+            "holdfast_left_out_log_lines_total", "log lines suppressed by rate limiting", context.logger.suppressedLines
+        )
         page.gauge("holdfast_connected_peers", "links to other nodes that are up", node.connectedPeers.count)
     }
 
@@ -156,7 +157,7 @@ final class MetricsReporter: AdminHandler {
         for (reason, count) in [
             ("silent", hub.metrics.closedSilent), ("unread", hub.metrics.closedUnread),
             ("host", context.listeners.hosts.refusedConnections),
-            ("admin", port.displacedConnections), ("login", hub.metrics.closedBeforeLogin),
+            ("admin", port.evictedConnections), ("login", hub.metrics.closedBeforeLogin),
         ] {
             page.counter(
                 "holdfast_dropped_connections_total", "client connections closed because of a limit", count,
@@ -169,7 +170,7 @@ final class MetricsReporter: AdminHandler {
 
     private func addReplicationMetrics(to page: inout MetricsPage) {
         guard replica.isLeader else { return }
-        let inTouch = replica.membership.votersInTouch
+        let inTouch = replica.membership.activeVoterCount
         page.gauge("holdfast_voters_in_touch", "voters that respond to the leader, including itself", inTouch)
         page.gauge(
             "holdfast_topics_under_min_isr", "topics that refuse acks=all because too few nodes respond",

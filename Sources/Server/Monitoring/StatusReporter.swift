@@ -40,7 +40,7 @@ final class StatusReporter: AdminHandler {
         if let disk = status.diskSpace, disk.isLow {
             text += "; disk low: \(disk.space.free) of \(disk.space.total) bytes are free"
         }
-        if status.isIntakeStopped { text += "; records are refused until disks have enough free space" }
+        if status.areWritesBlocked { text += "; records are refused until disks have enough free space" }
         return .text(text + "\n", status: status.isReady ? 200 : 503)
     }
 
@@ -57,7 +57,7 @@ final class StatusReporter: AdminHandler {
             "role": "\(status.role)", "term": status.term, "leader": status.leader, "ready": status.isReady,
             "rejoining": status.isRejoining, "version": Version.text, "level": replica.level.rawValue,
             "maxLevel": node.settings.levels.upperBound.rawValue, "oldCopy": replica.isOldCopy, "disk": disk,
-            "intakeStopped": status.isIntakeStopped, "first": status.firstIndex, "last": status.lastIndex,
+            "intakeStopped": status.areWritesBlocked, "first": status.firstIndex, "last": status.lastIndex,
             "flushed": status.flushedIndex, "commit": status.commitIndex, "applied": status.appliedIndex,
         ]
         let addresses = hub.gateways.map {
@@ -89,14 +89,14 @@ final class StatusReporter: AdminHandler {
             return [
                 "name": topic.name, "partitions": topic.partitions.count, "records": size.records, "bytes": size.bytes,
                 "copies": requiredCopies(of: topic), "leaderAcks": topic.settings.allowsLeaderAcks,
-                "flush": topic.settings.flushesLater ? "async" : "sync",
+                "flush": topic.settings.usesAsyncFlush ? "async" : "sync",
             ]
         }
         let identity: Document = ["cluster": "\(node.identity.cluster)", "node": status.node]
         let rest: Document = [
             "snapshot": status.snapshotIndex, "lastTerm": replica.log.lastTerm, "voters": status.voters,
             "learners": status.learners, "configuration": status.configurationIndex, "member": status.isMember,
-            "inTouch": replica.membership.votersInTouch, "followers": followersDocument, "topics": topics,
+            "inTouch": replica.membership.activeVoterCount, "followers": followersDocument, "topics": topics,
             "topicCount": broker.topicCount - broker.queueCount, "groups": groups, "groupCount": broker.groupCount,
             "queues": queuesDocument(queues), "spool": context.spool?.document,
         ]

@@ -212,7 +212,7 @@ final class ClusterOperator {
         let other = MemberID(1 + random.below(simulation.machines.count))
         let changes: [MembershipChange] = [.restate, .remove(other), .addLearner(other), .promote(other)]
         let change = random.pick(changes)
-        var refusal: ChangeRefusal?
+        var refusal: ChangeRefusalReason?
         leader.node?.replica.change(change) { if case .refused(let why) = $0 { refusal = why } }
         guard case .pending = refusal else {
             return simulation.fail("node \(leader.id) took \(change) while another change was under way")

@@ -41,7 +41,7 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case slowDisk = "slow-disk"
     // Damaged files of stopped nodes, on a minority.
     case damagedLog = "damaged-log"
-    case damagedSidecar = "damaged-sidecar"
+    case damagedSegmentIndex = "damaged-segment-index"
     case damagedSnapshot = "damaged-snapshot"
     case damagedVoteSlot = "damaged-vote-slot"
     case staleSector = "stale-sector"

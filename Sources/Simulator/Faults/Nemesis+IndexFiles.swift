@@ -9,8 +9,8 @@ extension Nemesis {
         for path in machine.disk.paths where path.hasSuffix(".idx") || path.hasSuffix(".rows") {
             let size = machine.disk.contents(path)?.count ?? 0
             guard random.chance(perMille: 300), size > 0 else { continue }
-            machine.noteDamage()
-            recordFault(.damagedSidecar, in: simulation, "node \(machine.id), \(path), running")
+            machine.recordDamage()
+            recordFault(.damagedSegmentIndex, in: simulation, "node \(machine.id), \(path), running")
             if random.chance(perMille: 500) {
                 machine.disk.lose(path)
             } else {

@@ -13,7 +13,7 @@ extension Nemesis {
         guard let node = machine.node, machine.data == .own, fault == .oldCopy || simulation.plan.spares == 0
         else { return }
         let (disk, copy) = (machine.disk, machine.disk.duplicate(seed: 0))
-        let (starts, directory) = (node.replica.log.starts, node.identity.incarnation)
+        let (bootEpochs, directory) = (node.replica.log.bootEpochs, node.identity.incarnation)
         let others = simulation.machines.filter { !victims.contains($0.number) && $0.data != .none }
         let survivor = random.chance(perMille: 500) ? random.pick(others) : nil
         let time = random.between(100_000...1_500_000)
@@ -21,7 +21,7 @@ extension Nemesis {
             guard isActive else { return }
             // An image can be recognised only by nodes that have saved a later boot epoch of the victim.
             let isRecognisable = others.allSatisfy { other in
-                other.node?.replica.savedStarts.newest(of: directory).map(starts.includes) == false
+                other.node?.replica.savedBootEpochs.newest(of: directory).map(bootEpochs.includes) == false
             }
             guard fault == .oldCopy || isRecognisable else { return simulation.after(50_000, begin) }
             for other in others where survivor != nil && other !== survivor {
@@ -32,7 +32,7 @@ extension Nemesis {
                 recordFault(fault, in: simulation, "node \(machine.id)")
                 stop([machine], .killed, in: simulation)
                 disk.restore(copy, asImage: fault == .oldImage)
-                machine.noteDamage()
+                machine.recordDamage()
                 simulation.observer.diskReplaced(machine)
                 if let survivor { isolate(survivor.number, withClients: false, for: 3_000_000, in: simulation) }
             }

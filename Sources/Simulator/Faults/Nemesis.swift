@@ -95,8 +95,8 @@ final class Nemesis {
         case .crashInRecovery, .crashInSnapshot, .crashInTruncation, .crashInElection, .crashInSegmentRoll:
             armCrashPoint(fault, in: simulation)
         case .syncError, .writeError, .readError, .noSpace, .stall, .slowDisk: disturbDisk(fault, in: simulation)
-        case .damagedSidecar where random.chance(perMille: 500): damageIndexFiles(in: simulation)
-        case .damagedLog, .damagedSidecar, .damagedSnapshot, .damagedVoteSlot, .staleSector, .misdirectedWrite,
+        case .damagedSegmentIndex where random.chance(perMille: 500): damageIndexFiles(in: simulation)
+        case .damagedLog, .damagedSegmentIndex, .damagedSnapshot, .damagedVoteSlot, .staleSector, .misdirectedWrite,
             .truncatedFile:
             damage(fault, in: simulation)
         case .helix: damageEverywhere(in: simulation)
@@ -420,7 +420,7 @@ extension Nemesis {
             !machine.health.isNewlyDamaged || !path.hasSuffix("term-and-vote")
         else { return }
         simulation.crash(machine, .killed)
-        machine.noteDamage()
+        machine.recordDamage()
         let size = machine.disk.contents(path)?.count ?? 0
         let sector = 512 * random.below(max(size / 512, 1))
         let other = 512 * random.below(max(size / 512, 1))
@@ -465,7 +465,7 @@ extension Nemesis {
         guard let machine = running.first(where: \.isLeader) ?? running.first else { return }
         for path in machine.disk.paths.filter({ $0.hasSuffix(".log") }).dropLast() {
             let byte = random.below(machine.disk.contents(path)?.count ?? 1)
-            machine.noteDamage()
+            machine.recordDamage()
             recordFault(.bitRot, in: simulation, "node \(machine.id), \(path), byte \(byte)")
             machine.disk.flip(path, byte: byte, mask: UInt8(1) << UInt8(random.below(8)))
         }
@@ -485,7 +485,7 @@ extension Nemesis {
         let path = random.pick(resting)
         let block = random.below(machine.disk.contents(path)?.count ?? 1) / 4096
         guard machine.disk.loseBlock(block, of: path) else { return }
-        machine.noteDamage()
+        machine.recordDamage()
         recordFault(.lostBlock, in: simulation, "node \(machine.id), \(path), block \(block), running")
     }
 
@@ -494,7 +494,7 @@ extension Nemesis {
     private func target(of fault: FaultClass, on disk: SimulatedDisk) -> String? {
         let suffix =
             switch fault {
-            case .damagedSidecar: random.pick([".idx", ".rows"])
+            case .damagedSegmentIndex: random.pick([".idx", ".rows"])
             case .staleSector: random.pick([".log", ".log", "term-and-vote"])
             case .damagedSnapshot: ".snapshot"
             case .damagedVoteSlot: "term-and-vote"
@@ -553,7 +553,7 @@ extension Nemesis {
                 return
             }
             recordFault(fault, in: simulation, "from node \(leader.id)")
-            leader.node?.beginHandOver()
+            leader.node?.beginLeadershipTransfer()
             simulation.finishTurn(leader)
         case .clientKilled:
             recordFault(fault, in: simulation, producer.name)

@@ -23,7 +23,7 @@ package final class Machine {
     package private(set) var kafka: KafkaGateway?
     package private(set) var amqp: AMQPGateway?
     /// Fault that has stopped the node; nil for none.
-    package private(set) var fault: NodeFault?
+    package private(set) var fault: NodeError?
     /// Whether the node has learned that it was removed from the cluster.
     package private(set) var isRemoved = false
 
@@ -66,7 +66,7 @@ package final class Machine {
     /// Formats the data directory. Without `founders`, the node joins an existing cluster.
     func format(
         _ cluster: ClusterID, founders: Membership = Membership(voters: []), _ settings: LogStoreSettings
-    ) throws(NodeFault) {
+    ) throws(NodeError) {
         let identity = NodeIdentity(cluster: cluster, node: id, membership: founders)
         try Node.format(disk, identity: identity, settings: settings, entropy: entropy)
     }
@@ -76,7 +76,7 @@ package final class Machine {
     @discardableResult func start(
         _ settings: NodeSettings, over network: any FrameCarrier, advertisement: Advertisement? = nil,
         onWork: ((DiskThread) -> Void)? = nil
-    ) throws(NodeFault) -> (node: Node, findings: [RecoveryFinding]) {
+    ) throws(NodeError) -> (node: Node, findings: [RecoveryFinding]) {
         guard !isUp else { fatalError("node \(id) is running") }
         queue = SimulatedDiskQueue(disk)
         queue.onWork = onWork
@@ -138,7 +138,7 @@ package final class Machine {
 
     // MARK: Damage and pauses
 
-    func noteDamage() {
+    func recordDamage() {
         health.isDamaged = true
         health.isNewlyDamaged = true
     }

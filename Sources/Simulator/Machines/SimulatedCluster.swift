@@ -20,7 +20,7 @@ package final class SimulatedCluster {
     private let cluster = ClusterID(high: 1, low: 2)
 
     /// Formats and starts `count` nodes.
-    package init(count: Int, seed: UInt64, settings: NodeSettings) throws(NodeFault) {
+    package init(count: Int, seed: UInt64, settings: NodeSettings) throws(NodeError) {
         self.settings = settings
         entropy = SeededEntropy(seed: seed)
         for number in 1...UInt64(count) { add(SimulatedDisk(seed: seed &+ number)) }
@@ -45,7 +45,7 @@ package final class SimulatedCluster {
     }
 
     /// Adds and starts a machine that is formatted to join. It is not a member until a membership change adds it.
-    package func addMachine() throws(NodeFault) -> Member {
+    package func addMachine() throws(NodeError) -> Member {
         let member = add(SimulatedDisk(seed: entropy.next()))
         try member.format(cluster, settings.log)
         try start(member)
@@ -54,7 +54,7 @@ package final class SimulatedCluster {
 
     /// Replaces the disk of a stopped node by an empty one. With `founders`, formats it like that of a founding member.
     /// Otherwise formats it to join, and starts the node.
-    package func replaceDisk(of member: Member, founders: Membership? = nil) throws(NodeFault) {
+    package func replaceDisk(of member: Member, founders: Membership? = nil) throws(NodeError) {
         member.replaceDisk()
         try member.format(cluster, founders: founders ?? Membership(voters: []), settings.log)
         if founders == nil { try start(member) }
@@ -63,7 +63,7 @@ package final class SimulatedCluster {
     package func member(_ id: UInt32) -> Member { members[Int(id) - 1] }
 
     /// Starts a node. `advertisement` has its addresses for clients; nil for `Advertisement.simulated`.
-    package func start(_ member: Member, advertisement: Advertisement? = nil) throws(NodeFault) {
+    package func start(_ member: Member, advertisement: Advertisement? = nil) throws(NodeError) {
         try member.start(settings, over: network, advertisement: advertisement)
         network.attach(member)
     }

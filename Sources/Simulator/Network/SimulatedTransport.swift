@@ -12,7 +12,8 @@ package final class SimulatedTransport: Transport {
     package var deliver: ((TransportEvent) -> Void)?
     /// Number of the connection to each peer.
     private(set) var connections: [NodeID: Int] = [:]
-    /// Size in bytes of the largest frame for which `hasRoom` returns true. Tests lower it to simulate a full queue.
+    /// Size in bytes of the largest frame for which `hasCapacity` returns true. Tests lower it to simulate a full
+    /// queue.
     package var maximumClientFrame = Int.max
     private let node: NodeID
     private unowned let network: any FrameCarrier
@@ -40,5 +41,5 @@ package final class SimulatedTransport: Transport {
         return true
     }
 
-    package func hasRoom(for bytes: Int, to peer: NodeID) -> Bool { bytes <= maximumClientFrame }
+    package func hasCapacity(for bytes: Int, to peer: NodeID) -> Bool { bytes <= maximumClientFrame }
 }

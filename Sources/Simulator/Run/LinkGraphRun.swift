@@ -32,7 +32,7 @@ package struct LinkGraphRun: Sendable {
         plan.transactionalProducers = 0
         plan.consumers = 1
         plan.produceInterval = 80_000
-        plan.settings.followerReachEntries = 10_000
+        plan.settings.maximumFollowerLagEntries = 10_000
         return plan
     }
 

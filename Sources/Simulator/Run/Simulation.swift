@@ -208,7 +208,7 @@ package final class Simulation {
         machine.disk.hasFailedPartialWrite = false
         trace.event(now, 2, machine.number, machine.incarnation)
         nemesis.starting(machine, in: self)
-        do throws(NodeFault) {
+        do throws(NodeError) {
             let (node, findings) = try machine.start(plan.settings, over: self) { [unowned self, unowned machine] in
                 self.scheduleDisk(machine, $0)
             }
@@ -249,7 +249,7 @@ package final class Simulation {
         }
         node.replica.callbacks.onEvent = { [unowned self, unowned machine] event in
             switch event {
-            case .intakeStopped: self.coverage[.lowSpace] += 1
+            case .writesBlocked: self.coverage[.lowSpace] += 1
             case .rejoined: self.coverage[.rejoined] += 1
             case .cleaned: self.coverage[.partitionCleaned] += 1
             case .rewritten: self.coverage[.segmentsRewritten] += 1
@@ -273,7 +273,7 @@ package final class Simulation {
         machine.health.isKeptDown = true
     }
 
-    private func startFailed(_ machine: Machine, _ error: NodeFault) {
+    private func startFailed(_ machine: Machine, _ error: NodeError) {
         logEvent("node \(machine.id)", "no start", "\(error)")
         if machine.data == .lost, case .notFormatted = error { return refused(machine, .lostDisk) }
         if machine.disk.isWithoutPower {
@@ -290,12 +290,14 @@ package final class Simulation {
         machine.health.isKeptDown = true
     }
 
-    private func processEnded(_ machine: Machine, _ fault: NodeFault) {
+    private func processEnded(_ machine: Machine, _ fault: NodeError) {
         logEvent("node \(machine.id)", "stopped", "\(fault)")
         crash(machine, .killed)
-        if machine.data == .falseFounder, case .foreignData = fault { return refused(machine, .lostDiskAsFounder) }
+        if machine.data == .falseFounder, case .wrongDataDirectory = fault {
+            return refused(machine, .lostDiskAsFounder)
+        }
         // A removed node may find that all members it knew have new data directories. It stops, as it should.
-        if case .foreignData = fault, clusterOperator.hasRemoved(machine) { return }
+        if case .wrongDataDirectory = fault, clusterOperator.hasRemoved(machine) { return }
         if case .stateFetched = fault {
             coverage[.stateFetched] += 1
             if !machine.health.isDamaged {
@@ -306,7 +308,7 @@ package final class Simulation {
         if case .damageWithoutIndex = fault, !health.isDamaged, !health.hasBadEntry, !health.mayFail {
             return fail("node \(machine.id) cannot locate its entries, and nothing was damaged")
         }
-        if fault.isCuredByStart { return schedule(.start(machine: machine.number), after: 1_000) }
+        if fault.requiresRestart { return schedule(.start(machine: machine.number), after: 1_000) }
         // A disk call may fail after an injected fault, or when it writes only a part of an unreadable block.
         if health.mayFail || machine.disk.hasFailedPartialWrite, fault.isDiskFailure(damaged: health.isDamaged) {
             return schedule(.start(machine: machine.number), after: 300_000)
@@ -368,7 +370,7 @@ package final class Simulation {
     }
 }
 
-extension NodeFault {
+extension NodeError {
     /// Whether a failed disk call has caused this fault. An entry may also be unreadable because its data is `damaged`.
     fileprivate func isDiskFailure(damaged: Bool) -> Bool {
         switch self {

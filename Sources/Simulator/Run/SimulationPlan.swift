@@ -46,7 +46,7 @@ package struct SimulationPlan: Sendable {
     /// Creates the plan of a seed. With `withQueues`, the run has queues even if its seed does not ask for them.
     package init(seed: UInt64, withQueues: Bool = false) {
         self.init(drawing: seed)
-        if seed >= Self.firstSeedWithQueues, seed % 3 == 0 { settings.maximumFences = 4 }
+        if seed >= Self.firstSeedWithQueues, seed % 3 == 0 { settings.maximumIndexCheckpoints = 4 }
         if withQueues || seed >= Self.firstSeedWithQueues && seed % 2 == 1 {
             addQueues()
         } else if seed < Self.firstSeedWithQueues {
@@ -95,8 +95,8 @@ package struct SimulationPlan: Sendable {
         if let groups {
             groups.configure(&kafka.groups)
             // Longer than a run, so that no offset expires. Clock jumps do not matter: they hit only a minority.
-            settings.duties.offsetRetentionMilliseconds = 600_000
-            settings.duties.offsetCheckMilliseconds = 500
+            settings.tasks.offsetRetentionMilliseconds = 600_000
+            settings.tasks.offsetCheckMilliseconds = 500
         }
         settings.rewriteCheckMilliseconds = 100 << random.below(6)
         settings.rewriteLivePercent = random.pick([25, 60, 95])
@@ -127,7 +127,7 @@ package struct SimulationPlan: Sendable {
         settings.scrubMilliseconds = 50 << random.below(5)
         settings.log.residentEntries = random.pick([1, 1, 100, 200_000])
         settings.maximumUnflushedBytes = 32_768 << random.below(8)
-        settings.startRenewalMilliseconds = 250 << random.below(5)
+        settings.bootEpochRenewalMilliseconds = 250 << random.below(5)
         if random.chance(perMille: 200), !faults.contains(.helix) {
             faults += [.oldCopy, .oldCopy, .oldImage, .oldImage]
         }
@@ -165,13 +165,13 @@ package struct SimulationPlan: Sendable {
         settings.maximumEntryBytes = 1024 << random.below(8)
         settings.cacheBytes = 256 << random.below(12)
         settings.snapshotIntervalEntries = 20 << random.below(5)
-        settings.followerReachEntries = 10 << UInt64(random.below(7))
+        settings.maximumFollowerLagEntries = 10 << UInt64(random.below(7))
         settings.coldReadBytes = 1024 << random.below(8)
-        settings.snapshotPieceBytes = 256 << random.below(8)
+        settings.snapshotChunkBytes = 256 << random.below(8)
         settings.spaceMilliseconds = 0
         kafka.autoCreateTopics = false
-        settings.duties.retentionCheckMilliseconds = 200 << random.below(4)
-        settings.duties.expirationCheckMilliseconds = 500
+        settings.tasks.retentionCheckMilliseconds = 200 << random.below(4)
+        settings.tasks.expirationCheckMilliseconds = 500
     }
 }
 
@@ -214,7 +214,7 @@ extension FaultClass {
 
     /// Faults that can destroy stored data. They hit only a fixed minority of the machines.
     static let dataLossFaults: [FaultClass] = [
-        .syncError, .writeError, .readError, .damagedLog, .damagedSidecar, .damagedSnapshot, .damagedVoteSlot,
+        .syncError, .writeError, .readError, .damagedLog, .damagedSegmentIndex, .damagedSnapshot, .damagedVoteSlot,
         .staleSector, .misdirectedWrite, .lostDisk, .lostDiskAsFounder, .lostBlock, .truncatedFile, .bitRot, .oldCopy,
         .oldImage,
     ]

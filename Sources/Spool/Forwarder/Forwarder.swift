@@ -94,7 +94,7 @@ package final class Forwarder {
         let bytes = partitions.isEmpty ? 0 : try deliver(partitions, by: sender)
         recordSuccess()
         reportDelay(now: now)
-        let skipsLinger = settings.isThrough || !isolations.isEmpty || bytes >= min(Self.lingerBytes, budget / 2)
+        let skipsLinger = settings.isWriteThrough || !isolations.isEmpty || bytes >= min(Self.lingerBytes, budget / 2)
         if !work.partitions.isEmpty, partitions.isEmpty || !skipsLinger { host.pause(for: Self.lingerTime) }
     }
 

@@ -68,7 +68,8 @@ extension Backlog {
     /// key in both places. Then lets the oldest `requests` waiting requests of clients continue.
     func copy(_ topics: [(name: String, partitions: Int)], for requests: Int, _ answer: @escaping (()) -> Void) {
         var commands: [Command] = []
-        for (name, partitions) in topics where !name.hasPrefix("holdfast.spool.") && TopicName.fault(of: name) == nil {
+        for (name, partitions) in topics
+        where !name.hasPrefix("holdfast.spool.") && TopicName.invalidReason(of: name) == nil {
             if let number = broker.topicNumber(named: name) {
                 guard partitions > broker.partitionCount(ofTopic: number) ?? 0 else { continue }
                 commands.append(.topics(.addPartitions(topic: number, total: UInt32(partitions))))

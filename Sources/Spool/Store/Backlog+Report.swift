@@ -15,7 +15,7 @@ struct SpoolMetrics {
     fileprivate var deliveredBytes: UInt64 = 0
     fileprivate var refusedRecords: UInt64 = 0
     fileprivate var lastRefusal: String?
-    fileprivate var refusals = RefusalFilter()
+    fileprivate var refusals = RefusalLogFilter()
     /// Recent samples. `delivered` and `waiting` are numbers of records.
     fileprivate var samples: [(time: Instant, delivered: UInt64, waiting: Int64)] = []
     /// Oldest log entry with waiting records, and its time in milliseconds since 1970; nil while that is being read.
@@ -106,7 +106,7 @@ extension Backlog: SpoolReporter {
             ("reachable", .bool(isReachable)), ("delivering", .bool(problems.isEmpty)),
             ("problems", .array(problems.map { .string("\($0.route): \($0.problem)") })),
             ("acknowledgedBy", .string(hub.holdsAcknowledgements ? "cluster" : "local-disk")),
-            ("through", .bool(settings.isThrough)),
+            ("through", .bool(settings.isWriteThrough)),
             ("waiting", routes.isEmpty ? .null : .object(waiting)), ("refused", .object(refused)),
         ]
         members += [
@@ -115,7 +115,7 @@ extension Backlog: SpoolReporter {
             ("recordsPerSecond", .integer(statistics.recordsPerSecond)),
             ("secondsUntilEmpty", statistics.secondsUntilEmpty.map { .integer($0) } ?? .null),
             ("logBytes", .integer(Int64(clamping: replica.diskSpace.logBytes))),
-            ("maxBytes", .integer(Int64(settings.maximumBytes))), ("full", .bool(replica.diskSpace.isIntakeStopped)),
+            ("maxBytes", .integer(Int64(settings.maximumBytes))), ("full", .bool(replica.diskSpace.areWritesBlocked)),
         ]
         return .object(members)
     }
@@ -138,7 +138,7 @@ extension Backlog: SpoolReporter {
         gauge("dead_letters", "refused records that are kept in \(Self.deadLetterTopic)", statistics.deadLetters)
         gauge("log_bytes", "size of the log's files", Int64(clamping: replica.diskSpace.logBytes))
         gauge("max_bytes", "bound for the size of the log's files", Int64(settings.maximumBytes))
-        gauge("full", "1 while producers are refused for lack of space", replica.diskSpace.isIntakeStopped ? 1 : 0)
+        gauge("full", "1 while producers are refused for lack of space", replica.diskSpace.areWritesBlocked ? 1 : 0)
         page.counter("holdfast_spool_delivered_records_total", "records delivered", metrics.deliveredRecords)
         page.counter(
             "holdfast_spool_delivered_bytes_total", "bytes of record batches delivered", metrics.deliveredBytes)

@@ -59,7 +59,7 @@ package final class Backlog {
     /// State of each route; empty until the node has applied its log.
     private(set) var routes: [Route: RouteState] = [:]
     var metrics = SpoolMetrics()
-    private var refusals = RefusalFilter()
+    private var refusals = RefusalLogFilter()
     private var creations: [(names: [String], proceed: () -> Void)] = []
     /// Applied index at the last tick. The spool has caught up if it has delivered everything up to there.
     private var tickIndex: UInt64 = 0
@@ -72,7 +72,7 @@ package final class Backlog {
     ) {
         (self.settings, self.file, self.address) = (settings, file, address)
         (hub, self.logger, self.loop) = (kafka.hub, logger, loop)
-        if settings.isThrough { hub.hold = AcknowledgementHold() }
+        if settings.isWriteThrough { hub.hold = AcknowledgementHold() }
         kafka.beforeCreating = { [unowned self] names, proceed in
             if isUnavailable(.topics) { return proceed() }
             creations.append((names, proceed))
@@ -238,7 +238,7 @@ package final class Backlog {
     }
 
     private func isOverdue(_ since: Instant?) -> Bool {
-        since.map { $0 == .zero || hub.now - $0 >= .milliseconds(settings.awayMilliseconds) } ?? false
+        since.map { $0 == .zero || hub.now - $0 >= .milliseconds(settings.outageMilliseconds) } ?? false
     }
 
     private func isUnavailable(_ route: Route) -> Bool {

@@ -39,7 +39,7 @@ final class DirectAppends {
     /// Tries to write `pieces` directly. Returns false, with nothing written, if they are too large or a direct write
     /// is impossible. The caller then writes them through the page cache and calls `recordCachedWrite`.
     func write(_ pieces: [ByteSlice], from offset: UInt64, to end: UInt64, of id: DiskFile, _ open: OpenFile)
-        throws(DiskFailure) -> Bool
+        throws(DiskError) -> Bool
     {
         let head = Int(offset % UInt64(Self.page))
         let first = offset - UInt64(head)
@@ -99,7 +99,7 @@ final class DirectAppends {
     }
 
     /// Returns false, with nothing written, if the file system rejects direct writes.
-    private func write(_ count: Int, at offset: UInt64, _ direct: Int32, _ open: OpenFile) throws(DiskFailure) -> Bool {
+    private func write(_ count: Int, at offset: UInt64, _ direct: Int32, _ open: OpenFile) throws(DiskError) -> Bool {
         var done = 0
         while done < count {
             var piece = holdfast_piece(base: memory + done, length: count - done)

@@ -11,7 +11,7 @@ final class FileDeleter: Sendable {
 
     /// Gives the file a unique name and queues its deletion, so a new file with the old name is safe at once. The name
     /// ends in `.tmp`: after a crash, the next start removes such files. A file that is already gone is no error.
-    func discard(_ path: String) throws(DiskFailure) {
+    func discard(_ path: String) throws(DiskError) {
         let unique = "\(path).deleted-\(count.add(1, ordering: .relaxed).newValue).tmp"
         do {
             try disk.rename(path, to: unique)
@@ -23,7 +23,7 @@ final class FileDeleter: Sendable {
     }
 
     /// Deletes the queued files until `close` is called. Blocks.
-    func run(onFailure: (DiskFailure) -> Void) {
+    func run(onFailure: (DiskError) -> Void) {
         while let taken = paths.takeAll() {
             for path in taken {
                 do {

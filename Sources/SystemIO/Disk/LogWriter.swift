@@ -50,7 +50,7 @@ final class LogWriter {
     /// Failed operation, with its position in the `GroupCommit`.
     private struct StepError: Error {
         let step: Int
-        let failure: DiskFailure
+        let failure: DiskError
     }
 
     init(disk: SystemDisk, metrics: DiskMetrics, deleter: FileDeleter) {
@@ -64,7 +64,7 @@ final class LogWriter {
     func execute(_ batches: [DiskBatch]) -> [DiskCompletion] {
         guard !hasFailed else { fatalError("LogWriter: work after a failure") }
         let group = GroupCommit(batches)
-        metrics.batchesPerBurst.record(UInt64(batches.count))
+        metrics.batchesPerGroupCommit.record(UInt64(batches.count))
         do throws(StepError) {
             for (position, step) in group.steps.enumerated() {
                 if let step { try perform(step, position) }
@@ -84,7 +84,7 @@ final class LogWriter {
             return try gather(file, offset, pieces, position)
         }
         try finishWrite()
-        do throws(DiskFailure) {
+        do throws(DiskError) {
             switch step {
             case .write: break
             case .reclaim(let file, let range):
@@ -118,7 +118,7 @@ final class LogWriter {
     private func finishWrite() throws(StepError) {
         guard let write = run else { return }
         run = nil
-        do throws(DiskFailure) {
+        do throws(DiskError) {
             let file = try disk.openFile(write.file, "write")
             if try direct.write(write.pieces, from: write.offset, to: write.end, of: write.file, file) {
                 metrics.directWrites.wrappingAdd(1, ordering: .relaxed)
@@ -134,7 +134,7 @@ final class LogWriter {
         metrics.writeBytes.record(write.end &- write.offset)
     }
 
-    private func sync(_ file: DiskFile) throws(DiskFailure) {
+    private func sync(_ file: DiskFile) throws(DiskError) {
         let start = SystemClock.now
         try disk.sync(file)
         metrics.syncTimes.record(SystemClock.now - start)

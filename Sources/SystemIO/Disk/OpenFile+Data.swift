@@ -11,7 +11,7 @@ extension OpenFile {
     /// Alignment of writes that bypass the page cache (O_DIRECT), in bytes.
     private static let block: UInt64 = 4096
 
-    func read(offset: UInt64, count: Int) throws(DiskFailure) -> ByteSlice {
+    func read(offset: UInt64, count: Int) throws(DiskError) -> ByteSlice {
         try checkOffset("read", offset, count)
         let storage = ByteStorage(capacity: max(count, 0))
         var done = 0
@@ -25,7 +25,7 @@ extension OpenFile {
     }
 
     /// Writes all of `pieces` from `offset`, in as few system calls as the kernel allows.
-    func write(offset: UInt64, _ pieces: [ByteSlice]) throws(DiskFailure) {
+    func write(offset: UInt64, _ pieces: [ByteSlice]) throws(DiskError) {
         var total = 0
         for piece in pieces { total += piece.count }
         try checkOffset("write", offset, total)
@@ -67,12 +67,12 @@ extension OpenFile {
         }
     }
 
-    func flush() throws(DiskFailure) {
+    func flush() throws(DiskError) {
         let result = holdfast_fdatasync(descriptor)
         if result < 0 { throw failure("fdatasync", Int(result)) }
     }
 
-    func preallocate(size: UInt64) throws(DiskFailure) {
+    func preallocate(size: UInt64) throws(DiskError) {
         try checkOffset("preallocate", size, 0)
         let reserved = holdfast_fallocate(descriptor, size)
         if reserved == -EOPNOTSUPP {
@@ -83,7 +83,7 @@ extension OpenFile {
     }
 
     /// Reserves space by writing zeros, for file systems without fallocate.
-    private func reserveByWriting(size: UInt64) throws(DiskFailure) {
+    private func reserveByWriting(size: UInt64) throws(DiskError) {
         try extend(to: size)
         var position: UInt64 = 0
         var sinceFlush: UInt64 = 0
@@ -101,7 +101,7 @@ extension OpenFile {
     /// `start`, writes nothing. Returns the end of the zeros or of that data, at most `start + count`; if the file ends
     /// at `start` or before, `start + count`. Returns `UInt64.max`, and writes nothing, if the file system does not
     /// tell which parts of a file have data.
-    func fill(from start: UInt64, count: UInt64) throws(DiskFailure) -> UInt64 {
+    func fill(from start: UInt64, count: UInt64) throws(DiskError) -> UInt64 {
         let size = try fileSize()
         guard start < size else { return start + count }
         var end: UInt64 = 0
@@ -112,7 +112,7 @@ extension OpenFile {
     }
 
     /// Writes at most 1 MiB of zeros (HOLDFAST_ZERO_PIECE) from the start of `range`. Returns the offset after them.
-    private func writeZeros(_ range: Range<UInt64>) throws(DiskFailure) -> UInt64 {
+    private func writeZeros(_ range: Range<UInt64>) throws(DiskError) -> UInt64 {
         let isAligned = range.lowerBound % Self.block == 0 && range.upperBound % Self.block == 0
         let direct = isAligned ? holdfast_reopen_direct(descriptor) : -1
         defer { if direct >= 0 { holdfast_close(direct) } }
@@ -123,13 +123,13 @@ extension OpenFile {
         return range.lowerBound + UInt64(written)
     }
 
-    private func extend(to size: UInt64) throws(DiskFailure) {
+    private func extend(to size: UInt64) throws(DiskError) {
         guard try fileSize() < size else { return }
         let result = holdfast_ftruncate(descriptor, size)
         if result < 0 { throw failure("truncate", Int(result)) }
     }
 
-    func fileSize() throws(DiskFailure) -> UInt64 {
+    func fileSize() throws(DiskError) -> UInt64 {
         var status = holdfast_file_status()
         let result = holdfast_status(descriptor, &status)
         if result < 0 { throw failure("size", Int(result)) }
@@ -137,7 +137,7 @@ extension OpenFile {
     }
 
     /// First part of the file after `start` that was never written (SEEK_HOLE); nil if there is none below `size`.
-    private func nextUnwritten(from start: UInt64, below size: UInt64) throws(DiskFailure) -> Range<UInt64>? {
+    private func nextUnwritten(from start: UInt64, below size: UInt64) throws(DiskError) -> Range<UInt64>? {
         guard start < size else { return nil }
         let hole = holdfast_seek_hole(descriptor, start)
         if hole == -Int64(ENXIO) { return nil }

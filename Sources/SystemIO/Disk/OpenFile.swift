@@ -21,16 +21,16 @@ final class OpenFile: Sendable {
 
     var hasName: Bool { holdfast_has_name(descriptor) == 1 }
 
-    func failure(_ operation: String, _ code: Int) -> DiskFailure {
+    func failure(_ operation: String, _ code: Int) -> DiskError {
         diskFailure(operation, path, Int32(truncatingIfNeeded: -code))
     }
 
-    func checkOffset(_ operation: String, _ offset: UInt64, _ count: Int) throws(DiskFailure) {
+    func checkOffset(_ operation: String, _ offset: UInt64, _ count: Int) throws(DiskError) {
         let (end, overflow) = offset.addingReportingOverflow(UInt64(max(count, 0)))
         if overflow || end > UInt64(Int64.max) { throw failure(operation, -Int(EINVAL)) }
     }
 }
 
-func diskFailure(_ operation: String, _ path: String, _ errno: Int32) -> DiskFailure {
-    DiskFailure(operation: operation, path: path, errno: errno, reason: systemErrorText(errno))
+func diskFailure(_ operation: String, _ path: String, _ errno: Int32) -> DiskError {
+    DiskError(operation: operation, path: path, errno: errno, reason: systemErrorText(errno))
 }

@@ -3,7 +3,7 @@ import HoldfastCSystem
 import HoldfastPorts
 
 extension SystemDisk {
-    package func list(_ directory: String) throws(DiskFailure) -> [DirectoryEntry] {
+    package func list(_ directory: String) throws(DiskError) -> [DirectoryEntry] {
         var stream: OpaquePointer?
         let opened = holdfast_directory_open(absolute(directory), &stream)
         if opened < 0 { throw diskFailure("listing", directory, -opened) }
@@ -20,7 +20,7 @@ extension SystemDisk {
     }
 
     /// Entry with its size; nil if it was removed after it was listed.
-    private func entry(named name: String, in directory: String) throws(DiskFailure) -> DirectoryEntry? {
+    private func entry(named name: String, in directory: String) throws(DiskError) -> DirectoryEntry? {
         var status = holdfast_file_status()
         let result = holdfast_status_at(absolute(directory) + "/" + name, &status)
         if result == -ENOENT { return nil }
@@ -29,7 +29,7 @@ extension SystemDisk {
     }
 
     /// Creates a directory; succeeds if it exists already.
-    package func createDirectory(_ path: String) throws(DiskFailure) {
+    package func createDirectory(_ path: String) throws(DiskError) {
         let result = holdfast_mkdir(absolute(path))
         if result == -EEXIST {
             var status = holdfast_file_status()
@@ -38,18 +38,18 @@ extension SystemDisk {
         if result < 0 { throw diskFailure("creating directory", path, -result) }
     }
 
-    package func rename(_ from: String, to: String) throws(DiskFailure) {
+    package func rename(_ from: String, to: String) throws(DiskError) {
         let result = holdfast_rename(absolute(from), absolute(to))
         if result < 0 { throw diskFailure("rename to \(to)", from, -result) }
     }
 
     /// Removes a file or an empty directory.
-    package func remove(_ path: String) throws(DiskFailure) {
+    package func remove(_ path: String) throws(DiskError) {
         let result = holdfast_remove(absolute(path))
         if result < 0 { throw diskFailure("remove", path, -result) }
     }
 
-    package func syncDirectory(_ path: String) throws(DiskFailure) {
+    package func syncDirectory(_ path: String) throws(DiskError) {
         let descriptor = holdfast_open_directory(absolute(path))
         if descriptor < 0 { throw diskFailure("opening directory", path, -descriptor) }
         let result = holdfast_fsync(descriptor)
@@ -57,7 +57,7 @@ extension SystemDisk {
         if result < 0 { throw diskFailure("fsync of directory", path, -result) }
     }
 
-    package func space() throws(DiskFailure) -> DiskSpace {
+    package func space() throws(DiskError) -> DiskSpace {
         var free: UInt64 = 0
         var total: UInt64 = 0
         let result = holdfast_disk_space(root, &free, &total)

@@ -19,7 +19,7 @@ package final class SystemDisk: Disk {
 
     /// Opens the root directory; with `creating`, creates it if it is missing. `exclusive` locks it until this object
     /// is released, and fails if another process or `SystemDisk` has locked it.
-    package init(root: String, creating: Bool = true, exclusive: Bool = true) throws(DiskFailure) {
+    package init(root: String, creating: Bool = true, exclusive: Bool = true) throws(DiskError) {
         self.root = root
         cacheIdentity = BootIdentity.current
         let made = creating ? holdfast_mkdir(root) : 0
@@ -30,7 +30,7 @@ package final class SystemDisk: Disk {
         guard exclusive else { return }
         let locked = holdfast_lock_exclusive(rootDescriptor)
         if locked == -EWOULDBLOCK {
-            throw DiskFailure(
+            throw DiskError(
                 operation: "locking", path: root, errno: EWOULDBLOCK,
                 reason: "another process is using it")
         }
@@ -38,7 +38,7 @@ package final class SystemDisk: Disk {
     }
 
     /// Syncs the parent directory. Otherwise a loss of power could remove the new directory, with all files in it.
-    private static func syncParent(of root: String) throws(DiskFailure) {
+    private static func syncParent(of root: String) throws(DiskError) {
         let parent = holdfast_open_directory(root + "/..")
         if parent < 0 { throw diskFailure("opening the parent directory", root, -parent) }
         let result = holdfast_fsync(parent)
@@ -50,7 +50,7 @@ package final class SystemDisk: Disk {
         if rootDescriptor >= 0 { holdfast_close(rootDescriptor) }
     }
 
-    func openFile(_ file: DiskFile, _ operation: String) throws(DiskFailure) -> OpenFile {
+    func openFile(_ file: DiskFile, _ operation: String) throws(DiskError) -> OpenFile {
         guard let found = table.withLock({ $0.files[file.id] }) else {
             throw diskFailure(operation, "closed file \(file.id)", EBADF)
         }
@@ -61,7 +61,7 @@ package final class SystemDisk: Disk {
 
     // MARK: Files
 
-    package func open(_ path: String, _ mode: OpenMode) throws(DiskFailure) -> DiskFile {
+    package func open(_ path: String, _ mode: OpenMode) throws(DiskError) -> DiskFile {
         let flag =
             switch mode {
             case .readOnly: HOLDFAST_OPEN_READ
@@ -96,7 +96,7 @@ package final class SystemDisk: Disk {
         }
     }
 
-    package func size(_ file: DiskFile) throws(DiskFailure) -> UInt64 {
+    package func size(_ file: DiskFile) throws(DiskError) -> UInt64 {
         try openFile(file, "size").fileSize()
     }
 
@@ -104,26 +104,26 @@ package final class SystemDisk: Disk {
         table.withLock { $0.files[file.id] }.map { holdfast_creation_time($0.descriptor) } ?? 0
     }
 
-    package func read(_ file: DiskFile, offset: UInt64, count: Int) throws(DiskFailure) -> ByteSlice {
+    package func read(_ file: DiskFile, offset: UInt64, count: Int) throws(DiskError) -> ByteSlice {
         try openFile(file, "read").read(offset: offset, count: count)
     }
 
-    package func write(_ file: DiskFile, offset: UInt64, _ pieces: [ByteSlice]) throws(DiskFailure) {
+    package func write(_ file: DiskFile, offset: UInt64, _ pieces: [ByteSlice]) throws(DiskError) {
         try openFile(file, "write").write(offset: offset, pieces)
     }
 
-    package func preallocate(_ file: DiskFile, size: UInt64) throws(DiskFailure) {
+    package func preallocate(_ file: DiskFile, size: UInt64) throws(DiskError) {
         try openFile(file, "preallocate").preallocate(size: size)
     }
 
-    package func truncate(_ file: DiskFile, size: UInt64) throws(DiskFailure) {
+    package func truncate(_ file: DiskFile, size: UInt64) throws(DiskError) {
         let open = try openFile(file, "truncate")
         try open.checkOffset("truncate", size, 0)
         let result = holdfast_ftruncate(open.descriptor, size)
         if result < 0 { throw open.failure("truncate", Int(result)) }
     }
 
-    package func sync(_ file: DiskFile) throws(DiskFailure) {
+    package func sync(_ file: DiskFile) throws(DiskError) {
         try openFile(file, "fdatasync").flush()
     }
 }

@@ -13,7 +13,7 @@ import HoldfastPorts
 package final class SystemDiskQueue: DiskQueue {
     package var deliver: ((DiskCompletion) -> Void)?
     /// Called if a discarded file cannot be deleted. The file stays until the next start.
-    package var onDeletionFailed: ((DiskFailure) -> Void)?
+    package var onDeletionFailed: ((DiskError) -> Void)?
     package let metrics = DiskMetrics()
     package private(set) var pendingBatches = 0
 
@@ -27,7 +27,7 @@ package final class SystemDiskQueue: DiskQueue {
     private let computations = WorkQueue<Job>()
     private var completions: Mailbox<DiskCompletion>
     private var sendResults: Mailbox<FileSend.Result>
-    private var deletionFailures: Mailbox<DiskFailure>
+    private var deletionFailures: Mailbox<DiskError>
     private var senders: [UInt64: (FileSend.Result) -> Void] = [:]
     private var nextSend: UInt64 = 1
     private var threads: [WorkerThread] = []
@@ -40,7 +40,7 @@ package final class SystemDiskQueue: DiskQueue {
 
     private struct Job: Sendable {
         let token: UInt64
-        let run: @Sendable (any Disk) throws(DiskFailure) -> Void
+        let run: @Sendable (any Disk) throws(DiskError) -> Void
     }
 
     package init(loop: EventLoop, disk: SystemDisk) throws(SystemError) {
@@ -88,11 +88,11 @@ package final class SystemDiskQueue: DiskQueue {
         reads.push(.read(file, offset: offset, count: count, token: token))
     }
 
-    package func lookUp(_ job: @escaping @Sendable (any Disk) throws(DiskFailure) -> Void, token: UInt64) {
+    package func lookUp(_ job: @escaping @Sendable (any Disk) throws(DiskError) -> Void, token: UInt64) {
         reads.push(.job(Job(token: token, run: job)))
     }
 
-    package func run(_ job: @escaping @Sendable (any Disk) throws(DiskFailure) -> Void, token: UInt64) {
+    package func run(_ job: @escaping @Sendable (any Disk) throws(DiskError) -> Void, token: UInt64) {
         jobs.push(Job(token: token, run: job))
     }
 
@@ -164,7 +164,7 @@ extension SystemDiskQueue {
             for work in taken {
                 switch work {
                 case .read(let file, let offset, let count, let token):
-                    do throws(DiskFailure) {
+                    do throws(DiskError) {
                         let bytes = try disk.read(file, offset: offset, count: count)
                         metrics.readBytes.record(UInt64(bytes.count))
                         completions.post(.read(token: token, bytes))
@@ -192,7 +192,7 @@ extension SystemDiskQueue {
     }
 
     private static func run(_ job: Job, _ disk: SystemDisk, _ completions: Mailbox<DiskCompletion>) {
-        do throws(DiskFailure) {
+        do throws(DiskError) {
             try job.run(disk)
             completions.post(.job(token: job.token, nil))
         } catch {

@@ -28,7 +28,7 @@ struct ZeroFiller {
     /// before the file's sync, which then includes the zeros.
     mutating func onWrite(
         from offset: UInt64, to newEnd: UInt64, of id: DiskFile, _ open: OpenFile, at now: Instant
-    ) throws(DiskFailure) {
+    ) throws(DiskError) {
         if file != id { (file, end, nextCheckOffset) = (id, offset, 0) }
         if newEnd > end {
             growth += newEnd - end

@@ -45,13 +45,13 @@ final class UnreadResponses {
 
 /// Open connections of an `HTTPServer`, in the order of their last requests.
 final class HTTPConnections {
-    private var shares: HostShares<Connection>
+    private var shares: FairConnectionLimiter<Connection>
     private var activities: [UInt64: UInt64] = [:]
     private var lastActivity: UInt64 = 0
     /// Number of connections that were closed because of the connection limit.
     private(set) var evicted: UInt64 = 0
 
-    init(limit: Int) { shares = HostShares(limit: limit) }
+    init(limit: Int) { shares = FairConnectionLimiter(limit: limit) }
 
     /// Called when a connection is new, and for each of its requests.
     func recordActivity(of connection: Connection) {
@@ -100,7 +100,7 @@ package final class HTTPServer {
     package var port: UInt16 { listener.port }
     package var connectionCount: Int { listener.connectionCount }
     /// Number of connections that were closed because of the connection limit.
-    package var displacedConnections: UInt64 { connections.evicted }
+    package var evictedConnections: UInt64 { connections.evicted }
 
     /// Stops accepting and ends every connection.
     package func close() {

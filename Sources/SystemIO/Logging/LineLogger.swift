@@ -35,13 +35,13 @@ package final class LineLogger: Sendable {
     }
 
     package var lostLines: UInt64 { lost.load(ordering: .relaxed) }
-    package var leftOutLines: UInt64 { budget.withLock { $0.suppressed } }
+    package var suppressedLines: UInt64 { budget.withLock { $0.suppressed } }
 
     package func log(_ level: LogLevel, _ event: String, _ fields: @autoclosure () -> LogFields = [:]) {
         guard level >= self.level else { return }
         let fields = fields()
         if level > .debug {
-            reportLeftOut()
+            reportSuppressed()
             let subject = withoutPort(fields.first?.value.description ?? "")
             guard budget.withLock({ $0.admit(event, about: subject) }) else { return }
         }
@@ -57,14 +57,14 @@ package final class LineLogger: Sendable {
     }
 
     /// Logs how many lines were suppressed, if their period is over at `now`. Call it regularly.
-    package func reportLeftOut(now: Instant = SystemClock.now) {
+    package func reportSuppressed(now: Instant = SystemClock.now) {
         for (event, count) in budget.withLock({ $0.advance(to: now) }) {
             write(max(level, .warning), "lines were left out", ["of": event, "count": count] as LogFields)
         }
     }
 
     /// Logs how many lines were suppressed so far. Call it before the process ends.
-    package func finish() { reportLeftOut(now: SystemClock.now + LogRateLimiter.period) }
+    package func finish() { reportSuppressed(now: SystemClock.now + LogRateLimiter.period) }
 
     private func write(
         _ level: LogLevel, _ event: String, _ fields: some Sequence<(key: String, value: any CustomStringConvertible)>

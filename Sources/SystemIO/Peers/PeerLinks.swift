@@ -23,9 +23,9 @@ package final class PeerLinks: Transport {
     private let tls: PeerTLS?
     private let acceptor: Acceptor
     /// Closures that close the accepted connections whose other side has not proved the cluster key yet.
-    private var unauthenticated: HostShares<(_ reason: String) -> Void>
+    private var unauthenticated: FairConnectionLimiter<(_ reason: String) -> Void>
     private var links: [NodeID: PeerLink] = [:]
-    private var refusals = RefusalFilter()
+    private var refusals = RefusalLogFilter()
     private var isShutDown = false
 
     /// Normal number of connections in a row that are refused as duplicates: after a restart, both nodes may connect at
@@ -41,7 +41,7 @@ package final class PeerLinks: Transport {
         self.logger = logger
         resolver = NameResolver(loop: loop)
         self.tls = tls
-        unauthenticated = HostShares(limit: settings.maximumUnauthenticated)
+        unauthenticated = FairConnectionLimiter(limit: settings.maximumUnauthenticated)
         acceptor = try Acceptor(loop: loop, host: settings.listenHost, port: settings.listenPort)
         acceptor.onAccept = { [weak self] descriptor, address in
             guard let self else { return _ = holdfast_close(descriptor) }
@@ -99,7 +99,7 @@ package final class PeerLinks: Transport {
         return true
     }
 
-    package func hasRoom(for bytes: Int, to peer: NodeID) -> Bool {
+    package func hasCapacity(for bytes: Int, to peer: NodeID) -> Bool {
         guard let connection = links[peer]?.session?.connection else { return false }
         // A frame has other fields besides the forwarded request or reply. Leave 1024 bytes for them.
         return bytes < settings.maximumFrame - 1024 && connection.queuedBytes + bytes <= settings.queueLimit / 2
@@ -325,12 +325,12 @@ extension PeerLinks {
             // Omit the other side's port, which the error contains. Otherwise each refusal would look new and be
             // logged.
             if case .failed(let error) = reason { return reportIncoming(session.connection.peer, error.reason) }
-            let mismatch = reason.foreignProtocol.map { "\($0.name(of: "client")) connected to the peer port" }
+            let mismatch = reason.unexpectedProtocol.map { "\($0.name(of: "client")) connected to the peer port" }
             reportIncoming(session.connection.peer, mismatch ?? "\(reason)")
         case .dialled(let peer):
             if let link = links[peer], link.handshake === session {
                 link.handshake = nil
-                let mismatch = reason.foreignProtocol.map { "\($0.name(of: "server")) answers at the peer address" }
+                let mismatch = reason.unexpectedProtocol.map { "\($0.name(of: "server")) answers at the peer address" }
                 dialFailed(link, mismatch ?? "\(reason)")
             }
         case .up(let peer):

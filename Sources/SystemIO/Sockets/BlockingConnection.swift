@@ -108,7 +108,7 @@ package final class BlockingConnection {
             } catch {
                 throw .badFrame(error)
             }
-            let count = try receive(into: assembler.room(), until: limit)
+            let count = try receive(into: assembler.writableBuffer(), until: limit)
             if count == 0 { throw .closedByPeer(target: target) }
             assembler.filled(count)
         }

@@ -17,7 +17,7 @@ extension Connection {
         guard state == .open, !isReadingPaused, !isPostponed else { return }
         var budget = settings.readBudget
         while budget > 0, mayReceiveFrame() {
-            let buffer = assembler.room()
+            let buffer = assembler.writableBuffer()
             let count = receive(into: buffer)
             guard count > 0 else { return }
             assembler.filled(count)
@@ -37,7 +37,7 @@ extension Connection {
             handler?.connection(self, received: receiver.filled(count))
             budget -= count
             if state != .open || isReadingPaused || count < buffer.count { return }
-            if settings.takesTurns, loop.isTurnOverBudget { return postpone() }
+            if settings.yieldsWhenBusy, loop.isTurnOverBudget { return postpone() }
         }
     }
 
@@ -65,7 +65,7 @@ extension Connection {
             while state == .open, !isReadingPaused, let frame = try assembler.next() {
                 handler?.connection(self, received: frame)
                 if largeFrame != .none { endLargeFrame() }
-                if settings.takesTurns, loop.isTurnOverBudget { return postpone() }
+                if settings.yieldsWhenBusy, loop.isTurnOverBudget { return postpone() }
             }
         } catch {
             close(.badFrame(error))
@@ -76,7 +76,7 @@ extension Connection {
 
     /// Whether input may be handled now. If not, the loop calls `takeTurn` later.
     func claimTurn() -> Bool {
-        if settings.takesTurns, !isPostponed, loop.isBusy { postpone() }
+        if settings.yieldsWhenBusy, !isPostponed, loop.isBusy { postpone() }
         return !isPostponed
     }
 

@@ -18,7 +18,7 @@ extension Connection: TurnFlushable {
     }
 
     /// Queues a part of a file. A disk thread sends it with sendfile, even if `file` is closed before that.
-    package func send(file: DiskFile, offset: UInt64, length: Int) throws(DiskFailure) {
+    package func send(file: DiskFile, offset: UInt64, length: Int) throws(DiskError) {
         guard let files else { fatalError("connection \(id) was made without a disk queue") }
         guard length >= 0 else { fatalError("file chunk of \(length) bytes") }
         let open = try files.disk.openFile(file, "sendfile")

@@ -21,7 +21,7 @@ package enum CloseReason: Equatable, Sendable {
     /// A socket call failed, for example a reset by the other side.
     case failed(SystemError)
     /// A file range could not be read.
-    case fileFailed(DiskFailure)
+    case fileFailed(DiskError)
 }
 
 extension CloseReason: CustomStringConvertible {
@@ -56,7 +56,7 @@ package struct ConnectionSettings: Sendable {
     /// Whether this is a link to another node. Its output is written after the output to clients (`FlushOrder`).
     package var isPeer = false
     /// Whether input waits for a later turn of the event loop when this turn has taken too long. Client ports set this.
-    package var takesTurns = false
+    package var yieldsWhenBusy = false
 
     package init(receive: ReceiveMode) { self.receive = receive }
 }

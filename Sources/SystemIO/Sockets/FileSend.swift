@@ -34,7 +34,7 @@ struct FileSend: Sendable {
         /// The socket is full.
         case blocked
         case socketFailed(errno: Int32)
-        case fileFailed(DiskFailure)
+        case fileFailed(DiskError)
     }
 
     struct Result: Sendable {
@@ -63,7 +63,7 @@ struct FileSend: Sendable {
     private static func outcome(_ count: Int, _ chunk: FileChunk) -> Outcome {
         if count == 0 {
             let reason = "the file ends before \(chunk.offset)+\(chunk.length)"
-            return .fileFailed(DiskFailure(operation: "sendfile", path: chunk.file.path, errno: EIO, reason: reason))
+            return .fileFailed(DiskError(operation: "sendfile", path: chunk.file.path, errno: EIO, reason: reason))
         }
         let errno = Int32(truncatingIfNeeded: -count)
         switch errno {

@@ -5,7 +5,7 @@ import HoldfastPorts
 /// connection that must wait for memory is not read. For the event-loop thread only.
 package final class ReceiveMemory {
     /// Whether the node is overloaded: large frames then wait even if there is memory. Call `proceed` when it ends.
-    package var isHeldBack: () -> Bool = { false }
+    package var isOverloaded: () -> Bool = { false }
 
     private let loop: EventLoop
     private let limit: Int
@@ -66,7 +66,7 @@ package final class ReceiveMemory {
     }
 
     private func hasCapacity(_ bytes: Int) -> Bool {
-        !isHeldBack() && (arriving.isEmpty || usedBytes + bytes <= limit)
+        !isOverloaded() && (arriving.isEmpty || usedBytes + bytes <= limit)
     }
 
     private func grant(_ claim: Claim) {
@@ -91,7 +91,7 @@ package final class ReceiveMemory {
     private func closeOverdue() {
         let now = loop.now
         // Closing a connection does not help while the node is overloaded: waiting frames would not get its memory.
-        while !waiting.isEmpty, !isHeldBack(), let oldest = arriving.values.min(by: { $0.since < $1.since }),
+        while !waiting.isEmpty, !isOverloaded(), let oldest = arriving.values.min(by: { $0.since < $1.since }),
             oldest.since + frameTimeout <= now
         {
             let seconds = (now - oldest.since).wholeSeconds

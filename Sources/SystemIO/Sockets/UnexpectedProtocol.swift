@@ -34,7 +34,7 @@ package enum UnexpectedProtocol: Sendable {
 
 extension CloseReason {
     /// Wrong protocol that ended the connection; nil if there was another reason. Valid only if no frame had arrived.
-    package var foreignProtocol: UnexpectedProtocol? {
+    package var unexpectedProtocol: UnexpectedProtocol? {
         guard case .badFrame(.badLength(let length, _)) = self else { return nil }
         return UnexpectedProtocol(firstLength: length)
     }

@@ -25,7 +25,7 @@ package final class PeerTLS {
     static func name(of node: NodeID) -> String { "node-\(node)" }
 
     /// Reads the files and starts a thread, which runs until the process ends.
-    package init(loop: EventLoop, files: TLSFiles, node: NodeID) throws(TLSFault) {
+    package init(loop: EventLoop, files: TLSFiles, node: NodeID) throws(TLSSetupError) {
         let context = try TLSContext(peer: files, name: Self.name(of: node))
         let outcomes = loop.makeMailbox { [self] (outcomes: [(UInt64, Outcome)]) in
             for (id, outcome) in outcomes { waiting.removeValue(forKey: id)?(outcome) }
@@ -37,7 +37,7 @@ package final class PeerTLS {
             commands = thread.makeMailbox { (commands: [Command]) in commands.forEach(pipes.execute) }
             _ = try WorkerThread("peer-tls") { thread.run() }
         } catch {
-            throw TLSFault(error)
+            throw TLSSetupError(error)
         }
     }
 

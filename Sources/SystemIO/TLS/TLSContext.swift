@@ -18,7 +18,7 @@ package struct TLSFiles: Hashable, Sendable {
 }
 
 /// Reason why TLS cannot be set up: a file is unusable, or the port cannot be opened.
-package struct TLSFault: Error, CustomStringConvertible {
+package struct TLSSetupError: Error, CustomStringConvertible {
     package let description: String
 
     /// Error for a file without usable `content`, such as a certificate. `setting` is the setting that names the file.
@@ -75,7 +75,7 @@ package final class TLSContext {
     ///   - verifiesServer: false accepts every certificate, so that an attacker can read and change all data.
     package convenience init(
         authorities: String?, certificate: String?, key: String?, verifiesServer: Bool
-    ) throws(TLSFault) {
+    ) throws(TLSSetupError) {
         self.init(TLS_client_method())
         if let certificate {
             let owner = key == nil ? "client certificate" : "client key"
@@ -87,7 +87,7 @@ package final class TLSContext {
             return
         }
         guard SSL_CTX_load_verify_locations(context, authorities, nil) == 1 else {
-            throw TLSFault("trusted authorities", authorities, without: "certificate")
+            throw TLSSetupError("trusted authorities", authorities, without: "certificate")
         }
     }
 
@@ -95,25 +95,25 @@ package final class TLSContext {
     /// OpenSSL would report a key that does not fit the certificate as unreadable.
     private func loadCertificate(
         _ certificate: String, key: String, settings: (certificate: String, key: String)
-    ) throws(TLSFault) {
+    ) throws(TLSSetupError) {
         guard SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) == 1 else {
-            throw TLSFault(settings.key, key, without: "private key")
+            throw TLSSetupError(settings.key, key, without: "private key")
         }
         guard SSL_CTX_use_certificate_chain_file(context, certificate) == 1 else {
-            throw TLSFault(settings.certificate, certificate, without: "certificate")
+            throw TLSSetupError(settings.certificate, certificate, without: "certificate")
         }
         guard SSL_CTX_check_private_key(context) == 1 else {
-            throw TLSFault(settings.key, key: key, isNotOf: certificate)
+            throw TLSSetupError(settings.key, key: key, isNotOf: certificate)
         }
     }
 
-    convenience init(_ files: TLSFiles) throws(TLSFault) {
+    convenience init(_ files: TLSFiles) throws(TLSSetupError) {
         self.init(TLS_server_method())
         try loadCertificate(files.certificate, key: files.key, settings: ("tls-certificate", "tls-key"))
         guard let authorities = files.clientAuthorities else { return }
         guard SSL_CTX_load_verify_locations(context, authorities, nil) == 1,
             let names = SSL_load_client_CA_file(authorities)
-        else { throw TLSFault("tls-client-ca", authorities, without: "certificate") }
+        else { throw TLSSetupError("tls-client-ca", authorities, without: "certificate") }
         SSL_CTX_set_client_CA_list(context, names)
         SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nil)
         // Without this name, OpenSSL refuses to resume the session of a client that has shown a certificate.
@@ -122,14 +122,16 @@ package final class TLSContext {
     }
 
     /// Creates the settings for both ends of links between nodes. The certificate must have the common name `name`.
-    convenience init(peer files: TLSFiles, name: String) throws(TLSFault) {
+    convenience init(peer files: TLSFiles, name: String) throws(TLSSetupError) {
         self.init(TLS_method())
         try loadCertificate(files.certificate, key: files.key, settings: ("peer-tls-certificate", "peer-tls-key"))
         let found = Self.commonName(of: SSL_CTX_get0_certificate(context))
-        if found != name { throw TLSFault("peer-tls-certificate", files.certificate, name: found, insteadOf: name) }
+        if found != name {
+            throw TLSSetupError("peer-tls-certificate", files.certificate, name: found, insteadOf: name)
+        }
         let authorities = files.clientAuthorities ?? ""
         guard SSL_CTX_load_verify_locations(context, authorities, nil) == 1 else {
-            throw TLSFault("peer-tls-ca", authorities, without: "certificate")
+            throw TLSSetupError("peer-tls-ca", authorities, without: "certificate")
         }
         SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nil)
     }

@@ -23,7 +23,7 @@ package final class TLSListener {
     package init(
         host: String, port: UInt16, files: TLSFiles, maximumConnections: Int, hosts: HostLimit, logger: LineLogger,
         onArrival: @escaping @Sendable (Arrival) -> Void
-    ) throws(TLSFault) {
+    ) throws(TLSSetupError) {
         let context = try TLSContext(files)
         do throws(SystemError) {
             let loop = try EventLoop()
@@ -37,7 +37,7 @@ package final class TLSListener {
             nonisolated(unsafe) let thread = loop
             _ = try WorkerThread("tls") { thread.run() }
         } catch {
-            throw TLSFault(error)
+            throw TLSSetupError(error)
         }
     }
 
@@ -56,7 +56,7 @@ private final class TLSClients {
     private var connectionCount = 0
     /// Clients whose handshake is not complete. They may use half of the connection limit, so they cannot fill the
     /// port.
-    private var handshakes: HostShares<TLSPipe>
+    private var handshakes: FairConnectionLimiter<TLSPipe>
 
     init(
         loop: EventLoop, context: TLSContext, maximumConnections: Int, hosts: HostLimit, logger: LineLogger,
@@ -68,7 +68,7 @@ private final class TLSClients {
         self.hosts = hosts
         self.logger = logger
         self.onArrival = onArrival
-        handshakes = HostShares(limit: max(maximumConnections / 2, 1))
+        handshakes = FairConnectionLimiter(limit: max(maximumConnections / 2, 1))
     }
 
     func accept(_ descriptor: Int32, _ address: SocketAddress) {

@@ -51,7 +51,7 @@ extension ClusterKey {
         if result >= 0 { result = holdfast_fsync(descriptor) }
         holdfast_close(descriptor)
         if result < 0 { throw KeyFileError(path, systemErrorText(-result)) }
-        do throws(DiskFailure) {
+        do throws(DiskError) {
             try disk.rename(draft, to: Self.fileName)
             try disk.syncDirectory("")
         } catch {

@@ -19,7 +19,7 @@ package struct ClusterKey: Sendable {
     }
 
     /// Secret from which all nodes make the same SCRAM salts for users who do not exist.
-    package var decoySecret: ByteSlice { sign(.empty, as: .mockSalts) }
+    package var mockSaltSecret: ByteSlice { sign(.empty, as: .mockSalts) }
 
     /// HMAC-SHA-256 of the purpose, a zero byte and `message`.
     func sign(_ message: ByteSlice, as purpose: Purpose) -> ByteSlice {

@@ -54,7 +54,7 @@ final class AMQPClient {
     /// Like `call`, and throws unless the replies are `methods`.
     func expect(_ methods: [AMQPMethod], for pieces: ByteSlice...) throws {
         let replies = try call(.joined(pieces)).map(\.method)
-        guard replies == methods else { throw TestFailure("expected \(methods), got \(replies)") }
+        guard replies == methods else { throw TestError("expected \(methods), got \(replies)") }
     }
 
     /// Like `call`. Returns how the replies end: "channel 406", "connection 501", or "open".
@@ -68,7 +68,7 @@ final class AMQPClient {
 
     func open(host: ByteString = "/", heartbeat: UInt16 = 0) throws {
         let replies = try call(.login(), .opening(host: host, heartbeat: heartbeat)).map(\.method)
-        guard replies.last == .channelOpenOk else { throw TestFailure("the handshake ends with \(replies)") }
+        guard replies.last == .channelOpenOk else { throw TestError("the handshake ends with \(replies)") }
     }
 
     func declare(_ queue: String, _ options: QueueOptions = [], _ arguments: FieldTable = [:]) throws {

@@ -24,11 +24,11 @@ final class AMQPCluster {
         clients(&clientSettings)
         let nodes = try SimulatedCluster(count: count, seed: 7, settings: nodeSettings)
         guard nodes.run(until: { nodes.leader != nil }), let leader = nodes.leader else {
-            throw TestFailure("no leader was elected")
+            throw TestError("no leader was elected")
         }
         (self.nodes, self.leader) = (nodes, leader)
         leader.serve(clientSettings, amqp: amqpSettings)
-        guard let amqp = leader.amqp else { throw TestFailure("the leader has no AMQP gateway") }
+        guard let amqp = leader.amqp else { throw TestError("the leader has no AMQP gateway") }
         gateway = amqp
         nodes.run(milliseconds: 50)
     }

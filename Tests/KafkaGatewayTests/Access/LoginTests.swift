@@ -88,7 +88,7 @@ struct LoginTests {
 
     @Test func anUnknownUserGetsAChallengeLikeAKnownOne() throws {
         func salts(secret: String) throws -> [String] {
-            let cluster = try TestCluster.ready(clients: { $0.access.decoySecret = ByteSlice(utf8: secret) })
+            let cluster = try TestCluster.ready(clients: { $0.access.mockSaltSecret = ByteSlice(utf8: secret) })
             #expect(try setPassword(try cluster.connect(), "alice", "secret") == .none)
             return try ["alice", "bob", "bob", "carol"].map { user in
                 let client = try cluster.connect(by: Self.door)

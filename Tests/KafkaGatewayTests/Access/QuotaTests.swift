@@ -33,7 +33,7 @@ struct QuotaTests {
     ) throws -> [String] {
         let response: DescribeClientQuotasResponse = try client.call(
             DescribeClientQuotasRequest(components: components, strict: strict))
-        guard let entries = response.entries else { throw TestFailure(response.errorCode.name) }
+        guard let entries = response.entries else { throw TestError(response.errorCode.name) }
         return entries.map { entry in
             let parts = entry.entity.map { "\($0.entityType)=\($0.entityName ?? "<default>")" }
             let values = entry.values.map { "\($0.key):\(Double(bitPattern: $0.valueBits))" }

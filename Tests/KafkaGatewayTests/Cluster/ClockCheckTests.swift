@@ -15,19 +15,19 @@ struct ClockCheckTests {
         let cluster = try TestCluster.ready(nodes: 3)
         let replica = cluster.gateways[try cluster.elect()].node.replica
         cluster.run(milliseconds: 1_500)
-        #expect(cluster.gateways.allSatisfy { $0.broker.doubtedSince == nil })
+        #expect(cluster.gateways.allSatisfy { $0.broker.unconfirmedSince == nil })
         let before = replica.broker.clock
         for other in replica.consensus.otherMembers {
             replica.onFrame(.clock(milliseconds: cluster.cluster.clock.wallMilliseconds + 3_600_000), from: other)
         }
         cluster.run(milliseconds: 100)
-        #expect(replica.broker.doubtedSince.map { $0 >= before } == true)
+        #expect(replica.broker.unconfirmedSince.map { $0 >= before } == true)
         cluster.run(milliseconds: 1_500)
-        #expect(cluster.gateways.allSatisfy { $0.broker.doubtedSince == nil }, "the other clocks agree again")
+        #expect(cluster.gateways.allSatisfy { $0.broker.unconfirmedSince == nil }, "the other clocks agree again")
     }
 
     @Test func producersAreForgottenAfterADay() throws {
-        let cluster = try TestCluster.ready(nodes: 3, node: { $0.duties.expirationCheckMilliseconds = 500 })
+        let cluster = try TestCluster.ready(nodes: 3, node: { $0.tasks.expirationCheckMilliseconds = 500 })
         let client = try cluster.connect()
         try client.create("t")
         let response: InitProducerIdResponse = try client.call(

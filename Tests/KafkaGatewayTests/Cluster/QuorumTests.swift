@@ -395,7 +395,7 @@ struct QuorumTests {
         try client.send(.one("t", from: 0, maxWaitMs: 60_000))
         cluster.settle()
         #expect(client.connection.frameCount == 0)
-        cluster.gateways[leader].node.beginHandOver()
+        cluster.gateways[leader].node.beginLeadershipTransfer()
         cluster.run(milliseconds: 100)
         #expect(cluster.leader != leader)
         #expect(try client.receive(FetchResponse.self).partitions[0].errorCode == .notLeaderOrFollower)

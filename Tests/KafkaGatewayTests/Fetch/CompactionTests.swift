@@ -37,7 +37,7 @@ struct CompactionTests {
         var offset = start
         while true {
             let fetched = try client.fetch(topic, from: offset)
-            guard fetched.errorCode == .none else { throw TestFailure("\(fetched.errorCode) at \(offset)") }
+            guard fetched.errorCode == .none else { throw TestError("\(fetched.errorCode) at \(offset)") }
             if offset >= fetched.highWatermark { return records }
             records += try fetched.allRecords().filter { $0.offset >= offset }
             let next = try fetched.nextOffset
@@ -251,7 +251,7 @@ struct CompactionTests {
         let capacity = disk.capacity
         disk.capacity = disk.usedBytes + (64 << 10) - 1
         cluster.run(milliseconds: 20_000)
-        #expect(cluster.gateways[0].node.replica.diskSpace.isIntakeStopped)
+        #expect(cluster.gateways[0].node.replica.diskSpace.areWritesBlocked)
         #expect(try read(client, "t").count == 10)
         disk.capacity = capacity
         cluster.run(milliseconds: 20_000)
@@ -281,7 +281,7 @@ struct CompactionTests {
             ) { answer = $0 }
             cluster.settle()
             guard case .known(.committedSomewhere, _) = answer else {
-                throw TestFailure("sequence \(sequence): \(answer as Any)")
+                throw TestError("sequence \(sequence): \(answer as Any)")
             }
         }
     }

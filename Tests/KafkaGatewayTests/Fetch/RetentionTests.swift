@@ -18,7 +18,7 @@ struct RetentionTests {
     }
 
     @Test func recordsBeyondTheirRetentionAreDeleted() throws {
-        let cluster = try TestCluster.ready(nodes: 3, node: { $0.duties.retentionCheckMilliseconds = 1_000 })
+        let cluster = try TestCluster.ready(nodes: 3, node: { $0.tasks.retentionCheckMilliseconds = 1_000 })
         let client = try cluster.connect()
         try create(client, "brief", "retention.ms", "60000")
         try create(client, "small", "retention.bytes", "0")
@@ -42,7 +42,7 @@ struct RetentionTests {
 
     /// The topics have more partitions than the leader checks in one tick.
     @Test func retentionReachesAllTopics() throws {
-        let cluster = try TestCluster.ready(node: { $0.duties.retentionCheckMilliseconds = 1_000 })
+        let cluster = try TestCluster.ready(node: { $0.tasks.retentionCheckMilliseconds = 1_000 })
         let client = try cluster.connect()
         for name in ["a", "b", "c"] {
             try client.create(name, partitions: 1_500)

@@ -39,7 +39,7 @@ struct SealedFetchTests {
         let (cluster, client) = try begin()
         try fill(cluster, client)
         let size = try replica(cluster).broker.indexSize
-        #expect(size.fences > 10 && size.rows < 60)
+        #expect(size.checkpoints > 10 && size.rows < 60)
         for partition in Int32(0)..<2 {
             var offset: Int64 = 0
             var found: [String] = []

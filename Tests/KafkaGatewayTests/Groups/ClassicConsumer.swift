@@ -37,7 +37,7 @@ final class ClassicConsumer {
         if !isCooperative { partitions = [] }
         if id.isEmpty, instance == nil {
             let response: JoinGroupResponse = try client.call(request)
-            guard response.errorCode == .memberIdRequired else { throw TestFailure("no member id: \(response)") }
+            guard response.errorCode == .memberIdRequired else { throw TestError("no member id: \(response)") }
             id = response.memberId
         }
         try client.send(request)
@@ -92,7 +92,7 @@ final class ClassicConsumer {
         switch try heartbeat() {
         case .none: return
         case .rebalanceInProgress: try join()
-        case let other: throw TestFailure("heartbeat of \(id) failed: \(other)")
+        case let other: throw TestError("heartbeat of \(id) failed: \(other)")
         }
     }
 

@@ -35,7 +35,7 @@ final class GroupClient {
     func takeID() throws {
         try send()
         let response: JoinGroupResponse = try client.receive()
-        guard response.errorCode == .memberIdRequired else { throw TestFailure("no member id: \(response)") }
+        guard response.errorCode == .memberIdRequired else { throw TestError("no member id: \(response)") }
         id = response.memberId
     }
 
@@ -107,7 +107,7 @@ final class GroupClient {
         let response = try client.call(
             OffsetFetchRequest(groups: [.init(groupId: group, topics: topics)]), version: version,
             as: OffsetFetchResponse.self)
-        guard let group = response.groups.first else { throw TestFailure("no group in \(response)") }
+        guard let group = response.groups.first else { throw TestError("no group in \(response)") }
         return group
     }
 }

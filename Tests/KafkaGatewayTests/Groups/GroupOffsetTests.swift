@@ -158,8 +158,8 @@ struct GroupOffsetTests {
 
     @Test func unusedOffsetsExpire() throws {
         let cluster = try TestCluster.ready(node: {
-            $0.duties.offsetRetentionMilliseconds = 60_000
-            $0.duties.offsetCheckMilliseconds = 10_000
+            $0.tasks.offsetRetentionMilliseconds = 60_000
+            $0.tasks.offsetCheckMilliseconds = 10_000
         })
         let simple = try GroupClient(cluster)
         try simple.client.create("t")

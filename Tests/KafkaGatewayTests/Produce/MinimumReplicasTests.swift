@@ -103,10 +103,10 @@ struct MinimumReplicasTests {
         let (cluster, leader, client) = try begin()
         let silent = (leader + 1) % 3
         let replica = cluster.gateways[leader].node.replica
-        #expect(replica.membership.votersInTouch == 3)
+        #expect(replica.membership.activeVoterCount == 3)
         cluster.cluster.crash(cluster.cluster.members[silent], losesPower: false)
         cluster.run(milliseconds: 2000)
-        #expect(replica.membership.votersInTouch == 2 && replica.isLeader)
+        #expect(replica.membership.activeVoterCount == 2 && replica.isLeader)
         #expect(try client.produce(batch(0), to: "t").errorCode == .notEnoughReplicas)
     }
 
@@ -168,7 +168,7 @@ struct MinimumReplicasTests {
             cluster.cluster.clock.advance(milliseconds: 10)
             for (position, member) in cluster.cluster.members.enumerated() {
                 member.node?.tick()
-                cluster.gateways[position].tick()
+                cluster.gateways[position].hub.tick()
             }
         }
         settle(cluster, withoutDiskOf: slow)

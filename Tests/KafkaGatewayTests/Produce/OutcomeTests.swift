@@ -31,7 +31,7 @@ struct OutcomeTests {
         _ cluster: TestCluster, _ sequence: Int32, _ producer: ProducerIdentity = producer, topic: String = "t",
         searchBytes: Int = 1 << 30, at position: Int? = nil
     ) throws -> OutcomeAnswer? {
-        guard let position = position ?? cluster.leader else { throw TestFailure("no leader") }
+        guard let position = position ?? cluster.leader else { throw TestError("no leader") }
         var answer: OutcomeAnswer?
         cluster.gateways[position].node.replica.outcome(
             topic: topic, partition: 0, producer: producer, sequence: sequence, searchBytes: searchBytes
@@ -44,7 +44,7 @@ struct OutcomeTests {
         _ cluster: TestCluster, _ sequence: Int32, _ producer: ProducerIdentity = producer, searchBytes: Int = 1 << 30
     ) throws -> RecordOutcome {
         guard case .known(let outcome, let commit) = try ask(cluster, sequence, producer, searchBytes: searchBytes)
-        else { throw TestFailure("no outcome for sequence \(sequence)") }
+        else { throw TestError("no outcome for sequence \(sequence)") }
         #expect(commit > 0)
         return outcome
     }
@@ -85,22 +85,22 @@ struct OutcomeTests {
         }
         cluster.run(milliseconds: 100)
         let replica = cluster.gateways[0].node.replica
-        #expect(replica.broker.indexSize.fences > 5)
+        #expect(replica.broker.indexSize.checkpoints > 5)
         var last = Position.zero
         for sequence in Int32(0)..<120 {
             guard case .committed(Int64(sequence), let entry) = try outcome(cluster, sequence) else {
-                throw TestFailure("sequence \(sequence): \(try outcome(cluster, sequence))")
+                throw TestError("sequence \(sequence): \(try outcome(cluster, sequence))")
             }
             #expect(entry.index > last.index && entry.term == replica.term)
             last = entry
         }
         guard case .committedSomewhere(nil, .bound(let end)) = try outcome(cluster, 3, searchBytes: 5_000) else {
-            throw TestFailure("short search: \(try outcome(cluster, 3, searchBytes: 5_000))")
+            throw TestError("short search: \(try outcome(cluster, 3, searchBytes: 5_000))")
         }
         #expect(end > 80 && end < 115)
         try delete(client, before: 50)
         guard case .committedSomewhere(nil, .deleted(50)) = try outcome(cluster, 3) else {
-            throw TestFailure("deleted record: \(try outcome(cluster, 3))")
+            throw TestError("deleted record: \(try outcome(cluster, 3))")
         }
         try delete(client, before: 120)
         #expect(try outcome(cluster, 119) == .committedSomewhere(offset: 119, .deleted(logStart: 120)))
@@ -120,8 +120,8 @@ struct OutcomeTests {
         #expect(try client.produce(bytes(8), to: "t").errorCode == .invalidProducerEpoch)
         for sequence in Int32(0)..<8 { _ = try client.produce(bytes(sequence, next), to: "t") }
         #expect(try outcome(cluster, 8) == .never)
-        guard case .committed(offset: 1, _) = try outcome(cluster, 0) else { throw TestFailure("epoch 0, sequence 0") }
-        guard case .committed(offset: 8, _) = try outcome(cluster, 7) else { throw TestFailure("epoch 0, sequence 7") }
+        guard case .committed(offset: 1, _) = try outcome(cluster, 0) else { throw TestError("epoch 0, sequence 0") }
+        guard case .committed(offset: 8, _) = try outcome(cluster, 7) else { throw TestError("epoch 0, sequence 7") }
         #expect(try outcome(cluster, 8, next) == .pending(entry: nil))
         #expect(try outcome(cluster, 8, searchBytes: 0) == .unknown(.bound(offset: 12)))
         // The deleted records would have shown that this one was never committed.

@@ -46,7 +46,7 @@ struct RecordRuleTests {
     func clientsCannotMakeInternalTopics(name: String) throws {
         let cluster = try TestCluster.ready()
         let client = try cluster.connect()
-        #expect(throws: TestFailure.self) { try client.create(name) }
+        #expect(throws: TestError.self) { try client.create(name) }
         let metadata: MetadataResponse = try client.call(MetadataRequest(topics: [.init(name: name)]))
         #expect(metadata.topics[0].errorCode == .invalidTopicException)
         #expect(try client.produce(.batch(["a"]), to: name).errorCode == .invalidTopicException)

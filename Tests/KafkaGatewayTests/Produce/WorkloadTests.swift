@@ -116,7 +116,7 @@ struct WorkloadTests {
         switch random.next() % 100 {
         case 0...2: cluster.isolate(Int(random.next() % 3))
         case 3...4: for position in 0..<3 { cluster.isolate(position, false) }
-        case 5: for gateway in cluster.gateways { gateway.node.beginHandOver() }
+        case 5: for gateway in cluster.gateways { gateway.node.beginLeadershipTransfer() }
         case 6...40: cluster.turn()
         default: break
         }
@@ -138,7 +138,7 @@ struct WorkloadTests {
         while values.count < Int(end) {
             let records = try client.fetch("t", from: Int64(values.count)).allRecords()
             guard let first = records.first, first.offset <= Int64(values.count) else {
-                throw TestFailure("no record at offset \(values.count), but the end is \(end)")
+                throw TestError("no record at offset \(values.count), but the end is \(end)")
             }
             values += records.dropFirst(values.count - Int(first.offset)).map { $0.value?.text ?? "" }
         }

@@ -43,12 +43,12 @@ final class TestClient {
     /// Takes the next response. Throws if there is none, or if it does not belong to the oldest unanswered request.
     func receive<Response: KafkaResponseBody>(_ type: Response.Type = Response.self) throws -> Response {
         guard let frame = connection.takeFrame() else {
-            throw TestFailure("no \(Response.apiKey) response; close reason: \(connection.closeReason ?? "none")")
+            throw TestError("no \(Response.apiKey) response; close reason: \(connection.closeReason ?? "none")")
         }
         let expected = awaited.removeFirst()
         let response = try Response.decode(frame: frame, version: expected.version)
         guard response.correlationId == expected.correlation else {
-            throw TestFailure("correlation id \(response.correlationId) instead of \(expected.correlation)")
+            throw TestError("correlation id \(response.correlationId) instead of \(expected.correlation)")
         }
         return response.body
     }
@@ -72,7 +72,7 @@ extension TestClient {
         ])
         let response = try call(request, as: CreateTopicsResponse.self)
         guard response.topics.count == 1, response.topics[0].errorCode == .none else {
-            throw TestFailure("cannot create topic \(name): \(response)")
+            throw TestError("cannot create topic \(name): \(response)")
         }
         return response.topics[0]
     }
@@ -86,7 +86,7 @@ extension TestClient {
             topic: ByteSlice(utf8: topic), id: version ?? 0 >= 13 ? try topicID(topic) : nil,
             partitions: [.init(index: partition, records: records)])
         let response: ProduceResponse = try call(request, version: version)
-        guard response.partitions.count == 1 else { throw TestFailure("\(response)") }
+        guard response.partitions.count == 1 else { throw TestError("\(response)") }
         return response.partitions[0]
     }
 
@@ -98,7 +98,7 @@ extension TestClient {
             ? FetchRequest.one(id: try topicID(topic), partition: partition, from: offset)
             : FetchRequest.one(topic, partition: partition, from: offset)
         let response: FetchResponse = try call(request, version: version)
-        guard response.partitions.count == 1 else { throw TestFailure("\(response)") }
+        guard response.partitions.count == 1 else { throw TestError("\(response)") }
         return response.partitions[0]
     }
 
@@ -113,7 +113,7 @@ extension TestClient {
         let response: ListOffsetsResponse = try call(
             .one(timestamp, in: topic, partition: partition), version: version)
         guard response.topics.count == 1, response.topics[0].partitions.count == 1 else {
-            throw TestFailure("\(response)")
+            throw TestError("\(response)")
         }
         return response.topics[0].partitions[0]
     }

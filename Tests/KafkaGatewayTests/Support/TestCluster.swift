@@ -41,7 +41,7 @@ final class TestCluster {
     /// Settings with which segments are soon sealed, and then read from disk.
     static func sealsEarly(_ settings: inout NodeSettings) {
         settings.cacheBytes = 2048
-        settings.rowCacheBytes = 1024
+        settings.offsetIndexCacheBytes = 1024
         settings.snapshotIntervalEntries = 40
     }
 
@@ -51,7 +51,7 @@ final class TestCluster {
             if let leader = leader { return leader }
             run(milliseconds: 10)
         }
-        throw TestFailure("no leader was elected within 5 s of simulated time")
+        throw TestError("no leader was elected within 5 s of simulated time")
     }
 
     /// Moves leadership to another node. Returns the position of that node.
@@ -60,10 +60,10 @@ final class TestCluster {
         let leader = try elect()
         let heir = (leader + 1) % gateways.count
         guard case .started = gateways[leader].node.replica.transferLeadership(to: cluster.members[heir].id) else {
-            throw TestFailure("position \(leader) refuses to transfer leadership")
+            throw TestError("position \(leader) refuses to transfer leadership")
         }
         settle()
-        guard self.leader == heir else { throw TestFailure("position \(heir) does not lead after the transfer") }
+        guard self.leader == heir else { throw TestError("position \(heir) does not lead after the transfer") }
         return heir
     }
 
@@ -73,7 +73,7 @@ final class TestCluster {
     func connect(
         to position: Int? = nil, by door: KafkaListener = .plain, user: String? = nil
     ) throws -> TestClient {
-        guard let position = position ?? leader else { throw TestFailure("no leader to connect to") }
+        guard let position = position ?? leader else { throw TestError("no leader to connect to") }
         return TestClient(self, gateways[position], disk: cluster.members[position].disk, by: door, user: user)
     }
 

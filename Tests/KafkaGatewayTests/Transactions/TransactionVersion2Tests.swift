@@ -71,7 +71,7 @@ struct TransactionVersion2Tests {
 
     @Test func aProducerWithAnOpenTransactionDoesNotExpire() throws {
         let one = try TransactionClient(try TestCluster.ready(node: {
-            ($0.duties.producerExpirationMilliseconds, $0.duties.expirationCheckMilliseconds) = (1_000, 1_000)
+            ($0.tasks.producerExpirationMilliseconds, $0.tasks.expirationCheckMilliseconds) = (1_000, 1_000)
         }))
         one.usesVersion2 = true
         try one.client.create("t")
@@ -131,15 +131,16 @@ struct TransactionVersion2Tests {
         #expect(try one.end(commits: true) == .none && one.producer == next)
     }
 
-    @Test(arguments: [ClusterLevel.queues, .fourth]) func theLevelDecidesTheVersion(level: ClusterLevel) throws {
+    @Test(arguments: [ClusterLevel.queues, .transactionsV2]) func theLevelDecidesTheVersion(level: ClusterLevel) throws
+    {
         let one = try TransactionClient(try TestCluster.ready(node: { $0.levels = .first...level }))
         let versions: ApiVersionsResponse = try one.client.call(ApiVersionsRequest())
         let feature = versions.finalizedFeatures.first { $0.name == "transaction.version" }
         let describeGroups = versions.apiKeys.first { $0.apiKey == ApiKey.describeGroups.rawValue }
-        #expect([feature?.maxVersionLevel, describeGroups?.maxVersion] == (level == .fourth ? [2, 6] : [1, 5]))
+        #expect([feature?.maxVersionLevel, describeGroups?.maxVersion] == (level == .transactionsV2 ? [2, 6] : [1, 5]))
         one.usesVersion2 = true
         try one.client.create("t")
         try one.initialize()
-        #expect(try one.produce(["a"], to: "t") == (level == .fourth ? .none : .invalidTxnState))
+        #expect(try one.produce(["a"], to: "t") == (level == .transactionsV2 ? .none : .invalidTxnState))
     }
 }

@@ -27,12 +27,14 @@ struct QueuePriorityTests {
         try #require(try rig.replica.broker.topicNumber(named: "q").flatMap(rig.replica.broker.queue))
     }
 
-    @Test(arguments: [ClusterLevel.queues, .fourth]) func anUrgentMessagePassesAnyBacklog(level: ClusterLevel) throws {
+    @Test(arguments: [ClusterLevel.queues, .transactionsV2]) func anUrgentMessagePassesAnyBacklog(level: ClusterLevel)
+        throws
+    {
         let rig = try QueueRig(count: 1) { $0.levels = .first...level }
         try rig.declare("q", Self.ranked)
         try publish(Array(repeating: 1, count: 20_000) + [9], rig)
         #expect(try rig.get("q")?.message.body.text == "20000")
-        #expect(try (state(rig).priorities != nil) == (level == .fourth))
+        #expect(try (state(rig).priorities != nil) == (level == .transactionsV2))
     }
 
     @Test func aQuorumQueueHasPrioritiesWithoutAnArgument() throws {

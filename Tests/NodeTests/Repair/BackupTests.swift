@@ -148,14 +148,14 @@ import Testing
         for calls in 1... {
             let copy = SimulatedCluster(copying: cluster, seed: UInt64(calls))
             let disk = copy.member(1).disk
-            let survivor = try Survivor(disk, settings: copy.settings.log, entropy: SeededEntropy(seed: 4))
+            let survivor = try SurvivingNode(disk, settings: copy.settings.log, entropy: SeededEntropy(seed: 4))
             disk.callsUntilPowerLoss = calls
             do { try install(survivor.image, on: disk) } catch where disk.isWithoutPower {}
             let isComplete = !disk.isWithoutPower
             disk.losePower()
             if try ClusterImage.pendingIdentity(on: disk) != nil {
                 outcomes.insert("interrupted")
-                #expect(throws: NodeFault.self) { try Node.readIdentity(disk) }
+                #expect(throws: NodeError.self) { try Node.readIdentity(disk) }
                 try ClusterImage.finishInterrupted(on: disk)
             }
             #expect(try startAndRead(copy) == values, "after \(calls) calls")

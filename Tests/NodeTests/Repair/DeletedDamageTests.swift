@@ -58,7 +58,7 @@ import Testing
         var settings = NodeSettings()
         settings.log.segmentBytes = 16 * 1024
         settings.cacheBytes = 2 * 1024
-        settings.followerReachEntries = 5
+        settings.maximumFollowerLagEntries = 5
         settings.scrubMilliseconds = scrubs ? 100 : 1 << 30
         let cluster = try SimulatedCluster(count: count, seed: seed, settings: settings)
         var scene = Scene(cluster: cluster, writer: try Writer(cluster), wideBytes: wideBytes)
@@ -418,7 +418,7 @@ import Testing
         var settings = NodeSettings()
         settings.log.segmentBytes = 16 * 1024
         settings.cacheBytes = 2 * 1024
-        settings.followerReachEntries = reach
+        settings.maximumFollowerLagEntries = reach
         settings.scrubMilliseconds = 1 << 30
         let cluster = try SimulatedCluster(count: 3, seed: 92, settings: settings)
         var scene = Scene(cluster: cluster, writer: try Writer(cluster))

@@ -17,7 +17,7 @@ import Testing
         var settings = NodeSettings()
         settings.log.segmentBytes = 16 * 1024
         settings.cacheBytes = 2 * 1024
-        settings.followerReachEntries = 5
+        settings.maximumFollowerLagEntries = 5
         let cluster = try SimulatedCluster(count: 3, seed: 97, settings: settings)
         let writer = try Writer(cluster)
         if withLearner { try addLearner(to: cluster) }
@@ -121,7 +121,7 @@ import Testing
         cluster.run(milliseconds: 10_000)
         #expect(member.fault == nil)
         for other in cluster.members.dropLast() { try cluster.start(other) }
-        #expect(cluster.run(until: { member.fault?.isCuredByStart == true }))
+        #expect(cluster.run(until: { member.fault?.requiresRestart == true }))
         try cluster.restart(member)
         #expect(cluster.run(until: { member.node?.status.isReady == true }))
         #expect(try writer.readAll(at: member, cluster) == kept)

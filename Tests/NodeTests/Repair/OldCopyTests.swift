@@ -19,7 +19,7 @@ import Testing
     init() throws {
         var settings = NodeSettings()
         settings.log.segmentBytes = 64 << 10
-        settings.startRenewalMilliseconds = 5_000
+        settings.bootEpochRenewalMilliseconds = 5_000
         cluster = try SimulatedCluster(count: 3, seed: 1, settings: settings)
         writer = try Writer(cluster)
         cluster.run(milliseconds: 100)
@@ -163,7 +163,7 @@ import Testing
 
         node.replica.storage.submit(node.replica.storage.log.saveHardState(term: term, vote: nil))
         cluster.settle()
-        let fault = #expect(throws: NodeFault.self) { try cluster.restart(restored) }
+        let fault = #expect(throws: NodeError.self) { try cluster.restart(restored) }
         #expect(fault?.description.hasPrefix("term-and-vote has term \(term),") == true)
     }
 }

@@ -87,7 +87,7 @@ import Testing
         }
     }
 
-    private func removeSidecars(_ member: SimulatedCluster.Member) throws {
+    private func removeSegmentIndexes(_ member: SimulatedCluster.Member) throws {
         for file in try member.disk.list("group-0") where file.name.hasSuffix(".idx") {
             try member.disk.remove("group-0/" + file.name)
         }
@@ -95,17 +95,17 @@ import Testing
 
     /// Without index files, the start reads the segments and finds the damage. With them, the background check finds
     /// it.
-    @Test(arguments: [true, false]) func damageToAStoppedFollowerIsRepaired(_ hasSidecars: Bool) throws {
+    @Test(arguments: [true, false]) func damageToAStoppedFollowerIsRepaired(_ hasIndexes: Bool) throws {
         for (number, kind) in Damage.allCases.enumerated() {
             let (cluster, writer) = try begin(seed: 20 + UInt64(number))
             let leader = try #require(cluster.leader)
             let member = try #require(cluster.members.first { $0.id != leader.id })
             let place = try member.place(of: 31)
             cluster.crash(member, losesPower: true)
-            if !hasSidecars { try removeSidecars(member) }
+            if !hasIndexes { try removeSegmentIndexes(member) }
             damage(kind, place.path, place.at, member)
             try cluster.start(member)
-            if !hasSidecars {
+            if !hasIndexes {
                 #expect(member.node?.replica.log.damagedRanges.isEmpty == false)
             }
             var repaired: UInt64 = 0
@@ -113,21 +113,21 @@ import Testing
                 if case .repaired(let first, let last, _) = $0 { repaired += last - first + 1 }
             }
             _ = cluster.run(until: { repaired > 0 && isWhole(member, cluster.leader) })
-            #expect(repaired > 0, "\(kind), sidecars \(hasSidecars)")
+            #expect(repaired > 0, "\(kind), segment indexes \(hasIndexes)")
             #expect(member.node?.replica.metrics.repairedEntries == repaired)
-            try converge(cluster, writer, "\(kind), sidecars \(hasSidecars)")
+            try converge(cluster, writer, "\(kind), segment indexes \(hasIndexes)")
         }
     }
 
     /// Simulator seed 25418: only the payload of a configuration entry is damaged. Its place and term are known at the
     /// start, but not the members in it.
-    @Test(arguments: [true, false]) func aRepairedConfigurationCountsAfterARestart(_ hasSidecars: Bool) throws {
+    @Test(arguments: [true, false]) func aRepairedConfigurationCountsAfterARestart(_ hasIndexes: Bool) throws {
         let (cluster, writer) = try begin(seed: 47)
         let follower = try #require(cluster.members.first { $0.id != cluster.leader?.id })
         let known = try #require(follower.node?.replica.membership.configurations)
         let (path, location) = try follower.place(of: known.lastIndex)
         cluster.crash(follower, losesPower: false)
-        if !hasSidecars { try removeSidecars(follower) }
+        if !hasIndexes { try removeSegmentIndexes(follower) }
         follower.disk.flip(path, byte: Int(location.headerOffset) + location.byteCount - 3, mask: 4)
         try cluster.start(follower)
         #expect(follower.node?.replica.membership.configurations != known)
@@ -180,7 +180,7 @@ import Testing
             }
             for member in cluster.members {
                 cluster.crash(member, losesPower: true)
-                try removeSidecars(member)
+                try removeSegmentIndexes(member)
             }
             for member in cluster.members { try cluster.start(member) }
             #expect(cluster.members.allSatisfy { $0.node?.replica.log.damagedRanges.isEmpty == false })
@@ -193,7 +193,7 @@ import Testing
         for member in cluster.members { try damage(.payload, from: 33, member) }
         for member in cluster.members {
             cluster.crash(member, losesPower: true)
-            try removeSidecars(member)
+            try removeSegmentIndexes(member)
         }
         for member in cluster.members { try cluster.start(member) }
         cluster.run(milliseconds: 2_000)
@@ -216,7 +216,7 @@ import Testing
         let others = cluster.members.filter { $0.id != leader.id }
         try damage(.header, from: 40, others[0])
         for member in cluster.members { cluster.crash(member, losesPower: true) }
-        try removeSidecars(others[0])
+        try removeSegmentIndexes(others[0])
         try cluster.start(others[0])
         cluster.run(milliseconds: 5_000)
         #expect(others[0].fault == nil && others[0].node?.replica.log.damagedRanges.count == 1, "it waits for others")
@@ -236,7 +236,7 @@ import Testing
         let member = try #require(cluster.members.first { $0.id != cluster.leader?.id })
         let place = try member.place(of: 20)
         cluster.crash(member, losesPower: true)
-        try removeSidecars(member)
+        try removeSegmentIndexes(member)
         damage(.end, place.path, place.at, member)
         try cluster.start(member)
         let range = try #require(member.node?.replica.log.damagedRanges.first)
@@ -287,7 +287,7 @@ import Testing
             for place in places.dropLast() { bytes[Int(place.at.headerOffset) + 20] ^= 4 }
         }
         try cluster.start(member)
-        #expect(cluster.run(until: { member.fault?.isCuredByStart == true }))
+        #expect(cluster.run(until: { member.fault?.requiresRestart == true }))
         try cluster.restart(member)
         try converge(cluster, writer, "written anew")
     }
@@ -524,7 +524,7 @@ import Testing
             #expect {
                 try cluster.start(member)
             } throws: { error in
-                if case NodeFault.log(.disk) = error { true } else { false }
+                if case NodeError.log(.disk) = error { true } else { false }
             }
         } else {
             try cluster.start(member)

@@ -51,7 +51,7 @@ private struct Story {
         try story.writer.produce(["real"])
         if !isThereFirst { try story.start([3]) }
         try story.requireRealClusterGoesOn(with: ["backup", "real"])
-        guard case .foreignData = story.cluster.member(3).fault else {
+        guard case .wrongDataDirectory = story.cluster.member(3).fault else {
             Issue.record("node 3 has not stopped: \(String(describing: story.cluster.member(3).fault))")
             return
         }

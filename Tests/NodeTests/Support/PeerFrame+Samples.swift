@@ -21,9 +21,9 @@ extension PeerFrame {
         let append = AppendRequest(
             term: 3, previous: position, last: 7,
             runs: [TermRun(term: 2, first: 6), TermRun(term: 3, first: 7)], commit: 4)
-        var starts = Starts()
-        starts.add(tag: 1)
-        starts.remember(starts, of: 8)
+        var bootEpochs = BootEpochs()
+        bootEpochs.add(tag: 1)
+        bootEpochs.remember(bootEpochs, of: 8)
         return [
             .space(SpaceReport(space: DiskSpace(free: 1 << 30, total: 1 << 40), isLow: true)),
             .raft(.preVoteRequest(VoteRequest(term: 3, last: position, isTransfer: false)), entries: []),
@@ -38,12 +38,12 @@ extension PeerFrame {
             .snapshotOffer(SnapshotOffer(term: 3, position: position, membership: members), chain: 6),
             .raft(.snapshotReply(SnapshotReply(term: 3, installed: 5)), entries: []),
             .raft(.timeoutNow(TimeoutNow(term: 3)), entries: []),
-            .introduction(Introduction(
+            .hello(Hello(
                 incarnation: 7, isFounder: true, advertisement: Advertisement(rack: "r", listeners: [
                     ListenerAddress("kafka", Endpoint(host: "h", port: 9092))
                 ]), levels: .first ... .quotas)),
-            .starts(StartReport(
-                directory: 7, starts: starts, term: 3, isOldCopy: false, last: position, membership: members)),
+            .bootEpochs(BootEpochReport(
+                directory: 7, bootEpochs: bootEpochs, term: 3, isOldCopy: false, last: position, membership: members)),
             .notMember(configuration: 8), .incarnationMismatch(configuration: 9),
             .forward(.admin, id: 2, request: ByteSlice([4])),
             .forward(.kafka, id: 1, request: ByteSlice([1, 2])), .forwardReply(id: 1, reply: ByteSlice([3])),

@@ -9,8 +9,8 @@ import Testing
 
 extension SimulatedCluster {
     /// Reads a copy of the disk of a node.
-    func survivor(_ id: UInt32 = 1) throws -> Survivor {
-        try Survivor(member(id).disk.duplicate(seed: 1), settings: settings.log, entropy: SeededEntropy(seed: 4))
+    func survivor(_ id: UInt32 = 1) throws -> SurvivingNode {
+        try SurvivingNode(member(id).disk.duplicate(seed: 1), settings: settings.log, entropy: SeededEntropy(seed: 4))
     }
 
     /// Stops all nodes, and makes them founders of a new cluster with `image`. `seed` decides their incarnations.

@@ -94,8 +94,8 @@ final class Writer: CommitWaiter {
         else {
             return
         }
-        var loaded: PartitionRows?
-        replica.reader.loadRows(key, at: place) { loaded = $0 }
+        var loaded: OffsetIndex?
+        replica.reader.loadOffsetIndex(key, at: place) { loaded = $0 }
         cluster.settle()
         let rows = try #require(loaded, "rows of offset \(offset), entry \(place.index) and on")
         _ = replica.reader.locate(key, from: offset, maximumBytes: 1 << 30, held: rows, into: &ranges)

@@ -30,7 +30,7 @@ def leader_says(cluster, is_stopped):
         status = leader.status() if leader else None
         return leader if status and status["role"] == "leader" and status["intakeStopped"] == is_stopped else None
 
-    return wait_until(found, SECONDS, "the intake to " + ("stop" if is_stopped else "go on"))
+    return wait_until(found, SECONDS, "writes to be " + ("blocked" if is_stopped else "accepted"))
 
 
 def confluent_writes(bootstrap, topic):

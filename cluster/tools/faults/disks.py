@@ -66,7 +66,7 @@ def disk_low(round_):
         status = leader.status() if leader else None
         return status is not None and status["intakeStopped"]
 
-    wait_until(is_stopped, 20, "the intake to stop")
+    wait_until(is_stopped, 20, "writes to be blocked")
     round_.injected("disks low of node " + ", ".join(str(node.number) for node in nodes))
     round_.hold(0.2, 2)
     for node in nodes:

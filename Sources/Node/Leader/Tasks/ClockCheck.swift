@@ -17,7 +17,7 @@ struct ClockCheck {
     /// Command that tells the broker that the clock has become right or wrong; nil if the broker knows it already.
     mutating func command(_ replica: Replica) -> Command? {
         guard let latest = replica.clusterClock.latestMilliseconds else { return nil }
-        let isUnconfirmed = replica.broker.doubtedSince != nil
+        let isUnconfirmed = replica.broker.unconfirmedSince != nil
         if replica.context.clock.wallMilliseconds >= latest - Self.tolerance {
             lastVerifiedTime = replica.broker.clock
             return isUnconfirmed && !isProposing ? .clock(.confirm(latest)) : nil

@@ -7,7 +7,7 @@ enum Expiry {
         guard now >= min(schedule.offsetExpiry, schedule.producerExpiry),
             let time = replica.clusterClock.agreedMilliseconds
         else { return [] }
-        let settings = replica.settings.duties
+        let settings = replica.settings.tasks
         var commands: [Command] = []
         if now >= schedule.offsetExpiry {
             schedule.offsetExpiry = now + .milliseconds(settings.offsetCheckMilliseconds)

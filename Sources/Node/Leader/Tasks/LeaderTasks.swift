@@ -2,7 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastPorts
 
-package struct DutySettings: Sendable {
+package struct LeaderTaskSettings: Sendable {
     /// Interval between two searches for records that retention deletes (Kafka's `log.retention.check.interval.ms`).
     package var retentionCheckMilliseconds = 300_000
     /// Time that the committed offsets of a group without members are kept (`offsets.retention.minutes`).

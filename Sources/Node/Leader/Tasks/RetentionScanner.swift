@@ -14,7 +14,7 @@ struct RetentionScanner {
     mutating func commands(_ replica: Replica, _ schedule: TaskSchedule, now: Instant) -> [Command] {
         if remaining.isEmpty {
             guard now >= schedule.retention else { return [] }
-            schedule.retention = now + .milliseconds(replica.settings.duties.retentionCheckMilliseconds)
+            schedule.retention = now + .milliseconds(replica.settings.tasks.retentionCheckMilliseconds)
             remaining = replica.broker.topicNumbers[...]
             time = replica.clusterClock.agreedMilliseconds
         }

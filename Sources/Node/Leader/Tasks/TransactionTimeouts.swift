@@ -27,7 +27,7 @@ struct TransactionTimeouts {
     mutating func due(_ broker: Broker, _ leader: Leader, now: Instant) -> [TransactionEnd] {
         let names = broker.ongoingTransactions
         let start = cursor.map { cursor in names.lowerBound { $0 <= cursor } } ?? 0
-        let next: TransactionEnd.Next = broker.level >= .fourth ? .bump : .fence
+        let next: TransactionEnd.Next = broker.level >= .transactionsV2 ? .bump : .fence
         var due: [TransactionEnd] = []
         for (number, name) in names[start...].enumerated() {
             guard number < Self.maximumChecksPerCall, due.count < Self.maximumAbortsPerCall else { return due }

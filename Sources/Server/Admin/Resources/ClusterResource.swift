@@ -44,7 +44,7 @@ final class ClusterResource: AdminHandler {
 
     /// Writes a configuration with the highest level that all members support, also if the cluster has it already.
     private func upgrade(_ respond: @escaping Responder) {
-        do throws(UpgradeObstacle) {
+        do throws(UpgradeError) {
             let level = try replica.membership.commonLevel()
             context.logger.info("upgrade requested", ["from": replica.level, "to": level])
             replica.change(.restate, level: level, completion(about: localID, respond))
@@ -83,7 +83,7 @@ final class ClusterResource: AdminHandler {
         let last = replica.raft.lastPosition.index
         let lag = replica.raft.settings.promotionLag
         guard node.connectedPeers.contains(target), last - matched <= lag else {
-            let refusal = ChangeRefusal.notCaughtUp(matched: matched, last: last)
+            let refusal = ChangeRefusalReason.notCaughtUp(matched: matched, last: last)
             return respond(AdminError(refusal, node: "\(target)", members: memberList).response)
         }
         guard !replica.diskSpace.isLow(target) || replica.diskSpace.isLow(localID) else {

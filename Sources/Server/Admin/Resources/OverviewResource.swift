@@ -91,7 +91,7 @@ final class OverviewResource: AdminHandler {
 
     /// This node's part of the overview.
     private var localReport: Document {
-        let (broker, inTouch) = (broker, replica.membership.votersInTouch)
+        let (broker, inTouch) = (broker, replica.membership.activeVoterCount)
         let lacksVoters = replica.isLeader && inTouch < replica.raft.membership.voters.count
         let counts: Document = [
             "topics": broker.topicCount - broker.queueCount, "partitions": broker.partitionCount - broker.queueCount,

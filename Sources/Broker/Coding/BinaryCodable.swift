@@ -1,32 +1,34 @@
 import HoldfastBytes
 
 /// A value in commands and snapshots. Numbers are big-endian. Texts, bytes and lists begin with their count (u32).
-protocol Coded {
+protocol BinaryCodable {
     func encode(into writer: inout ByteWriter)
     init(from reader: inout ByteReader) throws(DecodeError)
 }
 
 extension ByteWriter {
-    mutating func write<each Value: Coded>(_ value: repeat each Value) { repeat (each value).encode(into: &self) }
+    mutating func write<each Value: BinaryCodable>(_ value: repeat each Value) {
+        repeat (each value).encode(into: &self)
+    }
 }
 
 extension ByteReader {
-    mutating func read<Value: Coded>() throws(DecodeError) -> Value { try Value(from: &self) }
+    mutating func read<Value: BinaryCodable>() throws(DecodeError) -> Value { try Value(from: &self) }
 }
 
-extension Coded where Self: FixedWidthInteger {
+extension BinaryCodable where Self: FixedWidthInteger {
     func encode(into writer: inout ByteWriter) { writer.integer(self) }
     init(from reader: inout ByteReader) throws(DecodeError) { self = try reader.integer(Self.self) }
 }
 
-extension UInt8: Coded {}
-extension UInt32: Coded {}
-extension UInt64: Coded {}
-extension Int16: Coded {}
-extension Int32: Coded {}
-extension Int64: Coded {}
+extension UInt8: BinaryCodable {}
+extension UInt32: BinaryCodable {}
+extension UInt64: BinaryCodable {}
+extension Int16: BinaryCodable {}
+extension Int32: BinaryCodable {}
+extension Int64: BinaryCodable {}
 
-extension Coded where Self: RawRepresentable<UInt8> {
+extension BinaryCodable where Self: RawRepresentable<UInt8> {
     func encode(into writer: inout ByteWriter) { writer.uint8(rawValue) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -36,7 +38,7 @@ extension Coded where Self: RawRepresentable<UInt8> {
     }
 }
 
-extension Bool: Coded {
+extension Bool: BinaryCodable {
     func encode(into writer: inout ByteWriter) { writer.uint8(self ? 1 : 0) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -46,7 +48,7 @@ extension Bool: Coded {
     }
 }
 
-extension Optional: Coded where Wrapped: Coded {
+extension Optional: BinaryCodable where Wrapped: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.write(self != nil)
         self?.encode(into: &writer)
@@ -57,7 +59,7 @@ extension Optional: Coded where Wrapped: Coded {
     }
 }
 
-extension String: Coded {
+extension String: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.uint32(UInt32(utf8.count))
         writer.text(self)
@@ -66,7 +68,7 @@ extension String: Coded {
     init(from reader: inout ByteReader) throws(DecodeError) { self = try reader.text(Int(try reader.uint32())) }
 }
 
-extension ByteSlice: Coded {
+extension ByteSlice: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.uint32(UInt32(count))
         writer.bytes(self)
@@ -78,7 +80,7 @@ extension ByteSlice: Coded {
     }
 }
 
-extension Array: Coded where Element: Coded {
+extension Array: BinaryCodable where Element: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.uint32(UInt32(count))
         for element in self { element.encode(into: &writer) }

@@ -1,12 +1,12 @@
 /// Offset index (`PartitionIndex`) of one partition for one log segment, in slices. A slice covers consecutive offsets.
 /// Batches that replace others have their own slices, so slices may overlap.
-package struct PartitionSlices: Sendable {
-    let slices: [PartitionRows]
+package struct OffsetIndexSlices: Sendable {
+    let slices: [OffsetIndex]
 
-    package init(_ slices: [PartitionRows]) { self.slices = slices }
+    package init(_ slices: [OffsetIndex]) { self.slices = slices }
 
     /// The slice that contains `offset`; nil if none. If several do, the last one has the newest batches.
-    package func rows(holding offset: Int64) -> PartitionRows? {
+    package func offsetIndex(holding offset: Int64) -> OffsetIndex? {
         return slices.last { $0.holds(offset) }
     }
 
@@ -17,7 +17,7 @@ package struct PartitionSlices: Sendable {
 }
 
 /// Offset index (`PartitionIndex`) for consecutive offsets of one partition in one log segment.
-package struct PartitionRows: Sendable {
+package struct OffsetIndex: Sendable {
     var index = PartitionIndex()
     /// Offset after the last record.
     package internal(set) var endOffset: Int64 = 0

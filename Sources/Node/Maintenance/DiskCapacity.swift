@@ -14,13 +14,13 @@ package struct SpaceReport: Equatable, Sendable {
 }
 
 /// Free space on the members' disks. Decides whether this node, as a leader, accepts records.
-struct DiskRoom {
+struct DiskCapacity {
     private let node: NodeID
     private let minimumFreeBytes: UInt64
     private(set) var own: SpaceReport?
     /// The last reports of the other nodes. They never expire: a node that does not answer counts as full anyway.
     private var others: [NodeID: SpaceReport] = [:]
-    private(set) var isIntakeStopped = false
+    private(set) var areWritesBlocked = false
     private var isReading = false
     /// Whether the last reading was low even without the estimate `estimatedUsedBytes`.
     private var wasLastReadingLow = false
@@ -64,11 +64,11 @@ struct DiskRoom {
         let wasLow = isLow(node)
         let isLow = wasLastReadingLow || space.free < minimumFreeBytes
         own = SpaceReport(space: space, isLow: isLow)
-        return isLow == wasLow ? nil : isLow ? .diskLow(space) : .diskHasRoom(space)
+        return isLow == wasLow ? nil : isLow ? .diskLow(space) : .diskHasCapacity(space)
     }
 
     /// Keeps the result of the last reading that succeeded. Only the first of several failures in a row is reported.
-    mutating func onReadFailed(_ failure: DiskFailure) -> ReplicaEvent? {
+    mutating func onReadFailed(_ failure: DiskError) -> ReplicaEvent? {
         isReading = false
         defer { hasFailed = true }
         return hasFailed ? nil : .jobFailed(failure)
@@ -85,38 +85,38 @@ struct DiskRoom {
     /// Decides whether this leader accepts records. Nothing changes while leadership is being transferred.
     mutating func checkWrites(_ raft: borrowing Raft) -> ReplicaEvent? {
         guard raft.role == .leader else {
-            isIntakeStopped = false
+            areWritesBlocked = false
             return nil
         }
-        guard raft.transferTarget == nil, lacksRoom(raft) != isIntakeStopped else { return nil }
-        isIntakeStopped.toggle()
+        guard raft.transferTarget == nil, lacksCapacity(raft) != areWritesBlocked else { return nil }
+        areWritesBlocked.toggle()
         let low = raft.membership.voters.map { NodeID($0) }.filter(isLow)
-        return isIntakeStopped ? .intakeStopped(low: low) : .intakeResumed
+        return areWritesBlocked ? .writesBlocked(low: low) : .writesUnblocked
     }
 
     /// Whether this disk or a majority of the voters has no space for records. Unreachable voters count as full only if
     /// another voter is low: a short network failure must not look like a full disk.
-    private func lacksRoom(_ raft: borrowing Raft) -> Bool {
-        isLow(node) || raft.membership.voters.contains { isLow(NodeID($0)) } && !hasMajorityWithRoom(raft)
+    private func lacksCapacity(_ raft: borrowing Raft) -> Bool {
+        isLow(node) || raft.membership.voters.contains { isLow(NodeID($0)) } && !hasMajorityWithCapacity(raft)
     }
 
-    private func hasMajorityWithRoom(_ raft: borrowing Raft) -> Bool {
+    private func hasMajorityWithCapacity(_ raft: borrowing Raft) -> Bool {
         let voters = raft.membership.voters
-        return voters.count { hasRoom($0, raft) } >= Quorum.size(voters: voters.count)
+        return voters.count { hasCapacity($0, raft) } >= Quorum.size(voters: voters.count)
     }
 
-    private func hasRoom(_ voter: MemberID, _ raft: borrowing Raft) -> Bool {
+    private func hasCapacity(_ voter: MemberID, _ raft: borrowing Raft) -> Bool {
         raft.isRecentlyActive(voter) && !isLow(NodeID(voter))
     }
 
     /// A voter with free space and nearly all entries, to take over from a leader whose disk is low; nil if there is
     /// none.
     func successor(_ raft: borrowing Raft) -> NodeID? {
-        guard raft.role == .leader, isLow(node), raft.transferTarget == nil, hasMajorityWithRoom(raft) else {
+        guard raft.role == .leader, isLow(node), raft.transferTarget == nil, hasMajorityWithCapacity(raft) else {
             return nil
         }
         var best: (voter: NodeID, matched: UInt64)?
-        for voter in raft.membership.voters where voter != node.rawValue && hasRoom(voter, raft) {
+        for voter in raft.membership.voters where voter != node.rawValue && hasCapacity(voter, raft) {
             let matched = raft.progress(of: voter)?.matched ?? 0
             guard others[NodeID(voter)] != nil, matched >= best?.matched ?? 0,
                 raft.lastPosition.index - matched <= raft.settings.promotionLag

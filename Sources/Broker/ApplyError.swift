@@ -2,13 +2,13 @@ import HoldfastBytes
 
 /// Reason why a log entry cannot be applied. This is a defect in the program: checksums have ruled out damage. The node
 /// must stop, or its state would differ from the other nodes.
-package enum BrokerFault: Error, Equatable, Sendable {
+package enum ApplyError: Error, Equatable, Sendable {
     case undecodable(index: UInt64, DecodeError)
     /// The entry does not come after the last applied one. Each entry must be applied once, in order.
     case outOfOrder(index: UInt64, applied: UInt64)
 }
 
-extension BrokerFault: CustomStringConvertible {
+extension ApplyError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .undecodable(let index, let reason): "entry \(index) does not decode: \(reason)"

@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastRaft
 
 /// First message that a node sends to each peer: its identity, addresses and supported levels.
-struct Introduction: Equatable, Sendable {
+struct Hello: Equatable, Sendable {
     /// Random number of the node's data directory (`NodeIdentity.incarnation`); 0 after the node was removed.
     var incarnation: UInt64
     /// Whether the data directory was formatted for a new cluster, not to join one.
@@ -26,7 +26,7 @@ struct Introduction: Equatable, Sendable {
     ///
     /// A node that has missed the replacement of a member also disagrees. But it is accepted, because the others know
     /// its own directory.
-    func isForeign(_ node: MemberID, to other: Introduction, of peer: MemberID) -> Bool {
+    func isForeign(_ node: MemberID, to other: Hello, of peer: MemberID) -> Bool {
         if directories.contains(Directory(member: peer, incarnation: other.incarnation)) { return false }
         if other.directories.contains(Directory(member: node, incarnation: incarnation)) { return false }
         let common = directories.filter { own in other.directories.contains { $0.member == own.member } }
@@ -36,7 +36,7 @@ struct Introduction: Equatable, Sendable {
 
 /// Byte layout: the fields in declaration order. `directories` begins with its count (u16), and is left out if empty.
 /// Later builds may add fields at the end, which this build ignores.
-extension Introduction {
+extension Hello {
     init(reading reader: inout ByteReader) throws(DecodeError) {
         self.init(
             incarnation: try reader.uint64(), isFounder: try PeerFrame.flag(&reader),

@@ -2,7 +2,7 @@
 ///
 /// Above the limit, the host with the most connections loses its oldest one. If the newest one were refused instead,
 /// one host with idle connections could lock out all others.
-package struct HostShares<Item> {
+package struct FairConnectionLimiter<Item> {
     package var limit: Int
     private var entries: [UInt64: (host: String, item: Item)] = [:]
     private var idsByHost: [String: Set<UInt64>] = [:]

@@ -1,7 +1,7 @@
 import HoldfastBytes
 
 /// Entry as read from a disk that may be damaged.
-package struct FoundEntry {
+package struct SalvagedEntry {
     /// Unless the entry is intact, its payload may be wrong, and its kind, term and time may be guesses.
     package let entry: LogEntry
     package let isIntact: Bool
@@ -13,7 +13,7 @@ package struct FoundEntry {
 
     /// Creates an entry whose header is lost. It is treated as a command. The default checksum is wrong on purpose, so
     /// that the default payload never passes as intact.
-    package init(headless index: UInt64, term: UInt64, payload: ByteSlice = .empty, checksum: UInt32 = 1) {
+    package init(withoutHeaderAt index: UInt64, term: UInt64, payload: ByteSlice = .empty, checksum: UInt32 = 1) {
         entry = LogEntry(
             index: index, term: term, kind: .command, timestamp: 0, payload: [payload], payloadLength: payload.count,
             payloadChecksum: checksum, chain: 0)

@@ -3,7 +3,7 @@ import Testing
 
 @Suite struct HostSharesTests {
     private func losers(_ hosts: String, limit: Int) -> [Int] {
-        var shares = HostShares<Int>(limit: limit)
+        var shares = FairConnectionLimiter<Int>(limit: limit)
         return hosts.enumerated().compactMap { shares.add($0.offset, id: UInt64($0.offset), host: "\($0.element)") }
     }
 
@@ -14,7 +14,7 @@ import Testing
     }
 
     @Test func aRemovedItemLeavesItsPlace() {
-        var shares = HostShares<String>(limit: 1)
+        var shares = FairConnectionLimiter<String>(limit: 1)
         #expect(shares.add("old", id: 1, host: "a") == nil)
         #expect(shares.remove(1) == "old")
         #expect(shares.add("new", id: 2, host: "b") == nil)

@@ -3,7 +3,7 @@ import HoldfastBytes
 /// Boot epochs of this node and of its peers; each start of a process begins one. They reveal a node that runs from an
 /// older copy of its data: a peer then remembers a boot epoch that the node does not know. See "Old copies" in
 /// `Node.docc/Node.md`.
-package struct Starts: Equatable, Sendable {
+package struct BootEpochs: Equatable, Sendable {
     package struct Start: Equatable, Sendable {
         package let number: UInt32
         /// Random value. A restored copy uses the numbers of its lost boot epochs again, but with other tags.
@@ -44,7 +44,7 @@ package struct Starts: Equatable, Sendable {
 
     /// Remembers the newest boot epoch of a peer. Ignores a peer that runs from an old copy, so that it is detected
     /// again after a restart.
-    package mutating func remember(_ peer: Starts, of directory: UInt64) {
+    package mutating func remember(_ peer: BootEpochs, of directory: UInt64) {
         guard let start = peer.own.last else { return }
         if let known = newest(of: directory), known == start || !peer.includes(known) { return }
         peerEpochs = peerEpochs.filter { $0.directory != directory }.suffix(Self.capacity - 1)
@@ -54,7 +54,7 @@ package struct Starts: Equatable, Sendable {
 
 /// Byte layout: count u8, own boot epochs; count u8, for each peer its directory u64 and a boot epoch. A boot epoch is
 /// number u32, tag u32.
-extension Starts {
+extension BootEpochs {
     package init(reading reader: inout ByteReader) throws(DecodeError) {
         for _ in 0..<(try Self.count(&reader)) { own.append(try Start(reading: &reader)) }
         for _ in 0..<(try Self.count(&reader)) {
@@ -79,7 +79,7 @@ extension Starts {
     }
 }
 
-extension Starts.Start {
+extension BootEpochs.Start {
     fileprivate init(reading reader: inout ByteReader) throws(DecodeError) {
         self.init(number: try reader.uint32(), tag: try reader.uint32())
         // A node needs centuries to reach this limit, and additions to smaller numbers cannot overflow.

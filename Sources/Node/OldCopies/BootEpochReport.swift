@@ -4,7 +4,7 @@ import HoldfastRaft
 
 /// Message from which the receiver detects whether its data is an older copy, and learns the cluster's term. A node
 /// sends it on each new link before any Raft message, and again with each new boot epoch.
-struct StartReport: Equatable, Sendable {
+struct BootEpochReport: Equatable, Sendable {
     /// The receiver's acknowledgements, as a leader remembers them.
     struct AcknowledgedState: Equatable, Sendable {
         /// Data directory that the log records for the receiver (`NodeIdentity.incarnation`); 0 if the sender knows no
@@ -17,7 +17,7 @@ struct StartReport: Equatable, Sendable {
 
     /// The sender's data directory (`NodeIdentity.incarnation`).
     var directory: UInt64
-    var starts: Starts
+    var bootEpochs: BootEpochs
     var term: Term
     /// True if the sender is an old copy itself, so that its term may be too low.
     var isOldCopy: Bool
@@ -28,10 +28,10 @@ struct StartReport: Equatable, Sendable {
 }
 
 /// Byte layout: the fields in declaration order.
-extension StartReport {
+extension BootEpochReport {
     init(reading reader: inout ByteReader) throws(DecodeError) {
         self.init(
-            directory: try reader.uint64(), starts: try Starts(reading: &reader), term: try reader.uint64(),
+            directory: try reader.uint64(), bootEpochs: try BootEpochs(reading: &reader), term: try reader.uint64(),
             isOldCopy: try PeerFrame.flag(&reader), last: try PeerFrame.position(&reader),
             membership: try Membership(reading: &reader),
             acknowledged: AcknowledgedState(
@@ -44,7 +44,7 @@ extension StartReport {
 
     func encode(into writer: inout FrameWriter) {
         writer.bytes.uint64(directory)
-        starts.encode(into: &writer.bytes)
+        bootEpochs.encode(into: &writer.bytes)
         writer.bytes.uint64(term)
         writer.bytes.uint8(isOldCopy ? 1 : 0)
         writer.position(last)

@@ -2,7 +2,7 @@
 /// The rows stay on disk, in the index files of the segments with the log entries `index ... lastIndex`. These can be
 /// several segments: checkpoints are merged when there are many, and a snapshot may come from a node with other
 /// segments.
-struct Fence: Hashable, Sendable {
+struct IndexCheckpoint: Hashable, Sendable {
     var baseOffset: Int64
     /// Log indexes of the entries with the first and the last batch.
     var index: UInt64
@@ -19,10 +19,12 @@ struct Fence: Hashable, Sendable {
         self.byteCount = byteCount
     }
 
-    func location(of offset: Int64) -> SealedPlace { SealedPlace(index: index, lastIndex: lastIndex, offset: offset) }
+    func location(of offset: Int64) -> SealedIndexLocation {
+        SealedIndexLocation(index: index, lastIndex: lastIndex, offset: offset)
+    }
 
     /// Merges the next checkpoint into this one.
-    mutating func add(_ next: Fence) {
+    mutating func add(_ next: IndexCheckpoint) {
         lastIndex = next.lastIndex
         maxTimestamp = max(maxTimestamp, next.maxTimestamp)
         byteCount += next.byteCount

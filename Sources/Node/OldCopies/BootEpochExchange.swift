@@ -2,13 +2,13 @@ import HoldfastLogStore
 import HoldfastRaft
 
 /// State of the exchange of boot epochs with the connected peers.
-struct StartReports {
+struct BootEpochExchange {
     /// Boot epochs that are durable here. Only these are sent: after a crash, a peer must not know a newer one.
-    var durable: Starts
+    var durable: BootEpochs
     /// Whether this node takes a new boot epoch as soon as it knows a leader.
     var isRenewalDue = false
     /// Newest report of each connected peer.
-    var received: [MemberID: StartReport] = [:]
+    var received: [MemberID: BootEpochReport] = [:]
 
     /// The peer misses entries from now on. A new boot epoch lets this node detect any earlier copy of the peer's data.
     mutating func onDisconnected(_ peer: MemberID) {
@@ -18,7 +18,7 @@ struct StartReports {
     /// Term in which an old copy may rejoin; nil until enough voters have reported. The node may have helped any
     /// majority to elect a leader, so one other member of each majority must report. Other old copies count only if all
     /// voters have reported. The newest log names the voters, because the copy's own list may be out of date.
-    static func currentTerm(by reports: [MemberID: StartReport]) -> Term? {
+    static func currentTerm(by reports: [MemberID: BootEpochReport]) -> Term? {
         let newest = reports.sorted { $0.key < $1.key }.map(\.value).max {
             ($0.last.term, $0.last.index) < ($1.last.term, $1.last.index)
         }

@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// Recognises repeated refusals, such as those of a node that retries. A refusal is logged once, and again only after a
 /// minute without it.
-package struct RefusalFilter {
+package struct RefusalLogFilter {
     private static let quietTime = Duration.seconds(60)
     private static let capacity = 1024
 

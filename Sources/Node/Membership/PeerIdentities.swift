@@ -3,34 +3,34 @@ import HoldfastPorts
 import HoldfastRaft
 
 /// Identities that the connected peers have sent in their `Hello`, compared with the members in the log.
-struct Acquaintances {
-    let own: Introduction
-    private(set) var introductions: [MemberID: Introduction] = [:]
+struct PeerIdentities {
+    let own: Hello
+    private(set) var hellos: [MemberID: Hello] = [:]
     /// Unknown peers: those whose data directory is not the one that the log records for their id.
-    private(set) var strangers: Set<MemberID> = []
+    private(set) var unknownPeers: Set<MemberID> = []
     /// Peers that say that this node is not a member, each with the log index of the configuration that shows it.
     var notMemberIndexes: [MemberID: UInt64] = [:]
-    /// Whether the leader must compare the member records in the log with `introductions`, and write what is missing.
+    /// Whether the leader must compare the member records in the log with `hellos`, and write what is missing.
     var needsRecordUpdate = true
 
     init(
         _ identity: NodeIdentity, _ advertisement: Advertisement = Advertisement(),
         levels: ClosedRange<ClusterLevel> = ClusterLevel.supported
     ) {
-        own = Introduction(
+        own = Hello(
             incarnation: identity.incarnation, isFounder: identity.membership.contains(identity.node.rawValue),
             advertisement: advertisement, levels: levels)
     }
 
-    mutating func add(_ peer: MemberID, _ introduction: Introduction, _ configuration: GroupConfiguration) {
-        introductions[peer] = introduction
+    mutating func add(_ peer: MemberID, _ hello: Hello, _ configuration: GroupConfiguration) {
+        hellos[peer] = hello
         verify(against: configuration)
     }
 
     mutating func remove(_ peer: MemberID) {
-        introductions[peer] = nil
+        hellos[peer] = nil
         notMemberIndexes[peer] = nil
-        strangers.remove(peer)
+        unknownPeers.remove(peer)
     }
 
     /// Forgets the identity of the removed member `peer`. Otherwise, if another machine joins with the same id while
@@ -43,33 +43,33 @@ struct Acquaintances {
     /// `Hello`.
     @discardableResult
     mutating func removeMember(_ peer: MemberID, _ incarnation: UInt64, _ newest: GroupConfiguration) -> Bool {
-        guard let known = introductions[peer]?.incarnation, known != newest.record(of: peer).incarnation,
+        guard let known = hellos[peer]?.incarnation, known != newest.record(of: peer).incarnation,
             incarnation == 0 || known == incarnation
         else { return false }
-        introductions[peer] = Introduction(incarnation: 0, isFounder: false)
+        hellos[peer] = Hello(incarnation: 0, isFounder: false)
         return true
     }
 
-    /// Updates `strangers`. A voter without a recorded data directory must be a founder of the cluster: the directory
-    /// of a node that joins later is recorded before it can vote.
+    /// Updates `unknownPeers`. A voter without a recorded data directory must be a founder of the cluster: the
+    /// directory of a node that joins later is recorded before it can vote.
     mutating func verify(against configuration: GroupConfiguration) {
-        strangers = Set(introductions.filter { peer, introduction in
+        unknownPeers = Set(hellos.filter { peer, hello in
             let known = configuration.record(of: peer).incarnation
-            if known != 0 { return known != introduction.incarnation }
-            return configuration.membership.voters.contains(peer) && !introduction.isFounder
+            if known != 0 { return known != hello.incarnation }
+            return configuration.membership.voters.contains(peer) && !hello.isFounder
         }.keys)
         needsRecordUpdate = true
     }
 
     /// Ids of the peers that have sent a `Hello`, ascending.
-    var peers: [MemberID] { introductions.keys.sorted() }
+    var peers: [MemberID] { hellos.keys.sorted() }
 
     /// The member records of `configuration`, updated with each node's `Hello`. Nil if nothing changes.
     func completing(_ configuration: GroupConfiguration, self node: MemberID) -> [MemberRecord]? {
         let members = configuration.membership.voters + configuration.membership.learners
         let records = members.map { member in
             var record = configuration.record(of: member)
-            guard let known = member == node ? own : introduction(of: member) else { return record }
+            guard let known = member == node ? own : hello(of: member) else { return record }
             if record.incarnation == 0 { record.incarnation = known.incarnation }
             if record.incarnation == known.incarnation { record.advertisement = known.advertisement }
             return record
@@ -80,8 +80,8 @@ struct Acquaintances {
     }
 
     /// The member's `Hello`; nil if it has sent none, or if the peer with its id has another data directory.
-    func introduction(of member: MemberID) -> Introduction? {
-        guard let known = introductions[member], known.incarnation != 0, !strangers.contains(member) else { return nil }
+    func hello(of member: MemberID) -> Hello? {
+        guard let known = hellos[member], known.incarnation != 0, !unknownPeers.contains(member) else { return nil }
         return known
     }
 }

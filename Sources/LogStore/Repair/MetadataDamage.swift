@@ -2,13 +2,13 @@ import HoldfastBytes
 import HoldfastPorts
 
 /// Result of a check of the state file and the snapshot in use. `ScrubJob` checks the segments.
-package struct OtherDamage: Sendable {
+package struct MetadataDamage: Sendable {
     package let isStateDamaged: Bool
     /// Snapshot in use, if its file is damaged or gone.
     package let snapshot: SnapshotMetadata?
 
-    static func scrubJob(statePath: String, snapshot: SnapshotMetadata?, group: UInt32) -> SnapshotJob<OtherDamage> {
-        SnapshotJob { (disk: any Disk) throws(DiskFailure) in
+    static func scrubJob(statePath: String, snapshot: SnapshotMetadata?, group: UInt32) -> SnapshotJob<MetadataDamage> {
+        SnapshotJob { (disk: any Disk) throws(DiskError) in
             let file = try disk.open(statePath, .readOnly)
             defer { disk.close(file) }
             var isStateDamaged = false
@@ -18,7 +18,7 @@ package struct OtherDamage: Sendable {
             }
             var damaged: SnapshotMetadata?
             if let snapshot {
-                do throws(DiskFailure) {
+                do throws(DiskError) {
                     let content = try SnapshotFile.read(disk, path: snapshot.path, group: group, keepsState: false)
                     if case .damaged = content { damaged = snapshot }
                 } catch {
@@ -26,7 +26,7 @@ package struct OtherDamage: Sendable {
                     damaged = snapshot
                 }
             }
-            return OtherDamage(isStateDamaged: isStateDamaged, snapshot: damaged)
+            return MetadataDamage(isStateDamaged: isStateDamaged, snapshot: damaged)
         }
     }
 }

@@ -4,7 +4,7 @@ import HoldfastPorts
 import HoldfastRaft
 
 /// The data of a stopped node whose cluster has lost its majority, or that is damaged and has no peers.
-package struct Survivor {
+package struct SurvivingNode {
     package let identity: NodeIdentity
     /// Everything in the log. Entries that this node does not know as committed may have been acknowledged, too.
     package let image: ClusterImage

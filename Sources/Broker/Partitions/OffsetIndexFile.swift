@@ -1,15 +1,16 @@
 import HoldfastBytes
 
-/// File with the offset index of a log segment (`SegmentRows`). Numbers are big-endian:
+/// File with the offset index of a log segment (`SegmentOffsetIndex`). Numbers are big-endian:
 ///
 ///      0 magic u32 | 4 CRC-32C of bytes 8 up to the end of the slice table | 8 version u32 | 12 number of slices u32
 ///     16 first entry u64 | 24 last entry u64 | 32 checksum of all log entries up to the last entry u64
-///     40 slice table, 32 bytes for each slice of rows (`PartitionSlices`), sorted by topic, partition and first entry:
+///     40 slice table, 32 bytes for each slice of rows (`OffsetIndexSlices`), sorted by topic, partition and first
+///     entry:
 ///        topic u32, partition u32, number of its first row u32, row count u32, offset after the last row i64,
 ///        CRC-32C of its rows u32, zero u32
 ///     rows, 32 bytes each: log index u64, base offset i64, max timestamp i64, position u32, length u32
-package enum SegmentRowsFile {
-    /// Location of one slice (`PartitionSlices`) in the file.
+package enum OffsetIndexFile {
+    /// Location of one slice (`OffsetIndexSlices`) in the file.
     package struct Extent: Equatable, Sendable {
         package let offset: UInt64
         package let byteCount: Int
@@ -23,7 +24,7 @@ package enum SegmentRowsFile {
     static let slotSize = 32
     static let rowSize = 32
 
-    package static func encode(_ segment: SegmentRows) -> [ByteSlice] {
+    package static func encode(_ segment: SegmentOffsetIndex) -> [ByteSlice] {
         let slices = segment.sorted
         var head = ByteWriter(capacity: headerSize + slices.count * slotSize)
         head.uint32(magic)
@@ -127,9 +128,9 @@ package enum SegmentRowsFile {
     }
 
     /// Decodes the rows at `extent`; nil if they are damaged.
-    package static func rows(_ bytes: ByteSlice, at extent: Extent) -> PartitionRows? {
+    package static func decode(_ bytes: ByteSlice, at extent: Extent) -> OffsetIndex? {
         guard bytes.count == extent.byteCount, CRC32C.checksum(bytes) == extent.checksum else { return nil }
-        var rows = PartitionRows()
+        var rows = OffsetIndex()
         var last: PartitionIndex.Item?
         for start in stride(from: 0, to: bytes.count, by: rowSize) {
             let row = PartitionIndex.Item(

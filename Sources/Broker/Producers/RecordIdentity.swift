@@ -1,5 +1,5 @@
 /// Identifies a record for a producer that got no acknowledgement, and so does not know the record's offset (KIP-98).
-package struct RecordName: Hashable, Sendable {
+package struct RecordIdentity: Hashable, Sendable {
     package let key: PartitionKey
     package let producer: ProducerIdentity
     package let sequence: Int32

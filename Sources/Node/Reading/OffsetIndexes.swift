@@ -4,7 +4,7 @@ import HoldfastPorts
 
 /// Index rows of sealed segments: which of them are still in memory, which have an index file, and who waits for rows
 /// that are being read. A row tells where in the log some batches of a partition are stored.
-struct RowIndexes {
+struct OffsetIndexes {
     /// The applied entries of a segment. If the segment is not sealed, more entries may follow.
     struct Range: Hashable {
         let first: UInt64
@@ -13,19 +13,19 @@ struct RowIndexes {
         init(_ segment: StoredSegment) { (first, last) = (segment.first, segment.last) }
     }
 
-    var cache: RowCache
+    var cache: OffsetIndexCache
     var isIndexing = false
     /// Log index up to which the index rows were removed from memory.
     private var sealedThrough: UInt64 = 0
     /// Last entry of the first segment whose index rows are still in memory; nil if this segment has no index file yet.
     private var nextSeal: UInt64?
-    private var waiters: [Range: [RowWaiter]] = [:]
+    private var waiters: [Range: [OffsetIndexWaiter]] = [:]
     /// First entries of the segments whose index file could not be made.
     private(set) var failed: Set<UInt64> = []
     /// First entries of the segments whose entries could not be read.
     private var unreadable: Set<UInt64> = []
 
-    init(cacheBytes: Int) { cache = RowCache(limit: cacheBytes) }
+    init(cacheBytes: Int) { cache = OffsetIndexCache(limit: cacheBytes) }
 
     // MARK: Sealing
 
@@ -49,17 +49,17 @@ struct RowIndexes {
     // MARK: Making an index
 
     /// Adds a waiter. Returns true for the first one: the caller must then begin to read the rows.
-    mutating func add(_ waiter: RowWaiter, for range: Range) -> Bool {
+    mutating func add(_ waiter: OffsetIndexWaiter, for range: Range) -> Bool {
         waiters[range, default: []].append(waiter)
         return waiters[range]?.count == 1
     }
 
-    mutating func takeWaiters(for range: Range) -> [RowWaiter] { waiters.removeValue(forKey: range) ?? [] }
+    mutating func takeWaiters(for range: Range) -> [OffsetIndexWaiter] { waiters.removeValue(forKey: range) ?? [] }
     func hasWaiters(for range: Range) -> Bool { waiters[range] != nil }
 
-    mutating func noteFailure(of build: RowBuild) {
+    mutating func noteFailure(of build: OffsetIndexBuilder) {
         failed.insert(build.segment.first)
-        if build.rows.value == nil { unreadable.insert(build.segment.first) }
+        if build.offsetIndex.value == nil { unreadable.insert(build.segment.first) }
     }
 
     func isUnreadable(_ segment: StoredSegment) -> Bool { unreadable.contains(segment.first) }
@@ -72,7 +72,7 @@ struct RowIndexes {
 }
 
 /// Request for a partition's index rows in one segment. `answer` gets nil if they cannot be read now.
-struct RowWaiter {
+struct OffsetIndexWaiter {
     let partition: PartitionKey
-    let answer: (PartitionSlices?) -> Void
+    let answer: (OffsetIndexSlices?) -> Void
 }

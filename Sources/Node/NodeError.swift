@@ -4,15 +4,15 @@ import HoldfastLogStore
 import HoldfastPorts
 
 /// Reason why a node must stop. The error is fatal: the process ends, with the description as its message.
-package enum NodeFault: Error, Sendable {
+package enum NodeError: Error, Sendable {
     /// A write or sync failed, so the contents of the disk are unknown.
-    case disk(DiskFailure)
+    case disk(DiskError)
     case log(LogStoreError)
     /// This log and another node's differ in committed entries: their chain checksums are different.
     case divergence(index: UInt64, chainBefore: UInt64, chainSent: UInt64)
     /// An entry whose checksums are right, but whose contents cannot be decoded.
     case undecodableEntry(index: UInt64, DecodeError)
-    case machine(BrokerFault)
+    case machine(ApplyError)
     case unreadableEntry(index: UInt64, String)
     /// Entries that may be committed are damaged here, and no member has a copy.
     case noCopyLeft(group: GroupID, first: UInt64, last: UInt64)
@@ -31,15 +31,15 @@ package enum NodeFault: Error, Sendable {
     case badIdentity(String)
     case badSnapshot(String)
     /// The cluster knows another data directory for this node's id. This node's own may lack acknowledged entries.
-    case foreignData(NodeID)
+    case wrongDataDirectory(NodeID)
     /// The saved term is more than 2^32 ahead of the term of the last log entry.
     case impossibleTerm(UInt64, ofLastEntry: UInt64)
     case unsupportedLevel(ClusterLevel, supported: ClosedRange<ClusterLevel>)
 }
 
-extension NodeFault {
+extension NodeError {
     /// Whether the process should start again at once: the next start continues or completes a repair.
-    package var isCuredByStart: Bool {
+    package var requiresRestart: Bool {
         switch self {
         case .restartAfterRepair, .damageSkipped, .damageWithoutIndex, .stateFetched: true
         default: false
@@ -47,7 +47,7 @@ extension NodeFault {
     }
 }
 
-extension NodeFault: CustomStringConvertible {
+extension NodeError: CustomStringConvertible {
     private static let rejoinAdvice = """
         If this node has lost its data, it must join again: entries that it has acknowledged are gone. Remove it from \
         the cluster ('holdfast cluster remove --node N'), prepare an empty directory ('holdfast format --join'), start \
@@ -88,7 +88,7 @@ extension NodeFault: CustomStringConvertible {
         case .unsupportedLevel(let level, let supported):
             "the cluster is at level \(level), but this node supports only \(supported.words). Start it with a build "
                 + "that supports level \(level) ('holdfast version'), and without a lower max-cluster-level"
-        case .foreignData(let node):
+        case .wrongDataDirectory(let node):
             """
             the cluster knows node \(node) with another data directory than this one, and entries that it has \
             acknowledged are not here. Remove node \(node) from the cluster ('holdfast cluster remove --node \

@@ -1,13 +1,13 @@
 import HoldfastBytes
 
 /// Offset index of a log segment: the locations of its batches. It can be rebuilt from the segment's log entries.
-package struct SegmentRows: Sendable {
+package struct SegmentOffsetIndex: Sendable {
     package let first: UInt64
     package let last: UInt64
     /// Checksum of all log entries up to `last`. Segments with equal `first`, `last` and `chain` have equal indexes.
     package let chain: UInt64
-    /// Index rows of all partitions, in slices (`PartitionSlices`). Sorted by the first log entry of each slice.
-    private var slices: [(key: PartitionKey, rows: PartitionRows)] = []
+    /// Index rows of all partitions, in slices (`OffsetIndexSlices`). Sorted by the first log entry of each slice.
+    private var slices: [(key: PartitionKey, rows: OffsetIndex)] = []
     private var slotOfKey: [PartitionKey: Int] = [:]
     /// The last `Replacement` of each partition in this segment: position in `slices` of the slice that has its rows,
     /// and its generation (`Replacement.Part.generation`).
@@ -31,7 +31,7 @@ package struct SegmentRows: Sendable {
             let slot = slotOfKey[item.key] ?? slices.count
             if slot == slices.count {
                 slotOfKey[item.key] = slot
-                slices.append((item.key, PartitionRows()))
+                slices.append((item.key, OffsetIndex()))
             }
             slices[slot].rows.append(
                 PartitionIndex.Item(item, index: index), recordCount: item.recordCount, joins: !item.isTransactional)
@@ -50,18 +50,18 @@ package struct SegmentRows: Sendable {
             let isNewest = slotOfKey[part.key].map { $0 < last.slot } ?? true
             if isNewest, slices[last.slot].rows.endOffset == part.baseOffset { slot = last.slot }
         }
-        if slot == slices.count { slices.append((part.key, PartitionRows())) }
+        if slot == slices.count { slices.append((part.key, OffsetIndex())) }
         replacements[part.key] = (slot, part.generation)
         for row in rows {
             slices[slot].rows.append(PartitionIndex.Item(row, index: index), recordCount: row.recordCount)
         }
     }
 
-    package func slices(of key: PartitionKey) -> PartitionSlices {
-        PartitionSlices(slices.filter { $0.key == key }.map(\.rows))
+    package func slices(of key: PartitionKey) -> OffsetIndexSlices {
+        OffsetIndexSlices(slices.filter { $0.key == key }.map(\.rows))
     }
 
-    var sorted: [(key: PartitionKey, rows: PartitionRows)] {
+    var sorted: [(key: PartitionKey, rows: OffsetIndex)] {
         slices.enumerated().sorted { ($0.element.key, $0.offset) < ($1.element.key, $1.offset) }.map(\.element)
     }
 }

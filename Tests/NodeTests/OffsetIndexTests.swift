@@ -8,20 +8,20 @@ import Testing
 @testable import HoldfastNode
 
 /// Index files of sealed segments. They keep memory small, and every record is found even if they are damaged or lost.
-@Suite struct RowTests {
+@Suite struct OffsetIndexTests {
     private func settings() -> NodeSettings {
         var settings = NodeSettings()
         settings.log.segmentBytes = 16 * 1024
         settings.snapshotIntervalEntries = 60
         settings.cacheBytes = 4 * 1024
-        settings.followerReachEntries = 30
-        settings.rowCacheBytes = 2 * 1024
+        settings.maximumFollowerLagEntries = 30
+        settings.offsetIndexCacheBytes = 2 * 1024
         return settings
     }
 
     private func value(_ number: Int) -> String { "value \(number) " + String(repeating: "v", count: 900) }
 
-    private func rowFiles(_ member: SimulatedCluster.Member) throws -> [String] {
+    private func offsetIndexFiles(_ member: SimulatedCluster.Member) throws -> [String] {
         try member.disk.list("group-0").map(\.name).filter { $0.hasSuffix(".rows") }
     }
 
@@ -32,13 +32,13 @@ import Testing
         let files = try member.disk.list("group-0").map(\.name).filter { $0.hasSuffix(".log") }
         let open = files.suffix(2).first.flatMap { UInt64($0.dropLast(4)) } ?? 0
         #expect(size.rows <= Int(replica.log.lastIndex - open + 1), "\(context): \(size)")
-        #expect(try size.fences <= rowFiles(member).count + received, "\(context): \(size)")
+        #expect(try size.checkpoints <= offsetIndexFiles(member).count + received, "\(context): \(size)")
     }
 
     /// With `isSparse`, another topic fills several segments in a row.
     @Test(arguments: [false, true]) func mergedFencesStayFewAndFindEveryRecord(isSparse: Bool) throws {
         var settings = settings()
-        (settings.maximumFences, settings.rewriteLivePercent) = (8, 0)
+        (settings.maximumIndexCheckpoints, settings.rewriteLivePercent) = (8, 0)
         let cluster = try SimulatedCluster(count: 1, seed: 5, settings: settings)
         let (writer, member) = (try Writer(cluster), cluster.member(1))
         let other = try Writer(cluster, topic: "other")
@@ -47,10 +47,10 @@ import Testing
             try writer.produce([value(number)])
             if isSparse, number % 40 == 0 { try other.produce((0..<number / 8).map(value)) }
         }
-        try #require(try rowFiles(member).count > 40)
-        #expect(replica.broker.indexSize.fences <= (isSparse ? 16 : 8))
+        try #require(try offsetIndexFiles(member).count > 40)
+        #expect(replica.broker.indexSize.checkpoints <= (isSparse ? 16 : 8))
         #expect(try writer.readAll(at: member, cluster) == (0..<600).map(value))
-        if !isSparse { #expect(try replica.metrics.indexLookUps <= 4 * rowFiles(member).count) }
+        if !isSparse { #expect(try replica.metrics.indexLookUps <= 4 * offsetIndexFiles(member).count) }
         let segments = replica.log.sealedSegments(through: replica.appliedIndex).map(\.last)
         var live = [Int64](repeating: 0, count: segments.count)
         for topic in replica.broker.topicNumbers {
@@ -65,7 +65,7 @@ import Testing
         let member = cluster.member(1)
         try writer.produce((0..<400).map(value))
         let expected = (0..<400).map(value)
-        #expect(try rowFiles(member).count > 20)
+        #expect(try offsetIndexFiles(member).count > 20)
         try checkMemory(member, "written")
         #expect(try writer.readAll(at: member, cluster) == expected)
         let digest = member.node?.replica.broker.digest()
@@ -79,7 +79,7 @@ import Testing
         #expect(member.node?.replica.broker.digest() == digest)
         // The files are damaged in five ways.
         cluster.crash(member, losesPower: false)
-        let names = try rowFiles(member)
+        let names = try offsetIndexFiles(member)
         let other = try #require(member.disk.contents("group-0/" + names[9]))
         for (number, name) in names.prefix(9).enumerated() {
             member.disk.damage("group-0/" + name) { bytes in
@@ -99,7 +99,7 @@ import Testing
         try #require(cluster.run(until: { cluster.leader != nil }))
         #expect(try writer.readAll(at: member, cluster) == expected)
         #expect(damaged.count == 9)
-        #expect(try rowFiles(member).count == names.count, "made again")
+        #expect(try offsetIndexFiles(member).count == names.count, "made again")
         let lookUps = member.node?.replica.metrics.indexLookUps
         #expect(try writer.readAll(at: member, cluster) == expected)
         #expect(damaged.count == 9 && member.node?.replica.metrics.indexLookUps ?? 0 > lookUps ?? 0)
@@ -111,7 +111,7 @@ import Testing
         let writer = try Writer(cluster)
         let member = cluster.member(1)
         try writer.produce((0..<60).map(value))
-        let name = try #require(try rowFiles(member).first)
+        let name = try #require(try offsetIndexFiles(member).first)
         cluster.crash(member, losesPower: false)
         member.disk.damage("group-0/" + name) { $0[4] ^= 1 }
         try cluster.start(member)
@@ -154,7 +154,7 @@ import Testing
                 }
                 if round == 0 { cluster.run(milliseconds: 500) }
             }
-            try checkMemory(away, received: rowFiles(leader).count, "seed \(seed)")
+            try checkMemory(away, received: offsetIndexFiles(leader).count, "seed \(seed)")
         }
     }
 
@@ -171,9 +171,9 @@ import Testing
         try writer.produce("uncommitted", at: leader)
         cluster.settle()
         #expect(replica.log.flushedIndex == replica.log.lastIndex && replica.log.lastIndex > replica.appliedIndex)
-        let place = SealedPlace(index: 1, lastIndex: replica.appliedIndex, offset: 0)
-        var found: PartitionRows?
-        replica.reader.loadRows(PartitionKey(topic: 0, partition: 0), at: place) { found = $0 }
+        let place = SealedIndexLocation(index: 1, lastIndex: replica.appliedIndex, offset: 0)
+        var found: OffsetIndex?
+        replica.reader.loadOffsetIndex(PartitionKey(topic: 0, partition: 0), at: place) { found = $0 }
         cluster.settle()
         #expect(found?.endOffset == 5)
     }
@@ -193,8 +193,8 @@ import Testing
             Issue.record("the rows are in memory")
             return
         }
-        var answers: [PartitionRows?] = []
-        replica.reader.loadRows(key, at: place) { answers.append($0) }
+        var answers: [OffsetIndex?] = []
+        replica.reader.loadOffsetIndex(key, at: place) { answers.append($0) }
         #expect(member.queue.pendingReads == 1)
         let first = replica.log.firstIndex
         _ = replica.leader?.propose(.records(.delete(key, before: 110)), waiter: writer, ticket: 0)
