@@ -94,7 +94,8 @@ extension QueueManager {
     package func settle(_ receipt: Receipt, _ disposition: Disposition) { dispatcher.settle(receipt, disposition) }
 
     /// Acknowledges a message and appends `record` to a partition of an ordinary topic, in one log entry. If the topic
-    /// is deleted first, the message is ready again. `whenStored` tells when the entry is committed.
+    /// is deleted first, the message is ready again, unless its queue is exclusive: such a message is settled at once.
+    /// `whenStored` tells when the entry is committed.
     ///
     /// The caller checks rights, quota and congestion, as for a publish. After an error, it still holds the message.
     package func move(_ receipt: Receipt, to partition: PartitionKey, as record: TopicRecord) throws(QueueError) {
