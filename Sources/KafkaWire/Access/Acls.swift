@@ -1,4 +1,4 @@
-/// Asks for the ACLs that match a filter (KIP-140).
+/// Requests the ACLs that match a filter (KIP-140).
 package struct DescribeAclsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.describeAcls
 

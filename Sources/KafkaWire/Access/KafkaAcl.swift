@@ -9,8 +9,8 @@ package struct KafkaAcl: KafkaStructure {
     package var principal = ""
     /// IP address, or "*" for all.
     package var host = ""
-    /// Operation. 2: all, 3: read, 4: write, 5: create, 6: delete, 7: alter, 8: describe, 10/11: describe/alter
-    /// configs, …
+    /// Operation. 2: all, 3: read, 4: write, 5: create, 6: delete, 7: alter, 8: describe, 10: describe configs, 11:
+    /// alter configs (others: KIP-140).
     package var operation: Int8 = 0
     /// Permission. 2: deny, 3: allow.
     package var permissionType: Int8 = 0

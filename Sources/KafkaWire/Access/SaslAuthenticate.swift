@@ -18,7 +18,7 @@ package struct SaslAuthenticateResponse: KafkaResponseBody {
 
     package var errorCode: KafkaErrorCode = .none
     package var errorMessage: String?
-    /// Broker's answer, in the format of the SASL mechanism.
+    /// Broker's message, in the format of the SASL mechanism.
     package var authBytes: ByteSlice = .empty
     /// Time after which the client must log in again (KIP-368); 0 for never.
     package var sessionLifetimeMs: Int64 = 0

@@ -4,8 +4,9 @@ import HoldfastBytes
 package struct ApiVersionsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.apiVersions
 
-    /// Name and version of the client library, for metrics.
+    /// Name of the client library, for metrics.
     package var clientSoftwareName = ""
+    /// Version of the client library, for metrics.
     package var clientSoftwareVersion = ""
 
     package init() {}
@@ -72,7 +73,7 @@ package struct ApiVersionsResponse: KafkaResponseBody {
     }
 
     package struct Api: KafkaStructure {
-        /// Plain number: a broker may have APIs that `ApiKey` does not list.
+        /// Key of the API. It is a plain integer, because a broker may have APIs that `ApiKey` does not list.
         package var apiKey: Int16 = 0
         package var minVersion: Int16 = 0
         package var maxVersion: Int16 = 0

@@ -1,4 +1,4 @@
-/// Kafka's APIs that this module can encode and decode, with their numbers in the protocol.
+/// Kafka's APIs that this module can encode and decode, with their keys in the protocol.
 package enum ApiKey: Int16, CaseIterable, Sendable {
     case produce = 0
     case fetch = 1

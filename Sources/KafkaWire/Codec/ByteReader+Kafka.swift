@@ -48,8 +48,9 @@ extension ByteReader {
         return try bytes(length)
     }
 
-    /// Reads the number of elements of an array. Throws if the remaining bytes cannot hold so many elements of at least
-    /// `minimumSize` bytes, or if the whole message would have too many elements (`remainingElements`).
+    /// Reads the number of elements of an array; nil for null. Throws if the remaining bytes cannot hold so many
+    /// elements of at least `minimumSize` bytes. Also throws if the count exceeds `remainingElements`, the limit for
+    /// the message.
     package mutating func kafkaCount(
         flexible: Bool, nullable: Bool, minimumSize: Int
     ) throws(DecodeError) -> Int? {

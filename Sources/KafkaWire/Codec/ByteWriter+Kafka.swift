@@ -11,8 +11,8 @@ extension ByteWriter {
         if flexible { unsignedVarint(UInt64((count ?? -1) + 1)) } else { int32(Int32(count ?? -1)) }
     }
 
-    /// Writes a string, and cuts it if it is longer than Kafka allows: an error message may quote a very long text of a
-    /// client, and this must not stop the broker.
+    /// Writes a string, truncated to Kafka's maximum length. An error message may quote a very long text from a client,
+    /// and that must not crash the broker.
     package mutating func kafkaString(_ string: String, flexible: Bool) {
         let utf8 = string.utf8
         guard utf8.count > ByteReader.kafkaMaximumString else {

@@ -3,8 +3,8 @@ import HoldfastBytes
 /// Visits the fields of a message in the order of the protocol: `KafkaDecoder` reads them, `KafkaEncoder` writes them.
 /// One description of a structure serves both.
 ///
-/// Their methods for single values are `@inline(never)`. Otherwise the compiler copies them into each of several
-/// hundred fields, and this module takes twice as long to compile.
+/// The methods of both coders for single values are `@inline(never)`. Otherwise the compiler copies these methods into
+/// each of several hundred fields, and this module takes twice as long to compile.
 package protocol KafkaCoder {
     /// Version of the request; its response has this version, too.
     var version: Int16 { mutating get set }
@@ -16,7 +16,7 @@ package protocol KafkaCoder {
 
     mutating func integer(_ value: inout some FixedWidthInteger)
 
-    /// If the string is not `nullable`, a decoder refuses null, and an encoder writes nil as the empty string.
+    /// Reads or writes a string. If it is not `nullable`, a decoder refuses null, and an encoder writes nil as "".
     mutating func string(_ value: inout String?, nullable: Bool)
     mutating func bytes(_ value: inout ByteSlice?, nullable: Bool)
     mutating func array<Element: KafkaElement>(_ elements: inout [Element]?, nullable: Bool)

@@ -33,7 +33,7 @@ package struct KafkaDecoder: KafkaCoder {
 
     @inline(never) package mutating func integer<Value: FixedWidthInteger>(_ value: inout Value) {
         do throws(DecodeError) {
-            // Not `reader.integer`, which is slow: the compiler does not specialise generic code of other modules.
+            // Avoid `reader.integer`, which is slow: the compiler does not specialise generic code of other modules.
             value =
                 switch MemoryLayout<Value>.size {
                 case 1: Value(truncatingIfNeeded: try reader.uint8())
@@ -87,7 +87,8 @@ package struct KafkaDecoder: KafkaCoder {
     package mutating func topics<Partition: KafkaStructure>(
         _ topics: inout [KafkaTopicRange], _ partitions: inout [Partition], byID: Bool
     ) {
-        // An empty name and an empty array of partitions. `count` would compute this again for each request.
+        // The smallest topic has an empty name and no partitions. Its size is a constant here, because `count(of:)`
+        // would compute it again for each request.
         let topicCount: Int
         do {
             topicCount = try reader.kafkaCount(flexible: isFlexible, minimumSize: isFlexible ? 3 : 6)

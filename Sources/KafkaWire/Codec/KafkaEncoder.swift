@@ -4,14 +4,14 @@ package struct KafkaEncoder: KafkaCoder {
     package var version: Int16
     package var isFlexible: Bool
     var writer: ByteWriter
-    /// Number and encoded bytes of the current structure's tagged fields; nil if it has none so far.
+    /// Count and encoded bytes of the current structure's tagged fields; nil if the structure has none so far.
     private var tagged: (count: UInt64, bytes: ByteWriter)?
-    /// Positions in the output at which the sender inserts the records of a fetch response, so that they are not
-    /// copied; nil if the encoder writes records like other fields.
+    /// Positions in the output where the records of a fetch response belong. The sender inserts the records there,
+    /// which avoids a copy. Nil if the encoder writes records into the output like other fields.
     private(set) var cuts: [Int]?
 
-    /// To append to an existing `ByteWriter`, swap it with `self.writer`, and swap back at the end. A copy would cost
-    /// more, because of reference counting.
+    /// Creates an encoder. To append to an existing `ByteWriter`, swap that writer with `self.writer`, and swap back at
+    /// the end. Passing a copy would cost more, because of reference counting.
     init(_ writer: ByteWriter = ByteWriter(capacity: 0), version: Int16, isFlexible: Bool, cuts: [Int]? = nil) {
         self.writer = writer
         self.version = version

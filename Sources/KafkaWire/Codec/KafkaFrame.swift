@@ -49,8 +49,8 @@ extension KafkaResponseBody {
         KafkaFrame.end(start, in: &writer)
     }
 
-    /// Decodes the response to a request of `version`. `frame` has no length prefix. The correlation id is that of the
-    /// request, so that a client knows which request is answered.
+    /// Decodes the response to a request of `version`. `frame` has no length prefix. Returns the body, and the
+    /// correlation id by which the client finds the matching request.
     package static func decode(
         frame: ByteSlice, version: Int16
     ) throws(DecodeError) -> (correlationId: Int32, body: Self) {

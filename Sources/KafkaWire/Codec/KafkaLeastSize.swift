@@ -1,7 +1,7 @@
 import HoldfastBytes
 
 /// Computes the minimum size of an array element, in bytes: strings and arrays are empty, and tagged fields are
-/// missing. With it, a decoder detects an array count that is too large for the rest of the message.
+/// missing. With this size, a decoder detects an array count that is too large for the rest of the message.
 struct KafkaLeastSize: KafkaCoder {
     var version: Int16
     var isFlexible: Bool

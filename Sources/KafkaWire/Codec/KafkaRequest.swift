@@ -60,7 +60,8 @@ package struct KafkaRequest: Equatable, Sendable {
     package let header: KafkaRequestHeader
     package var body: Body
 
-    /// Maximum array elements in one request: enough to name 100,000 topics and 200,000 partitions of a full cluster.
+    /// Maximum number of array elements in one request. It is enough to name the 100,000 topics and 200,000 partitions
+    /// of a full cluster.
     package static let maximumElements = 400_000
 
     /// Decodes one frame, without its length prefix. Ignores bytes after the last field, as Kafka does: librdkafka 2.16

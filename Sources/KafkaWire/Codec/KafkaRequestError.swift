@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// Reason why a request frame cannot be decoded.
 package enum KafkaRequestError: Error, Equatable, Sendable {
-    /// The client may not speak Kafka's protocol at all. Without a valid header, no response is possible.
+    /// The header is invalid, so no response is possible. The client may not speak Kafka's protocol at all.
     case malformedHeader(DecodeError)
     /// The API is unknown. No response is possible, because its layout is unknown, too.
     case unknownApi(key: Int16, version: Int16, correlationId: Int32)

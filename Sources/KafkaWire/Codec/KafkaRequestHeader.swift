@@ -5,7 +5,7 @@ package struct KafkaRequestHeader: Equatable, Sendable {
     package var apiKey: ApiKey
     package var apiVersion: Int16
     package var correlationId: Int32
-    /// Slice of the frame; nil if the client has sent no id.
+    /// Client id, as a slice of the frame; nil if the client has sent no id.
     package var clientId: ByteSlice?
 
     package init(apiKey: ApiKey, apiVersion: Int16, correlationId: Int32, clientId: ByteSlice? = nil) {

@@ -29,8 +29,8 @@ extension KafkaStructure {
 package protocol KafkaBody: KafkaStructure {
     static var apiKey: ApiKey { get }
 
-    // Declared here, and not only in the extension, so that the compiler specialises `fields` for each body, once for
-    // reading and once for writing.
+    // Decodes a body. This is a protocol requirement, and not only an extension method, so that the compiler
+    // specialises `fields` for each body type.
     init(from reader: inout ByteReader, version: Int16) throws(DecodeError)
     func encode(into writer: inout ByteWriter, version: Int16)
 }

@@ -1,7 +1,8 @@
 /// Versions of one API that the broker serves.
 package struct SupportedApi: Equatable, Sendable {
     package let key: ApiKey
-    /// Static, because each request copies this structure several times: a `String` would be counted each time.
+    /// Name of the API. It is a `StaticString`, because each request copies this structure several times, and each copy
+    /// of a `String` costs reference counting.
     let name: StaticString
     /// Lowest version that ApiVersions names. For Produce, it is below `minimumServed`: see `SupportedApis.all`.
     package let minimumAdvertised: Int16
@@ -27,8 +28,10 @@ package struct SupportedApi: Equatable, Sendable {
 
 /// APIs that the broker serves, in the order of their keys.
 package enum SupportedApis {
-    /// Produce is advertised from version 0, although versions 0 to 2 are refused: librdkafka derives its feature flags
-    /// from the presence of the old versions (exception in KIP-896).
+    /// Version ranges of all served APIs.
+    ///
+    /// Produce is advertised from version 0, although versions 0 to 2 are refused. librdkafka derives its feature flags
+    /// from the presence of these old versions (exception in KIP-896).
     package static let all: [SupportedApi] = [
         entry(.produce, "Produce", 3, 13, flexible: 9, advertised: 0),
         entry(.fetch, "Fetch", 4, 17, flexible: 12),
@@ -89,7 +92,7 @@ package enum SupportedApis {
         return api
     }
 
-    /// Versions of the API with key N at position N, so that no request needs a search; nil for keys without an API.
+    /// Lookup table indexed by API key, so that no request needs a search; nil for keys without an API.
     private static let byNumber: [SupportedApi?] = {
         var ranges = [SupportedApi?](repeating: nil, count: Int(ApiKey.allCases.map(\.rawValue).max() ?? 0) + 1)
         for api in all { ranges[Int(api.key.rawValue)] = api }

@@ -22,7 +22,7 @@ package struct ConsumerProtocolSubscription: KafkaStructure {
         self.rackId = rackId
     }
 
-    /// Ignores fields at the end that later versions have added.
+    /// Decodes a subscription. Ignores trailing fields that later versions have added.
     package init(from bytes: ByteSlice) throws(DecodeError) {
         try self.init(alone: bytes)
         guard version >= 0 else { throw .badValue("subscription version", Int64(version)) }
@@ -58,7 +58,7 @@ package struct ConsumerProtocolAssignment: KafkaStructure {
         self.partitions = partitions
     }
 
-    /// Accepts empty bytes as an assignment without partitions.
+    /// Decodes an assignment. Empty `bytes` stand for an assignment without partitions.
     package init(from bytes: ByteSlice) throws(DecodeError) {
         if bytes.isEmpty {
             self.init()

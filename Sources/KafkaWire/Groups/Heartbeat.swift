@@ -24,7 +24,7 @@ package struct HeartbeatRequest: KafkaRequestBody {
     }
 }
 
-/// REBALANCE_IN_PROGRESS tells the member to join again.
+/// Result of a heartbeat. The error REBALANCE_IN_PROGRESS tells the member to join the group again.
 package struct HeartbeatResponse: KafkaResponseBody {
     package static let apiKey = ApiKey.heartbeat
 

@@ -14,7 +14,8 @@ package struct OffsetFetchRequest: KafkaRequestBody {
         self.requireStable = requireStable
     }
 
-    /// A request for all topics gets their names.
+    /// Highest usable version. A request for all topics must use a version whose response has topic names, not ids. The
+    /// same holds for a request that gives any topic by name.
     package var newestVersion: Int16 {
         let hasIDs = groups.allSatisfy { $0.topics?.allSatisfy { $0.topicId != nil } ?? false }
         return hasIDs ? SupportedApis[.offsetFetch].maximum : Topic.firstWithID - 1
@@ -31,8 +32,9 @@ package struct OffsetFetchRequest: KafkaRequestBody {
 
     package struct Group: KafkaStructure {
         package var groupId = ""
-        /// Id and epoch of a consumer-protocol member (KIP-848); nil and -1 for other clients.
+        /// Id of a consumer-protocol member (KIP-848); nil for other clients.
         package var memberId: String?
+        /// Epoch of a consumer-protocol member; -1 for other clients.
         package var memberEpoch: Int32 = -1
         /// Requested topics; nil for all topics that have offsets.
         package var topics: [Topic]?

@@ -9,8 +9,9 @@ package struct SyncGroupRequest: KafkaRequestBody {
     package var memberId = ""
     /// Name of a static member, which stays the same when the client restarts; nil for a dynamic member (KIP-345).
     package var groupInstanceId: String?
-    /// Protocol that the member expects in the group; nil for any. With another one, the request fails (KIP-559).
+    /// Protocol type that the member expects; nil for any. The request fails if the group's type differs (KIP-559).
     package var protocolType: String?
+    /// Protocol name that the member expects; nil for any.
     package var protocolName: String?
     /// Assignments of all members; empty unless the member is the leader.
     package var assignments: [Assignment] = []

@@ -12,7 +12,7 @@ package struct FetchRequest: KafkaRequestBody {
     /// Time that the broker may wait for `minBytes`.
     package var maxWaitMs: Int32 = 0
     package var minBytes: Int32 = 0
-    /// Largest size of the whole response. The first batch comes even if it is larger.
+    /// Maximum size of the whole response, in bytes. The first batch is returned even if it is larger.
     package var maxBytes: Int32 = .max
     /// Isolation level. 0: read all records, 1: only committed ones.
     package var isolationLevel: Int8 = 0

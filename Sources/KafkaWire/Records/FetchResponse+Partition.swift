@@ -10,7 +10,7 @@ extension FetchResponse {
         package var lastStableOffset: Int64 = -1
         /// Log start offset of the partition; -1 if unknown.
         package var logStartOffset: Int64 = -1
-        /// If the client's log differs from the broker's: end of the last leader epoch that both have (KIP-595).
+        /// End of the last leader epoch that client and broker share (KIP-595); nil unless their logs diverge.
         package var divergingEpoch: EpochOffset?
         /// New leader, if the error says that the leader has changed (KIP-951).
         package var currentLeader: KafkaLeader?
@@ -18,7 +18,7 @@ extension FetchResponse {
         package var snapshotId: EpochOffset?
         /// Aborted transactions among the returned records; nil for a client that reads uncommitted records.
         package var abortedTransactions: [AbortedTransaction]?
-        /// Broker from which the client should fetch (KIP-392); -1 for the one that answers.
+        /// Broker from which the client should fetch (KIP-392); -1 for the broker that sends this response.
         package var preferredReadReplica: Int32 = -1
         package var records: Records = .null
 

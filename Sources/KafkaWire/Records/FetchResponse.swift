@@ -12,7 +12,7 @@ package struct FetchResponse: KafkaResponseBody {
     package private(set) var topics: [KafkaTopicRange] = []
     /// Partitions of all topics, in the order of the topics.
     package private(set) var partitions: [Partition] = []
-    /// Addresses of the brokers that the partitions have as `currentLeader` (KIP-951).
+    /// Addresses of the brokers that are named in any partition's `currentLeader` (KIP-951).
     package var nodeEndpoints: [KafkaNodeEndpoint] = []
 
     package init() {}

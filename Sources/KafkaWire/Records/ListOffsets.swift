@@ -2,8 +2,8 @@
 package struct ListOffsetsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.listOffsets
 
-    /// Id of the broker that sends the request; -1 for a consumer; -2 for a tool that asks about the copy of any
-    /// broker.
+    /// Id of the broker that sends the request; -1 for a consumer; -2 for a tool that may query any replica, not only
+    /// the leader.
     package var replicaId: Int32 = 0
     /// Isolation level. 0: read all records, 1: only committed ones.
     package var isolationLevel: Int8 = 0
@@ -32,9 +32,13 @@ package struct ListOffsetsRequest: KafkaRequestBody {
         package var partitionIndex: Int32 = 0
         /// Newest leader epoch that the client knows; -1 if unknown. A leader of an older epoch refuses the request.
         package var currentLeaderEpoch: Int32 = -1
-        /// Milliseconds since 1970. -1 asks for the end of the log, -2 for its start, -3 for the record with the
-        /// largest timestamp, -4 for the start of the part on the broker's own disk. -5 and -6 ask for the
-        /// last offset in remote storage, and for the first one that waits for its upload.
+        /// Time to look up, in milliseconds since 1970, or a special value:
+        /// - -1: end of the log
+        /// - -2: start of the log
+        /// - -3: record with the largest timestamp
+        /// - -4: first offset on the broker's local disk
+        /// - -5: last offset in remote storage
+        /// - -6: first offset that is not yet uploaded to remote storage
         package var timestamp: Int64 = 0
 
         package init() {}

@@ -30,14 +30,15 @@ package struct ProduceRequest: KafkaRequestBody {
         partitions += added
     }
 
-    /// Gives each topic that has an id the name for this id.
+    /// Sets the name of each topic that is given by id. `name` looks up the name for an id.
     package mutating func nameTopics(_ name: (KafkaUUID) -> ByteSlice) {
         for position in topics.indices {
             if let id = topics[position].id { topics[position].name = name(id) }
         }
     }
 
-    /// Without topic ids, a request for transaction version 2 must choose `firstJoining` itself.
+    /// Highest usable version. A transactional request without topic ids stays below `firstJoining`. A client that
+    /// wants transaction version 2 (KIP-890) must select that request version explicitly.
     package var newestVersion: Int16 {
         if !topics.contains(where: { $0.id == nil }) { return SupportedApis[.produce].maximum }
         return (transactionalId == nil ? Self.firstWithIDs : Self.firstJoining) - 1
@@ -52,7 +53,7 @@ package struct ProduceRequest: KafkaRequestBody {
 
     package struct Partition: KafkaStructure {
         package var index: Int32 = 0
-        /// Record batches, one after the other. Kafka refuses nil as an invalid request.
+        /// Record batches, concatenated. Kafka refuses a request in which this field is null.
         package var records: ByteSlice?
 
         package init() {}

@@ -8,7 +8,7 @@ package struct ProduceResponse: KafkaResponseBody {
     /// Partitions of all topics, in the order of the topics.
     package private(set) var partitions: [Partition] = []
     package var throttleTimeMs: Int32 = 0
-    /// Addresses of the brokers that the partitions have as `currentLeader` (KIP-951).
+    /// Addresses of the brokers that are named in any partition's `currentLeader` (KIP-951).
     package var nodeEndpoints: [KafkaNodeEndpoint] = []
 
     package init() {}

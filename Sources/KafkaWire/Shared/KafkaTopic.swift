@@ -45,7 +45,7 @@ package struct KafkaOffsetTopic<Partition: KafkaElement & Equatable & Sendable>:
     }
 }
 
-/// A topic by its name, with partition numbers.
+/// A topic by its name, with partition indexes.
 package struct KafkaTopicIndexes: KafkaStructure {
     package var name = ""
     package var partitions: [Int32] = []
@@ -65,7 +65,7 @@ package struct KafkaTopicIndexes: KafkaStructure {
 /// A topic of a Produce or Fetch message. The message has one array with the partitions of all topics. So a request for
 /// one partition needs only two small arrays and no string.
 package struct KafkaTopicRange: Equatable, Sendable {
-    /// Slice of the frame. Nothing checks that it is UTF-8: a name that is not UTF-8 matches no topic.
+    /// Topic name, as a slice of the frame. It is not validated as UTF-8: an invalid name simply matches no topic.
     package var name: ByteSlice
     /// Topic id, in versions that have it instead of the name (KIP-516); nil in the others.
     package var id: KafkaUUID?

@@ -127,7 +127,7 @@ package struct DescribeConfigsResponse: KafkaResponseBody {
         }
     }
 
-    /// Value of a setting from one source, such as the topic or the broker. The first one in `synonyms` is in force.
+    /// Value of a setting from one source, such as the topic or the broker. The first entry of `synonyms` is in force.
     package struct Synonym: KafkaStructure {
         package var name = ""
         /// Value of the setting; nil if the value is secret or not set.

@@ -131,7 +131,7 @@ package struct DescribeTopicPartitionsResponse: KafkaResponseBody {
     }
 }
 
-/// Partition at which a page of the response begins (KIP-966). Partitions are sorted by topic name and number.
+/// Partition at which a page of the response begins (KIP-966). Partitions are sorted by topic name and partition index.
 package struct KafkaPartitionCursor: KafkaStructure {
     package var topicName = ""
     package var partitionIndex: Int32 = 0

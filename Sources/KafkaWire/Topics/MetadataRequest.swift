@@ -35,7 +35,8 @@ package struct MetadataRequest: KafkaRequestBody {
     package struct Topic: KafkaStructure {
         /// Id of the topic; zero if the topic is given by its name.
         package var topicId: KafkaUUID = .zero
-        /// If the topic is given by its id, some clients send null here, and others the empty string.
+        /// Name of the topic. If the topic is given by its id, some clients send null here, and others the empty
+        /// string.
         package var name: String?
 
         /// Name by which the topic is to be found; nil if it is to be found by its id.

@@ -26,7 +26,7 @@ package struct AddPartitionsToTxnRequest: KafkaRequestBody {
     package typealias Topic = KafkaTopicIndexes
 }
 
-/// Either all partitions join the transaction, or none.
+/// Result for each partition. Either all partitions are added to the transaction, or none.
 package struct AddPartitionsToTxnResponse: KafkaResponseBody {
     package static let apiKey = ApiKey.addPartitionsToTxn
 

@@ -1,7 +1,7 @@
 /// Commits or aborts a transaction (KIP-98).
 package struct EndTxnRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.endTxn
-    /// First version after which the producer has its next epoch (transaction version 2, KIP-890).
+    /// First version in which ending a transaction increments the producer's epoch (transaction version 2, KIP-890).
     package static let firstBumping: Int16 = 5
 
     package var transactionalId = ""
@@ -17,7 +17,8 @@ package struct EndTxnRequest: KafkaRequestBody {
         self.committed = committed
     }
 
-    /// A request for transaction version 2 must choose `firstBumping` itself.
+    /// Highest version used by default. A client that wants transaction version 2 must select `firstBumping`
+    /// explicitly.
     package var newestVersion: Int16 { Self.firstBumping - 1 }
 
     package mutating func fields(_ coder: inout some KafkaCoder) {
@@ -33,8 +34,9 @@ package struct EndTxnResponse: KafkaResponseBody {
 
     package var throttleTimeMs: Int32 = 0
     package var errorCode: KafkaErrorCode = .none
-    /// Id and epoch for the producer's next transaction; -1 if they stay the same.
+    /// Producer id for the next transaction; -1 if it stays the same.
     package var producerId: Int64 = -1
+    /// Producer epoch for the next transaction; -1 if it stays the same.
     package var producerEpoch: Int16 = -1
 
     package init() {}

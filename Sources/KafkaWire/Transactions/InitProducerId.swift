@@ -4,10 +4,11 @@ package struct InitProducerIdRequest: KafkaRequestBody {
 
     /// Transactional id; nil for a producer that is only idempotent.
     package var transactionalId: String?
-    /// Ignored without a transactional id.
+    /// Time after which the broker aborts an open transaction. Ignored without a transactional id.
     package var transactionTimeoutMs: Int32 = 0
-    /// Present id and epoch of a producer that asks for its next epoch; -1 for a new producer.
+    /// Current id of a producer that requests its next epoch; -1 for a new producer.
     package var producerId: Int64 = -1
+    /// Current epoch of that producer; -1 for a new producer.
     package var producerEpoch: Int16 = -1
 
     package init() {}

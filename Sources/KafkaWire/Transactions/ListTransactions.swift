@@ -8,7 +8,7 @@ package struct ListTransactionsRequest: KafkaRequestBody {
     package var producerIdFilters: [Int64] = []
     /// Lists only transactions that have been open for at least this many milliseconds; -1 for all (KIP-994).
     package var durationFilter: Int64 = -1
-    /// Regular expression; nil or empty for all (KIP-1152).
+    /// Regular expression that the transactional ids must match; nil or empty for all ids (KIP-1152).
     package var transactionalIdPattern: String?
 
     package init() {}

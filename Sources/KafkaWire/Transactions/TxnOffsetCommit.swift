@@ -30,7 +30,8 @@ package struct TxnOffsetCommitRequest: KafkaRequestBody, KafkaOffsetCommitKind {
         self.topics = topics
     }
 
-    /// A request for transaction version 2 must choose `firstJoining` itself.
+    /// Highest version used by default. A client that wants transaction version 2 must select `firstJoining`
+    /// explicitly.
     package var newestVersion: Int16 { Self.firstJoining - 1 }
 
     package mutating func fields(_ coder: inout some KafkaCoder) {
