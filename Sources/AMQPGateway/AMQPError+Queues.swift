@@ -16,7 +16,8 @@ extension AMQPError {
         }
     }
 
-    /// The text is RabbitMQ's if RabbitMQ has the same error, because some clients compare it.
+    /// Reply text for `error`. If RabbitMQ has the same error, its wording is used, because some clients compare the
+    /// text.
     private static func text(for error: QueueError) -> String {
         func quoted(_ value: String?) -> String { value.map { "'\($0)'" } ?? "none" }
         return switch error {

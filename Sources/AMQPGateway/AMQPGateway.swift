@@ -6,16 +6,16 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastQueues
 
-/// Serves AMQP 0-9-1 on one node. Has the state that all AMQP sessions share. Only the event loop uses it.
+/// Serves AMQP 0-9-1 on one node, and holds the state that all AMQP sessions share. Only the event loop uses it.
 package final class AMQPGateway: Gateway {
     /// Interval at which sessions check their heartbeats and deadlines.
     private static let sweepInterval = Duration.milliseconds(200)
-    /// Time for which all clients together may hold more than `AMQPSettings.maximumHeldBytes`.
+    /// Time for which all clients together may exceed `AMQPSettings.maximumHeldBytes`, in milliseconds.
     private static let overLimitTimeout = 5000
-    /// Number of sessions, channels and consumers after which a turn of the event loop checks no more rights.
+    /// Maximum number of sessions, channels and consumers whose access rights are rechecked in one event loop turn.
     private static let checksPerTurn = 200
-    /// Time that all sessions together get in a turn of the event loop. It bounds work that the queue manager does not
-    /// count.
+    /// Processing time for all sessions together in one event loop turn. This limit also covers work that does not
+    /// count against the queue manager's own budget.
     private static let timeSlice = Duration.milliseconds(20)
 
     package unowned let hub: GatewayHub
@@ -25,18 +25,19 @@ package final class AMQPGateway: Gateway {
     /// Called when a connection is closed because of its client, for the operator's log.
     package var onWarning: ((_ host: String, _ reason: String) -> Void)?
 
-    /// All sessions, oldest first. Those that have ended stay until the next sweep.
+    /// All sessions, oldest first. Ended sessions stay here until `tick` removes them.
     private var sessions: [AMQPSession] = []
     /// Sessions whose next frame must wait, for example until the log has capacity.
     private var stalled: [AMQPSession] = []
-    /// Sessions whose next frame waits for the budget of a later turn, in the order in which they go on.
+    /// Sessions that ran out of processing budget, in the order in which later event loop turns resume them.
     private var awaitingBudget = Deque<AMQPSession>()
     private var isResuming = false
     private var spentTime = Duration.zero
-    /// Sessions and channels whose consumers are not checked against changed rules yet.
+    /// Sessions whose consumers are not yet checked against the changed access rules.
     private var uncheckedSessions = Deque<AMQPSession>()
+    /// Channels that remain to be checked in the session that was last taken from `uncheckedSessions`.
     private var uncheckedChannels = Deque<Channel>()
-    /// Whether the rules have changed since the last such check began.
+    /// Whether the access rules have changed since the last check of all consumers began.
     private var areRulesNew = false
     /// Queue manager that the open sessions use.
     private var manager: QueueManager?
@@ -94,7 +95,7 @@ package final class AMQPGateway: Gateway {
         let elapsed = hub.now - lastSweep
         guard elapsed >= Self.sweepInterval else { return }
         lastSweep = hub.now
-        // Time in which this process stood still does not count against clients: their bytes may wait in the socket.
+        // Cap the elapsed time. If this process was paused, heartbeats of clients may still wait unread in the sockets.
         let milliseconds = Int(min(elapsed, Self.sweepInterval * 2).wholeMilliseconds)
         sessions.removeAll { $0.link.isClosed }
         for session in sessions { session.tick(milliseconds: milliseconds) }
@@ -123,12 +124,13 @@ package final class AMQPGateway: Gateway {
 
     func markStalled(_ session: AMQPSession) { stalled.append(session) }
 
-    /// Whether a session may handle a frame in this turn. It must not overtake sessions that wait for the budget.
+    /// Whether a session may handle a frame in this event loop turn. False if the turn's budget is spent, or if other
+    /// sessions are already waiting for budget.
     var hasBudget: Bool {
         manager?.isBusy != true && spentTime < Self.timeSlice && (isResuming || awaitingBudget.isEmpty)
     }
 
-    /// Charges the time since an earlier `reading` of the stopwatch, and sets `reading` to now.
+    /// Adds the time since `reading` to `spentTime`, and sets `reading` to the stopwatch's current time.
     func chargeTime(since reading: inout Instant?) {
         guard let start = reading, let now = hub.stopwatch?() else { return }
         (spentTime, reading) = (spentTime + (now - start), now)
@@ -175,8 +177,8 @@ package final class AMQPGateway: Gateway {
         for session in sessions where session.phase == .open { session.fail(.notLeading) }
     }
 
-    /// Closes the connections that hold the most memory. Large messages of other clients have waited for them long
-    /// enough.
+    /// Closes the connections that hold the most memory, until the total is within the limit again. This unblocks other
+    /// clients, whose large messages are waiting for memory.
     private func closeLargestConnections() {
         for session in sessions.sorted(by: { $0.heldBytes > $1.heldBytes }) where isOverMemoryLimit {
             let total = settings.maximumHeldBytes

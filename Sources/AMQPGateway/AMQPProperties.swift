@@ -24,7 +24,7 @@ package struct AMQPProperties: ProtocolProperties {
     package var headers: FieldTable? { decoded.headers }
     package var extraRoutingKeys: [ByteString]? { decoded.headers?["CC"].map { Self.keys(in: $0.array ?? []) } }
 
-    /// Longer texts than 255 bytes are no routing keys.
+    /// Routing keys in the value of a `CC` or `BCC` header. Skips texts over 255 bytes, the maximum for a routing key.
     private static func keys(in list: [FieldValue]) -> [ByteString] {
         list.prefix(maximumKeys).compactMap(\.text).filter { $0.count <= 255 }
     }
@@ -72,7 +72,8 @@ package struct AMQPProperties: ProtocolProperties {
         addDeath(event)
         decoded.expiration = nil
         if encodeIfFitting() { return true }
-        // The message keeps its old headers. But it must not expire a second time, in `dlq.<queue>`.
+        // The new headers do not fit, so keep the old headers. Still remove the expiration, so that the message does
+        // not expire a second time in `dlq.<queue>`.
         decoded = original
         decoded.expiration = nil
         encoded = decoded.encode()
@@ -84,7 +85,8 @@ package struct AMQPProperties: ProtocolProperties {
         encodeIfFitting()
     }
 
-    /// Counts the event in `x-death`. The count goes on if a client has published the message again with that header.
+    /// Records the event in the `x-death` header. If a client has republished the message with that header, counting
+    /// continues from the header's value.
     private mutating func addDeath(_ event: DeadLetterEvent) {
         let (queue, reason) = (FieldValue.text(event.queue), FieldValue.text(Self.name(of: event.reason)))
         var earlier = decoded.headers?[Self.deathsHeader]?.array?.compactMap(\.table) ?? []
@@ -119,7 +121,7 @@ package struct AMQPProperties: ProtocolProperties {
         }
     }
 
-    /// Returns false, and leaves `encoded` as it is, if the properties no longer fit into a frame.
+    /// Updates `encoded` from `decoded`. Returns false, and changes nothing, if the properties exceed the size limits.
     @discardableResult private mutating func encodeIfFitting() -> Bool {
         let bytes = decoded.encode()
         guard bytes.count <= QueueMessage.maximumPropertyBytes,

@@ -2,25 +2,30 @@ import HoldfastBytes
 import HoldfastGatewayCore
 
 package struct AMQPSettings: Sendable {
-    /// Version that clients are told. Some choose features by it, so it is that of a RabbitMQ with the same features.
+    /// Server version reported to clients. Some clients enable features by this version, so it names a RabbitMQ release
+    /// with the same features.
     package var productVersion = "4.3.0"
-    /// Heartbeat interval that the server suggests. The client's answer counts; 0 switches heartbeats off.
+    /// Heartbeat interval that the server proposes. The value in the client's `tune-ok` decides; 0 disables heartbeats.
     package var heartbeatSeconds: UInt16 = 60
     /// Maximum size of a frame that a client may ask for, in bytes.
     package var maximumFrame = 128 << 10
     package var maximumChannels: UInt16 = 2047
     /// Whether clients of other hosts may use a listener without login.
     package var allowsRemoteGuests = false
-    /// Virtual hosts that clients may open; nil for all. With a list, a typing error cannot lead to empty queues.
+    /// Virtual hosts that clients may open; nil for all. With a list, a mistyped name is refused instead of opening a
+    /// new, empty virtual host.
     package var virtualHosts: Set<ByteString>?
-    /// Whether this node is a spool. It then keeps all that clients send in an `Outbox`, and serves no consumers.
+    /// Whether this node is a spool (a store-and-forward node). A spool stores everything that clients send in an
+    /// `Outbox`, and serves no consumers.
     package var isSpool = false
-    /// Memory for unfinished messages, open transactions, channels, consumers and unacked deliveries, in bytes: of one
-    /// connection, and of all together.
+    /// Memory limit of one connection, in bytes. It covers unfinished messages, open transactions, channels, consumers
+    /// and unacked deliveries.
     package var maximumHeldBytesPerConnection = 64 << 20
+    /// Memory limit of all connections together, in bytes.
     package var maximumHeldBytes = 256 << 20
-    /// Limits of one transaction: size of its messages in bytes, and number of its publishes and acks.
+    /// Maximum total size of the messages in one transaction, in bytes.
     package var maximumTransactionBytes = 32 << 20
+    /// Maximum number of publishes and acks in one transaction.
     package var maximumTransactionOperations = 10_000
 
     package init() {}
@@ -37,13 +42,14 @@ package enum AMQPListener: String, CaseIterable, Sendable {
 }
 
 package struct AMQPMetrics: Sendable {
-    /// Connections that have finished their handshake and are still open, and their channels.
+    /// Number of connections that have finished their handshake and are still open.
     package internal(set) var connections = 0
+    /// Number of open channels.
     package internal(set) var channels = 0
     /// Memory that counts against `AMQPSettings.maximumHeldBytes`.
     package internal(set) var heldBytes = 0
 
-    // Counters since the process began.
+    // Number of messages published since the process started.
     package internal(set) var published: UInt64 = 0
     package internal(set) var publishedBytes: UInt64 = 0
     /// Publishes that reached no queue, mandatory or not.
@@ -52,8 +58,9 @@ package struct AMQPMetrics: Sendable {
     package internal(set) var refused: UInt64 = 0
     package internal(set) var delivered: UInt64 = 0
     package internal(set) var deliveredBytes: UInt64 = 0
-    /// Channels and connections that the server has closed because of their client. Leader changes do not count.
+    /// Number of channels that the server has closed because of a client error.
     package internal(set) var channelErrors: UInt64 = 0
+    /// Number of connections closed because of a client error. Closing for a leader change does not count.
     package internal(set) var connectionErrors: UInt64 = 0
     package internal(set) var missedHeartbeats: UInt64 = 0
 

@@ -68,13 +68,13 @@ extension Channel {
         gateway.replyConsumers[key] = consumer
     }
 
-    /// A consumer keeps the limit with which it has started, unless `ConnectionParameters.changesRunningPrefetch` is
-    /// set.
+    /// Handles `basic.qos`. A running consumer keeps its old limit, unless
+    /// `ConnectionParameters.changesRunningPrefetch` is set.
     func limitPrefetch(size: UInt32, count: UInt16, isGlobal: Bool) throws(AMQPError) {
         guard size == 0 else { throw AMQPError(.notImplemented, "prefetch_size!=0 (\(size))") }
         send(.qosOk)
         if isGlobal { return sharedPrefetch.change(to: Int(count)) }
-        // As in RabbitMQ, both limits hold together only if the channel's is set last.
+        // As in RabbitMQ, setting the per-consumer limit clears the channel-wide limit.
         sharedPrefetch.change(to: 0)
         consumerPrefetch = Int(count)
         guard session.parameters.changesRunningPrefetch else { return }
@@ -131,7 +131,7 @@ extension Channel {
         session.output.content(properties: properties, body: message.body, channel: number)
     }
 
-    /// Adds the header `x-delivery-count`. Properties beyond the decoder's limits are delivered as they are.
+    /// Returns the properties with the header `x-delivery-count` added, or unchanged if they cannot be decoded.
     private static func counting(_ failures: Int, in bytes: ByteSlice) -> ByteSlice {
         do {
             var properties = try MessageProperties(bytes)
@@ -170,7 +170,7 @@ extension Channel {
         manager.settle(delivery.receipt, disposition)
     }
 
-    /// Frees the memory and the credit that a delivery took.
+    /// Frees the memory and the prefetch credit that a delivery used.
     func release(_ delivery: UnackedDelivery) {
         session.heldBytes -= UnackedDelivery.cost
         guard let consumer = delivery.consumer else { return }

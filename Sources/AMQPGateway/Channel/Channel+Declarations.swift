@@ -91,7 +91,7 @@ extension Channel {
             throw AMQPError(.accessRefused, "queue name '\(name)' contains reserved prefix 'amq.*'")
         }
         try require(.create, .queue, name)
-        // The declaration may delete an empty topic of this name.
+        // Declaring a queue may replace an empty topic of the same name, so no rule may deny deleting that topic.
         let broker = session.gateway.hub.replica.broker
         if let topic = broker.topicNumber(named: named(name).topicName), broker.isQueue(topic: topic) == false {
             try requireNoDenialOfDelete(.queue, name)
@@ -100,7 +100,8 @@ extension Channel {
         let declaration = QueueDeclaration(
             name: named(name), isDurable: options.contains(.durable), isAutoDelete: options.contains(.autoDelete),
             arguments: arguments, owner: owner)
-        // An exclusive queue may be made after its connection has ended. A second `disconnect` deletes it.
+        // The connection may end before its exclusive queue is created. `undo` then disconnects again to delete the
+        // queue.
         ask(
             { manager.declare(declaration, isExclusive: options.contains(.exclusive), by: client, $0) },
             undo: { [self] _ in manager.disconnect(client) }, { done($0.ready, $0.consumers) })
@@ -128,7 +129,8 @@ extension Channel {
         return lastQueue
     }
 
-    /// Access rules know queues and exchanges as topics, and the default exchange as "amq.default".
+    /// Throws unless the client may perform `operation` on the queue or exchange. Access rules treat both as topics,
+    /// and name the default exchange "amq.default".
     func require(_ operation: AclOperation, _ kind: BindingRequest.Target, _ given: ByteString) throws(AMQPError) {
         let link = session.link
         if link.rights.areUnlimited { return }
@@ -138,13 +140,16 @@ extension Channel {
         throw AMQPError(.accessRefused, "access to \(resource) refused for user '\(link.client.user)'")
     }
 
-    /// The rights to read and to write include the right to describe.
+    /// Throws unless the client may create or describe the resource. The rights to read and to write imply describe.
     private func requireAnyRight(_ kind: BindingRequest.Target, _ name: ByteString) throws(AMQPError) {
         if !session.link.rights.allow(.create, .topic, named(name).topicName) { try require(.describe, kind, name) }
     }
 
-    /// Without these rights, a client could write to any queue by letting its own messages expire. The queue manager
-    /// refuses an argument with two values, and checks each use of the default exchange again.
+    /// Throws unless the client may read the queue and write to its dead-letter target. Otherwise a client could write
+    /// to any queue by letting its own messages expire.
+    ///
+    /// The queue manager adds two checks: it refuses an argument that has two values, and it rechecks the rights for
+    /// each message that is dead-lettered through the default exchange.
     private func requireDeadLetterRights(_ name: ByteString, _ arguments: FieldTable) throws(AMQPError) {
         guard let exchange = arguments["x-dead-letter-exchange"]?.text else { return }
         try require(.read, .queue, name)

@@ -5,8 +5,8 @@ import HoldfastNode
 import HoldfastQueues
 import HoldfastRecords
 
-/// Queue in which a spool keeps the publishes and declarations of one virtual host, in their order. A spool routes
-/// nothing, because only the cluster knows all bindings.
+/// Queue in which a spool (a store-and-forward node) keeps the publishes and declarations of one virtual host, in their
+/// order. A spool routes nothing, because only the cluster knows all bindings.
 package enum Outbox {
     /// Kind of a record. Its name is the record's key.
     package enum Kind: String {
@@ -19,16 +19,19 @@ package enum Outbox {
 
     package static func name(of host: ByteString) -> QueueName { QueueName(host: host, name: "holdfast.spool.outbox") }
 
-    /// Header of a spool's progress message, which is the last publish of its transaction. The spool sends it without
-    /// a value. The cluster stores one digit in it for each earlier publish: 1 if that has reached no queue, else 0.
-    /// So the outcome is as durable as the progress, while a `basic.return` may be lost with its connection.
+    /// Header that records which publishes of a spool's transaction were unroutable. It is part of the progress
+    /// message, the last publish of the transaction.
+    ///
+    /// The spool sends the header without a value. The cluster fills in one digit for each earlier publish: 1 if the
+    /// publish reached no queue, else 0. The header is stored durably, whereas a `basic.return` can be lost with its
+    /// connection.
     package static let outcomeHeader: ByteString = "x-holdfast-unrouted"
 
     static func mayBeProgress(_ message: QueueMessage) -> Bool {
         message.exchange.isEmpty && message.routingKey.hasPrefix("holdfast.spool.")
     }
 
-    /// Stores the outcome of a transaction in its last publish. Returns false if that is no progress message.
+    /// Fills in `outcomeHeader` of a transaction's last publish. Returns false if `message` lacks the empty header.
     static func fillOutcome(
         _ isUnrouted: [Bool], in message: inout QueueMessage, _ properties: inout MessageProperties
     ) -> Bool {
@@ -39,12 +42,12 @@ package enum Outbox {
         return true
     }
 
-    /// Reads what `fillOutcome` has stored; empty if an older build has stored nothing.
+    /// Returns whether each publish was unroutable, as stored by `fillOutcome`. Empty if an older build stored nothing.
     package static func outcome(in properties: MessageProperties) -> [Bool] {
         properties.headers?[outcomeHeader]?.text?.bytes.map { $0 == UInt8(ascii: "1") } ?? []
     }
 
-    /// Whether a record of the kind `method` can have this method.
+    /// Whether `method` is valid as the body of an outbox record of the kind `Kind.method`.
     package static func keeps(_ method: AMQPMethod) -> Bool {
         switch method {
         case .exchangeDeclare(_, _, let options, _): !options.contains(.noWait)
@@ -65,8 +68,8 @@ extension Channel {
         }
     }
 
-    /// Stores a declaration for the cluster, and answers as if it had succeeded. Refuses what only consumers need.
-    /// Returns false if a spool handles `method` like every node.
+    /// Handles the methods that a spool treats specially, and returns false for all other methods. Stores a declaration
+    /// for the cluster and replies with success. Refuses consuming, deleting, purging and unbinding.
     func handleInSpool(_ method: AMQPMethod, _ frame: AMQPFrame) throws(AMQPError) -> Bool {
         switch method {
         case .exchangeDeclare(let name, let type, let options, let arguments):
@@ -97,7 +100,8 @@ extension Channel {
         return true
     }
 
-    /// `method` is nil for a passive declaration, which changes nothing.
+    /// Stores `method` in the outbox, and sends the reply after the commit unless `noWait` is set. `method` is nil for
+    /// a passive declaration, which stores nothing.
     private func keep(
         _ method: AMQPMethod?, _ frame: AMQPFrame, _ noWait: Bool, _ answer: AMQPMethod
     ) throws(AMQPError) {

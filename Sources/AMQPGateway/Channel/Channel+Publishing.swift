@@ -11,7 +11,7 @@ struct IncomingMessage {
     let exchange: ByteString
     let key: ByteString
     let isMandatory: Bool
-    /// Nil until the header frame has come.
+    /// Encoded properties; nil until the header frame has arrived.
     var properties: ByteSlice?
     var bodySize = 0
     /// Parts of a body that comes in several frames.
@@ -118,7 +118,8 @@ extension Channel {
         }
     }
 
-    /// The default exchange reaches every queue. So the rights on the queues count for it.
+    /// Checks the `user-id` property and the client's right to publish. The default exchange reaches every queue, so
+    /// publishing to it requires the right to write to each target queue.
     private func checkPublisher(_ message: QueueMessage, _ properties: MessageProperties) throws(AMQPError) {
         if let claimed = properties.userID, claimed != session.parameters.user {
             throw AMQPError(
@@ -129,7 +130,7 @@ extension Channel {
         guard message.exchange.isEmpty else { return try require(.write, .exchange, message.exchange) }
         try require(.write, .queue, message.routingKey)
         for field in properties.headers?.fields ?? [] where field.name == "CC" || field.name == "BCC" {
-            // Longer keys name no queue.
+            // A key over 255 bytes cannot name a queue, so it needs no check.
             for key in field.value.array?.compactMap(\.text) ?? [] where key.count <= 255 {
                 try require(.write, .queue, key)
             }
@@ -147,7 +148,8 @@ extension Channel {
             let isLimited = !session.link.rights.areUnlimited || session.link.hasProduceQuota
             let publication = try manager.route(routable, host: host, by: isLimited ? self : nil)
             if publication.queues.count > 1, session.link.hasProduceQuota {
-                // The quota is for the bytes that are stored. The first copy is charged already.
+                // The quota counts stored bytes, so charge the copies for the other queues. The first is already
+                // charged.
                 _ = session.link.chargeProduce(publication.byteCount - publication.size, isAnswered: false)
                 session.inputState.framesUntilCheck = 0
             }
@@ -180,7 +182,7 @@ extension Channel {
         gateway.replyConsumers[key].flatMap { $0.channel.host == host ? $0 : nil }
     }
 
-    /// Confirms the publishes since the last call when they are committed.
+    /// Sends the confirms for all publishes since the last call, once these publishes are committed.
     func askForConfirms() {
         guard let answers = confirms?.takeAnswers() else { return }
         whenAcknowledged { [self] isStored in

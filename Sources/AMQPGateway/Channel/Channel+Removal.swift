@@ -23,7 +23,8 @@ extension Channel {
         return named(name)
     }
 
-    /// A consumer removes messages, and an unbind keeps them from arriving. A rule that denies `delete` stops both.
+    /// Throws if an access rule explicitly denies `delete` on the resource. Such a rule also forbids consuming, which
+    /// removes messages, and unbinding, which keeps messages from arriving.
     func requireNoDenialOfDelete(_ kind: BindingRequest.Target, _ name: ByteString) throws(AMQPError) {
         let link = session.link
         if link.rights.areUnlimited || kind == .queue && manager.belongs(named(name), to: client) { return }
@@ -32,7 +33,7 @@ extension Channel {
         throw AMQPError(.accessRefused, "a rule denies delete on \(resource) to user '\(link.client.user)'")
     }
 
-    /// Closes the channel if the rules no longer allow one of its consumers. Unacked messages return to their queues.
+    /// Closes the channel if the access rules no longer allow one of its consumers. Unacked messages are requeued.
     func checkConsumers() {
         do throws(AMQPError) {
             for name in consumers.values.compactMap(\.queueName).sorted() { _ = try queueToConsume(name) }

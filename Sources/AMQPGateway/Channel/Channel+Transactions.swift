@@ -7,13 +7,13 @@ import HoldfastRecords
 
 /// Publishes and acks of a channel since its last `tx.commit` or `tx.rollback`.
 struct Transaction {
-    /// Memory that a kept message counts as, besides its properties and body, in bytes.
+    /// Memory overhead charged for each buffered message, in addition to its properties and body, in bytes.
     fileprivate static var messageCost: Int { 768 }
 
-    /// The publication is nil if no queue gets the message.
+    /// Buffered publishes, in order. `publication` is nil if no queue gets the message.
     fileprivate var publishes: [(message: QueueMessage, isMandatory: Bool, publication: Publication?)] = []
     fileprivate var dispositions: [(delivery: UnackedDelivery, disposition: Disposition)] = []
-    /// Number of methods. An ack with `multiple` counts once.
+    /// Number of publishes and acks. An ack with `multiple` counts once.
     fileprivate var operations = 0
     /// Size of the messages, in bytes.
     fileprivate var bytes = 0

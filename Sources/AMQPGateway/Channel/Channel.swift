@@ -6,17 +6,17 @@ import HoldfastNode
 import HoldfastQueues
 
 /// One channel from `channel.open` to its end. A channel that is opened again with the same number is a new object, so
-/// late answers for the old one cannot reach it.
+/// late callbacks for the old channel cannot affect the new channel.
 final class Channel {
     enum State {
         case open
-        /// The channel has ended, and its last method waits for a commit. Confirms are still sent.
+        /// The channel has ended, but its `close` or `close-ok` waits for a Raft commit. Confirms are still sent.
         case ending
         /// The server has sent `channel.close`, or the channel is gone. Nothing more is sent.
         case closed
     }
 
-    /// Memory that a channel counts as, in bytes.
+    /// Memory charged to the connection for each channel, in bytes.
     static let cost = 1024
 
     let number: UInt16
@@ -25,18 +25,18 @@ final class Channel {
     let client: QueueClient
     let host: ByteString
     private(set) var state = State.open
-    /// Queue that an empty name stands for.
+    /// Last queue declared on this channel. An empty queue name in a method refers to this queue.
     var lastQueue: ByteString?
 
     var incoming: IncomingMessage?
-    /// Nil until `confirm.select`.
+    /// State of publisher confirms; nil until `confirm.select`.
     var confirms: Confirms?
-    /// Nil until `tx.select`.
+    /// Open transaction; nil until `tx.select`.
     var transaction: Transaction?
 
     var consumers: [ByteString: Consumer] = [:]
-    /// Tags of the consumers that have lost their queue during this channel's `queue.delete`; nil at other times.
-    /// Their `basic.cancel` follows `delete-ok`, as in RabbitMQ: py-amqp would take it for a failure of the deletion.
+    /// Tags of the consumers that have lost their queue during this channel's `queue.delete`; nil at other times. As in
+    /// RabbitMQ, `basic.cancel` is sent after `delete-ok`: py-amqp treats an earlier cancel as a failed deletion.
     var deferredCancels: [ByteString]?
     /// Routing key by which direct replies reach this channel; nil if it does not consume them.
     var replyKey: ByteString?
@@ -86,7 +86,7 @@ final class Channel {
     }
 
     private func handleRare(_ method: AMQPMethod) throws(AMQPError) {
-        // Some of these methods walk over all consumers or deliveries of the channel.
+        // Some of these methods visit all consumers or deliveries, so check the time budget before the next frame.
         session.inputState.framesUntilCheck = 0
         switch method {
         case .channelOpen: throw AMQPError(.channelError, "second 'channel.open' seen")
@@ -98,7 +98,7 @@ final class Channel {
         case .qos(let size, let count, let isGlobal): try limitPrefetch(size: size, count: count, isGlobal: isGlobal)
         case .consume(let queue, let tag, let options, let arguments): try consume(queue, tag, options, arguments)
         case .cancel(let tag, let noWait): cancel(tag, noWait: noWait)
-        // Some clients answer the server's `basic.cancel`, although it asks for no answer.
+        // Some clients reply to the server's `basic.cancel`, although it has the no-wait flag.
         case .cancelOk: break
         case .get(let queue, let noAck): try get(queue, acknowledges: !noAck)
         case .recoverAsync(let requeue): try recover(requeue: requeue)
@@ -123,8 +123,8 @@ final class Channel {
 
     // MARK: Calls to the queue manager
 
-    /// Makes the connection wait for the queue manager's answer, and passes it to `use`. If the connection has ended
-    /// meanwhile, `undo` gets it instead.
+    /// Calls the queue manager, and pauses the connection until the result arrives. Passes a successful result to
+    /// `use`, or to `undo` if the channel has ended meanwhile. An error closes the channel or the connection.
     func ask<Value>(
         _ call: (@escaping QueueAnswer<Value>) -> Void, undo: @escaping (Value) -> Void = { _ in },
         _ use: @escaping (Value) -> Void
@@ -141,8 +141,8 @@ final class Channel {
         }
     }
 
-    /// Makes the connection wait until all that it has passed to the queue manager is committed, with the deletions
-    /// that follow.
+    /// Pauses the connection until all its operations are committed, including the auto-deletions that they cause. Then
+    /// calls `done`.
     func whenStored(_ done: @escaping () -> Void) {
         session.askForConfirms()
         session.inputState.isWaiting = true
@@ -163,22 +163,23 @@ final class Channel {
 
     // MARK: Closing
 
-    /// Closes the channel, or the connection if the code asks for that.
+    /// Closes the channel for a channel-level error, or the whole connection for a connection-level error.
     func fail(_ error: AMQPError, method: UInt32) {
         guard error.code.isSoft else { return session.fail(error) }
         gateway.metrics.channelErrors += 1
         close(with: .channelClose(CloseReply(error, method: method)))
     }
 
-    /// Closes the channel between two methods. It waits for no commit: the connection may wait for another answer.
+    /// Closes the channel for an error that no method of the client caused. Unlike `fail`, it does not wait for a
+    /// commit, because the connection may already be waiting for the queue manager.
     func interrupt(_ error: AMQPError) {
         gateway.metrics.channelErrors += 1
         end()
         send(.channelClose(CloseReply(error, method: 0)))
     }
 
-    /// Sends `last` after a commit. So earlier publishes are confirmed, acks are final, and a deposed leader does not
-    /// deny an exchange that its successor has.
+    /// Ends the channel, and sends `last` only after a Raft commit. By then earlier publishes are confirmed and acks
+    /// are final. The commit also keeps a deposed leader from reporting an error based on stale state.
     private func close(with last: AMQPMethod) {
         end()
         state = .ending
@@ -189,7 +190,7 @@ final class Channel {
         }
     }
 
-    /// Drops what the client has sent before it saw `channel.close`.
+    /// Handles a method after the server's `channel.close`. Ignores everything except `close` and `close-ok`.
     private func handleWhileClosed(_ method: AMQPMethod) {
         switch method {
         case .channelClose:
@@ -200,7 +201,7 @@ final class Channel {
         }
     }
 
-    /// Releases all resources of the channel. Unacked messages return to their queues.
+    /// Releases all resources of the channel. Unacked messages are requeued.
     func end() {
         state = .closed
         for (_, consumer) in consumers.sorted(by: { $0.key < $1.key }) { consumer.cancel() }

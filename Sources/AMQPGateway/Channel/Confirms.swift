@@ -1,14 +1,15 @@
 import HoldfastAMQPWire
 
-/// Numbers the publishes of a channel in confirm mode, and makes the answers for them. Answers are sent in the order
-/// in which they were made. So `multiple` never covers a publish that is still open.
+/// Assigns sequence numbers to the publishes of a channel in confirm mode, and creates their acks and nacks. These are
+/// sent in creation order, so an ack with `multiple` never covers a publish whose outcome is still unknown.
 struct Confirms {
     private var published: UInt64 = 0
-    /// Number of the last publish whose answer was added to `answers`.
+    /// Sequence number of the last publish that has an ack or nack.
     private var answered: UInt64 = 0
     private var answers: [AMQPMethod] = []
 
-    /// Counts a publish; `isTaken` is false if a full queue has refused it. True for the first one since `takeAnswers`.
+    /// Counts a publish. `isTaken` is false if a full queue has refused the message.
+    /// - Returns: Whether this is the first publish since the last call of `takeAnswers`.
     mutating func add(isTaken: Bool) -> Bool {
         let isFirst = published == answered && answers.isEmpty
         if !isTaken {
@@ -20,7 +21,7 @@ struct Confirms {
         return isFirst
     }
 
-    /// Answers for all publishes since the last call.
+    /// Removes and returns the acks and nacks for all publishes since the last call.
     mutating func takeAnswers() -> [AMQPMethod] {
         acknowledgeRest()
         defer { answers = [] }

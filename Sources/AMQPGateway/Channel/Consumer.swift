@@ -8,8 +8,8 @@ import HoldfastRecords
 
 /// One subscription of a channel, to a queue or to direct replies.
 final class Consumer: QueueConsumer {
-    /// Memory that a consumer counts as, in bytes. It is rounded up, because a connection's consumers all end in one
-    /// turn.
+    /// Memory charged to the connection for each consumer, in bytes. The value is deliberately high, to limit the
+    /// number of consumers: closing a connection cancels them all in one event loop turn.
     static let cost = 2_048
     /// Limit for unacked deliveries if the client has set none.
     private static let maximumPrefetch = Int(UInt16.max)
@@ -17,7 +17,7 @@ final class Consumer: QueueConsumer {
     let channel: Channel
     let tag: ByteString
     let acknowledges: Bool
-    /// The consumer's queue; nil until the queue manager has answered, after the end, and for direct replies.
+    /// The consumer's queue. Nil before the subscription is confirmed, after it has ended, and for direct replies.
     var queue: QueueID?
     /// Name of the queue, for later checks of the rights; nil for direct replies.
     var queueName: ByteString?
@@ -25,12 +25,13 @@ final class Consumer: QueueConsumer {
     /// Limit for `unacked`; 0 if the client has set none.
     var prefetch: Int
     var unacked = 0
-    /// Credit that `SharedPrefetch` has reserved for this consumer, and the consumer's state in its waiting list.
+    /// Prefetch credit that `SharedPrefetch` has reserved for this consumer.
     var reserved = 0
+    /// Whether the consumer is in the waiting list of `SharedPrefetch`.
     var isWaiting = false
     var wantsTurn = false
     private var awaitsTurn = false
-    /// Value of `AMQPMetrics.delivered` at the last delivery.
+    /// Value of `AMQPMetrics.delivered` at this consumer's last delivery. It orders consumers by how long they waited.
     private(set) var servedAt: UInt64 = 0
     /// Whether the consumer is in `AMQPSession.blockedConsumers`.
     private var isBlocked = false
@@ -44,8 +45,8 @@ final class Consumer: QueueConsumer {
 
     private var ownCredit: Int { (prefetch == 0 ? Self.maximumPrefetch : prefetch) - unacked }
 
-    /// Whether the consumer can take a message. If a shared limit prevents that, the channel or the session wakes it
-    /// later. An ack wakes only its own queue.
+    /// Whether the consumer can take a message now. If a limit of the channel or connection prevents this, the consumer
+    /// is registered for a later wake-up. That is needed because an ack wakes only the queue of the acked message.
     var hasCapacity: Bool {
         if acknowledges, ownCredit <= 0 { return false }
         let session = channel.session
@@ -63,7 +64,7 @@ final class Consumer: QueueConsumer {
         return acknowledges ? max(min(ownCredit, channel.sharedPrefetch.credit(for: self)), 0) : Self.maximumPrefetch
     }
 
-    /// Called for each consumer that is taken from `AMQPSession.blockedConsumers`.
+    /// Clears `isBlocked`, and wakes the consumer's queue if the consumer can take a message now.
     func unblock() {
         isBlocked = false
         if queue != nil, hasCapacity { wake() }
@@ -71,7 +72,7 @@ final class Consumer: QueueConsumer {
 
     func wake() { if let queue { channel.manager.wake(queue) } }
 
-    /// Lets the queue use the reserved credit, and frees the rest after that.
+    /// Requests deliveries from the queue for the reserved credit. `onServed` then frees any unused credit.
     func awaitTurn() {
         guard !awaitsTurn, let queue else { return }
         awaitsTurn = true
@@ -90,7 +91,8 @@ final class Consumer: QueueConsumer {
         channel.sendContent(delivery.message, failures: delivery.failures)
     }
 
-    /// Delivers a direct reply. Replies are not stored, so one is lost if the client has too much to read already.
+    /// Delivers a direct reply. Replies are not stored, so the reply is dropped if the client has too much unread
+    /// output.
     func reply(_ message: QueueMessage) {
         let session = channel.session
         guard session.unsentBytes < session.link.hub.settings.maximumQueuedBytes,

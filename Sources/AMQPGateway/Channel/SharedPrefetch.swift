@@ -1,18 +1,19 @@
 import HoldfastBytes
 
-/// The prefetch limit for all consumers of a channel (`basic.qos` with `global`). They take turns at the free credit.
+/// The prefetch limit that all consumers of a channel share (`basic.qos` with `global`). Free credit goes to the
+/// consumers in round-robin order.
 ///
-/// Without turns, the queue that has just got an ack would take the credit again. So consumers that find none wait in
-/// a list, and free credit is reserved for them in their order. A consumer leaves the list when its queue has nothing
-/// for it.
+/// Otherwise the queue that has just received an ack would always take the freed credit. So consumers without credit
+/// wait in a list, and freed credit is reserved for them in list order. A consumer leaves the list when its queue has
+/// no message for it.
 final class SharedPrefetch {
     /// Maximum number of unacked deliveries; 0 if there is none.
     private var limit = 0
-    /// Unacked deliveries of all consumers. Those of `basic.get` do not count.
+    /// Number of unacked deliveries to all consumers. Deliveries by `basic.get` do not count.
     private var used = 0
     /// Sum of `Consumer.reserved`.
     private var reserved = 0
-    /// Consumers that have stopped waiting stay here until they reach the head.
+    /// Consumers that wait for credit, in order. An entry that no longer waits is removed when it reaches the head.
     private var waiting = Deque<Consumer>()
 
     private var free: Int { limit - used - reserved }
@@ -65,13 +66,14 @@ final class SharedPrefetch {
         distribute()
     }
 
-    /// Sets the limit. Credit that was reserved under the old one is taken back.
+    /// Sets the limit. Credit that was reserved under the old limit is taken back.
     func change(to count: Int) {
         for consumer in waiting { consumer.reserved = 0 }
         (limit, reserved) = (count, 0)
         distribute()
     }
 
-    /// Forgets consumers that have ended, if they are many. `count` is the number of the others.
+    /// Removes ended consumers from `waiting` once the list has more than twice `count`, the number of active
+    /// consumers.
     func prune(activeCount count: Int) { if waiting.count > 2 * count { waiting.removeAll { $0.queue == nil } } }
 }

@@ -3,27 +3,28 @@ import HoldfastNode
 import HoldfastQueues
 
 struct UnackedDelivery {
-    /// Memory that a delivery counts as, in bytes. It is rounded up, because all deliveries of a connection return
-    /// in one turn of the event loop.
+    /// Memory charged to the connection for each unacked delivery, in bytes. The value is deliberately high, to limit
+    /// the number of deliveries: closing a connection requeues them all in one event loop turn.
     static var cost: Int { 512 }
 
     let tag: UInt64
     let receipt: Receipt
-    /// Nil for `basic.get`.
+    /// Consumer that received the delivery; nil for `basic.get`.
     let consumer: Consumer?
 }
 
 /// The deliveries of a channel that wait for their ack, in the order of their tags.
 struct UnackedDeliveries {
-    /// An acked delivery leaves a gap. Gaps are closed when they are more than half of the slots.
+    /// Deliveries in tag order. An ack only marks its slot as a gap. Gaps are removed once they fill over half the
+    /// slots.
     private var slots: [(delivery: UnackedDelivery, isGap: Bool)] = []
-    /// All slots before this one are gaps.
+    /// Index of the first slot that is not a gap.
     private var head = 0
     private var gaps = 0
 
     mutating func append(_ delivery: UnackedDelivery) { slots.append((delivery, false)) }
 
-    /// Takes back deliveries that were removed.
+    /// Inserts removed deliveries again, in tag order.
     mutating func restore(_ deliveries: [UnackedDelivery]) {
         guard !deliveries.isEmpty else { return }
         closeGaps()
@@ -31,8 +32,8 @@ struct UnackedDeliveries {
         slots.sort { $0.delivery.tag < $1.delivery.tag }
     }
 
-    /// Removes the delivery with `tag`, and with `multiple` all earlier ones. Then tag 0 stands for all deliveries.
-    /// Returns false, and removes nothing, if no delivery has the tag.
+    /// Removes the delivery with `tag`, and with `multiple` all earlier ones. With `multiple`, tag 0 stands for all
+    /// deliveries. Returns false, and removes nothing, if no delivery has the tag.
     mutating func remove(_ tag: UInt64, multiple: Bool, _ body: (UnackedDelivery) -> Void) -> Bool {
         var last = slots.count - 1
         if tag != 0 || !multiple {

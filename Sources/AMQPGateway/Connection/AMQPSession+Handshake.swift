@@ -8,11 +8,12 @@ import HoldfastRecords
 
 /// Results of a connection's handshake.
 struct ConnectionParameters {
-    /// Name that the property `user-id` must have. A guest has the name that it claims.
+    /// User name that the `user-id` property of published messages must match. For a guest, it is the claimed name.
     var user: ByteString = ""
     var maximumChannels = 0
-    /// Whether the client understands `basic.cancel` and `connection.blocked` from the server.
+    /// Whether the client understands `basic.cancel` from the server.
     var supportsCancel = false
+    /// Whether the client understands `connection.blocked`.
     var supportsBlocked = false
     /// Whether the client expects `connection.close` if its login is refused. Others expect only a closed socket.
     var supportsLoginFailure = false
@@ -28,7 +29,7 @@ extension AMQPSession {
         "direct_reply_to",
     ]
 
-    /// Answers the protocol header. A client of another protocol gets the header that this server expects.
+    /// Replies to the protocol header. A client of another protocol gets the header that this server expects.
     func handleProtocolHeader(_ header: ByteSlice) {
         guard header == AMQPFrame.protocolHeader else {
             gateway.metrics.connectionErrors += 1
@@ -44,7 +45,7 @@ extension AMQPSession {
             "cluster_name": .text(ByteString("\(gateway.hub.node.identity.cluster)")),
         ]
         phase = .awaitsStartOk
-        // py-amqp chooses EXTERNAL whenever it is offered, even if it has a password and no certificate.
+        // Offer EXTERNAL only with a certificate: py-amqp always prefers it, even if it only has a password.
         let further = !link.client.isAnonymous ? " EXTERNAL" : link.mustLogIn ? "" : " ANONYMOUS"
         let mechanisms = ByteString("PLAIN AMQPLAIN" + further)
         send(.connectionStart(properties: properties, mechanisms: mechanisms, locales: "en_US"))
@@ -86,7 +87,7 @@ extension AMQPSession {
     func handleWhileClosing(_ frame: AMQPFrame) {
         guard frame.kind == .method, frame.channel == 0, frame.payload.count >= 4 else { return }
         let id = frame.payload.uint32(at: 0)
-        // A `close-ok` would tell the client that its acks are committed. The server's own `close` is the answer.
+        // Do not reply with `close-ok`: the client would conclude that its acks are committed.
         if id == AMQPMethod.connectionCloseOk.id || id == AMQPMethod.connectionClose(CloseReply()).id { closeLink() }
     }
 
@@ -114,7 +115,7 @@ extension AMQPSession {
         }
     }
 
-    /// The response of AMQPLAIN is a table without its size. Nil if it lacks the name or the password.
+    /// Decodes an AMQPLAIN response, a field table without a size prefix. Returns nil if name or password is missing.
     private static func tableCredentials(
         _ response: ByteString
     ) throws(AMQPError) -> (name: String, password: ByteSlice)? {
@@ -130,7 +131,8 @@ extension AMQPSession {
         }
     }
 
-    /// Lets a client in on a listener without login. A client with a certificate is the user that it names.
+    /// Admits a client on a listener that requires no login. A client with a certificate gets the certificate's user
+    /// name.
     private func admitGuest(named name: String?) throws(AMQPError) {
         guard link.client.isAnonymous else { return offerTune(to: link.client.user) }
         let host = link.client.host
@@ -163,7 +165,8 @@ extension AMQPSession {
         phase = .awaitsOpen
     }
 
-    /// A `value` of 0 means "no limit".
+    /// Throws if the negotiated `value` is outside `allowed`. A `value` of 0 means "no limit", and so counts as too
+    /// high.
     private static func check(_ name: String, _ value: Int, _ allowed: ClosedRange<Int>) throws(AMQPError) {
         if allowed.contains(value) { return }
         let violation =
@@ -185,7 +188,7 @@ extension AMQPSession {
             // A new leader has no queue manager until the first entry of its term is applied.
             return postpone(frame)
         }
-        // A new spool creates its outboxes in its first moments.
+        // A spool that has just started may not have created its outbox yet. Try again later.
         if gateway.settings.isSpool, gateway.hub.broker.topicNumber(named: Outbox.name(of: host).topicName) == nil {
             return postpone(frame)
         }

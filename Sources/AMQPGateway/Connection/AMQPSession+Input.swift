@@ -8,20 +8,20 @@ struct InputState {
     /// Memory of a frame in `deferred` besides its payload, in bytes.
     private static var frameCost: Int { 128 }
 
-    /// Whether the session waits for an answer of the queue manager, or for the check of a password.
+    /// Whether the session waits for a result from the queue manager, or for the check of a password.
     var isWaiting = false
-    /// Whether that answer has come, and the next frames have not been looked at yet.
+    /// Whether a wait has just ended, so that `onSent` must resume the handling of frames.
     var wasAnswered = false
     /// Whether the next frame waits because of backpressure. The gateway tries it again at the end of each turn.
     var isStalled = false
-    /// Whether a publish waits for disk space. Only acks pass it.
+    /// Whether a publish waits for disk space. Meanwhile only acks are handled, and other frames are deferred.
     var isBlocked = false
     var isRunning = false
     /// Number of frames that may be handled before the session checks again whether it must pause.
     var framesUntilCheck = 0
     /// Channel whose unfinished message still refers to a receive buffer.
     var borrower: Channel?
-    /// Frames that come before those in `AMQPSession.input`.
+    /// Frames that were parsed but not yet handled. They are handled before the frames in `AMQPSession.input`.
     private var deferred = Deque<AMQPFrame>()
     private(set) var deferredBytes = 0
 
@@ -44,12 +44,12 @@ struct InputState {
 }
 
 extension AMQPSession {
-    /// Size of the frames that a blocked connection may send before it is no longer read, in bytes.
+    /// Maximum size of a blocked connection's deferred frames, in bytes. Beyond it, the session stops reading.
     private static let blockedBytes = 1 << 20
-    /// Memory that each connection may hold, whatever the others hold, in bytes.
+    /// Memory that each connection may hold even when the node is over its total limit, in bytes.
     private static let guaranteedBytes = 256 << 10
 
-    /// Handles the frames that have arrived, as far as it can.
+    /// Handles the received frames until none is left or the session must wait.
     func proceed() {
         guard !inputState.isRunning, !inputState.isStalled else { return }
         inputState.isRunning = true
@@ -64,15 +64,15 @@ extension AMQPSession {
         inputState.isRunning = false
     }
 
-    /// Called at the end of a turn, if the session was stalled.
+    /// Resumes a stalled session. The gateway calls this at the end of an event loop turn.
     func retry() {
         inputState.isStalled = false
         proceed()
         if link.isPaused, !backlog.isFull { link.markDirty() }
     }
 
-    /// Ends a wait. The next frames are handled at the end of the turn, so that the queue manager is not in the middle
-    /// of a job.
+    /// Ends the wait for a result. The next frames are handled only at the end of the event loop turn, because the
+    /// queue manager may be in the middle of an operation now.
     func answered() {
         inputState.isWaiting = false
         inputState.wasAnswered = true
@@ -97,7 +97,7 @@ extension AMQPSession {
             }
             inputState.framesUntilCheck -= 1
             guard let frame = nextFrame() else { return }
-            // Large properties take long to decode.
+            // Large properties take long to decode, so check the time budget before the next frame.
             if frame.kind == .header, frame.payload.count > 1024 { inputState.framesUntilCheck = 0 }
             do { try handle(frame) } catch { fail(error) }
         }
@@ -148,7 +148,7 @@ extension AMQPSession {
         guard frame.kind == .method, let queueSession else { throw .expectedMethod }
         let method = try AMQPMethod(frame.payload)
         currentMethod = method.id
-        // Client and server may close a channel at the same time. Then this answer comes when the channel is gone.
+        // If client and server close a channel at the same time, `close-ok` arrives after the channel is gone.
         if case .channelCloseOk = method { return }
         guard case .channelOpen = method else { throw AMQPError(.channelError, "expected 'channel.open'") }
         guard channels.count < parameters.maximumChannels else {
@@ -162,7 +162,7 @@ extension AMQPSession {
         send(.channelOpenOk, on: frame.channel)
     }
 
-    /// Frees the number of a channel that has ended.
+    /// Removes a channel that has ended, so that its channel number can be used again.
     func remove(_ channel: Channel) {
         channels[channel.number] = nil
         recentChannel = nil
@@ -170,7 +170,8 @@ extension AMQPSession {
         gateway.metrics.channels -= 1
     }
 
-    /// Lets at most one unfinished message refer to a receive buffer. Otherwise each channel could keep one in memory.
+    /// Makes `channel` the only channel whose unfinished message may refer to a receive buffer. The previous such
+    /// channel copies its bytes. Otherwise every channel could keep a whole receive buffer in memory.
     func lend(to channel: Channel?) {
         if inputState.borrower !== channel { inputState.borrower?.detachContent() }
         inputState.borrower = channel
@@ -195,7 +196,7 @@ extension AMQPSession {
         stall()
     }
 
-    /// Whether the log takes messages now. If not, `frame` is handled again when it does.
+    /// Whether the log accepts messages now. If not, `frame` is deferred until the log accepts messages again.
     func mayStore(_ frame: AMQPFrame) -> Bool {
         if gateway.replica.diskSpace.areWritesBlocked {
             inputState.deferFrame(frame, asFirst: true)
@@ -208,7 +209,7 @@ extension AMQPSession {
         return false
     }
 
-    /// Whether the node has memory for a message of `bytes`. If not, `frame` is handled again when it has.
+    /// Whether the node has memory for a message of `bytes`. If not, `frame` is deferred until memory is free.
     func mayHold(_ bytes: Int, _ frame: AMQPFrame) -> Bool {
         guard heldBytes + bytes > Self.guaranteedBytes, gateway.isOverMemoryLimit else { return true }
         postpone(frame)
@@ -222,7 +223,8 @@ extension AMQPSession {
         }
     }
 
-    /// Acks pass publishes that wait for disk space, because they free space. Those of a transaction keep their order.
+    /// Whether `frame` may overtake publishes that wait for disk space. Acks, nacks and rejects may, because they can
+    /// free space. On a transactional channel, no frame overtakes another.
     private func mayPassBlock(_ frame: AMQPFrame) -> Bool {
         guard frame.kind == .method, frame.payload.count >= 4, channels[frame.channel]?.allowsAcksToOvertake == true
         else { return false }

@@ -6,16 +6,19 @@ import HoldfastGatewayCore
 struct Heartbeats {
     /// Interval on which client and server have agreed; 0 if there are no heartbeats.
     var intervalMilliseconds = 0
-    /// Whether bytes have arrived, and have been sent, since the last check.
+    /// Whether bytes have arrived since the last check.
     var hasReceived = false
+    /// Whether bytes have been sent since the last check.
     var hasSent = false
-    /// Times without input and without output, in milliseconds.
+    /// Time without input, in milliseconds.
     fileprivate var inputIdle = 0
+    /// Time without output, in milliseconds.
     fileprivate var outputIdle = 0
 }
 
 extension AMQPSession {
-    /// Checks deadlines, heartbeats, and conditions whose end no event reports. `milliseconds` have passed.
+    /// Checks deadlines and heartbeats, and polls whether blocked publishes and consumers can continue. `milliseconds`
+    /// is the time since the last call.
     func tick(milliseconds: Int) {
         guard link.isOpen else { return }
         if let left = timeLeft {
@@ -31,7 +34,7 @@ extension AMQPSession {
     }
 
     private func checkHeartbeats(after milliseconds: Int) {
-        // A paused link does not read the client's heartbeats.
+        // A paused link reads nothing, so missing heartbeats are not the client's fault.
         heartbeats.inputIdle = heartbeats.hasReceived || link.isPaused ? 0 : heartbeats.inputIdle + milliseconds
         heartbeats.outputIdle = (heartbeats.hasSent ? 0 : heartbeats.outputIdle) + milliseconds
         (heartbeats.hasReceived, heartbeats.hasSent) = (false, false)

@@ -4,13 +4,12 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastQueues
 
-/// One AMQP connection. It handles frames in their order, and handles none while it waits for an answer of the queue
-/// manager.
+/// One AMQP connection. It handles frames in order, and pauses while it waits for a result from the queue manager.
 final class AMQPSession: ClientSession {
     enum Phase {
         case awaitsHeader, awaitsStartOk, awaitsTuneOk, awaitsOpen
         case open
-        /// The channels have ended. Only `connection.close` and `connection.close-ok` count.
+        /// The channels have ended. Only `connection.close` and `connection.close-ok` are still handled.
         case closing
         /// Input is dropped. The client has a moment to read the last frames and to close its socket.
         case closed
@@ -18,7 +17,7 @@ final class AMQPSession: ClientSession {
 
     /// Maximum number of bytes that a client may send before it has logged in.
     static let bytesBeforeLogin = 8 << 10
-    /// Size of the unhandled input at which the link of a waiting session stops reading, in bytes.
+    /// Maximum unhandled input of a waiting session, in bytes. At this size the link stops reading from the socket.
     private static let readAhead = 128 << 10
     /// Time that a client has to close its socket, after the server's last frame.
     private static let closingMilliseconds = 1000
@@ -29,7 +28,7 @@ final class AMQPSession: ClientSession {
     var parameters = ConnectionParameters()
     /// The connection's session with the queue manager; nil until the connection is open.
     var queueSession: QueueSession?
-    /// Deletions that follow from the end of this connection's consumers, or from its own end.
+    /// Tracks the auto-deletions of queues and exchanges that start when this connection or one of its consumers ends.
     let cascade = Cascade()
     var channels: [UInt16: Channel] = [:]
     /// Channel of the last frame, to save a lookup.
@@ -42,7 +41,7 @@ final class AMQPSession: ClientSession {
     var timeLeft: Int?
     /// `AMQPMethod.id` of the method that is being handled; 0 if none is.
     var currentMethod: UInt32 = 0
-    /// Channels with publishes whose confirms were not asked for yet.
+    /// Channels with new publishes whose confirms are not yet scheduled.
     var confirming: [Channel] = []
     /// Consumers that are blocked because of the connection's socket, quota or memory.
     var blockedConsumers: [Consumer] = []
@@ -104,8 +103,8 @@ final class AMQPSession: ClientSession {
     /// Bytes that wait for the socket.
     var unsentBytes: Int { output.count + link.queuedBytes }
 
-    /// Whether consumers may get more. They get less if the clients of this node together have much to read: the hub
-    /// would otherwise close slow consumers.
+    /// Whether this connection's consumers may get more deliveries. The limit on unsent bytes drops when the node's
+    /// clients together have much unread output. Otherwise `GatewayHub` would close slow consumers to free memory.
     var acceptsDeliveries: Bool {
         let isMemoryLow = link.hub.responseBudget < link.hub.settings.maximumUnreadBytes / 2
         return unsentBytes < (isMemoryLow ? 16 << 10 : 1 << 20) && !link.isMuted && link.isOpen
@@ -123,7 +122,7 @@ final class AMQPSession: ClientSession {
 
     // MARK: Memory
 
-    /// Counts memory that the client makes the node keep. Throws if the connection has too much.
+    /// Charges `bytes` of memory to the connection. Throws if that would exceed the connection's limit.
     func hold(_ bytes: Int) throws(AMQPError) {
         let limit = gateway.settings.maximumHeldBytesPerConnection
         guard heldBytes + bytes <= limit else {
@@ -154,7 +153,7 @@ final class AMQPSession: ClientSession {
         if !canRead { transition(to: .closed, reason: closeReason) }
     }
 
-    /// Answers `connection.close` when the connection's acks and publishes are committed, and its queues are gone.
+    /// Replies to `connection.close` once all acks and publishes are committed and the auto-deletions are done.
     func closeForClient() {
         let manager = queueSession?.manager
         transition(to: .closed, reason: "the client did not close its socket after connection.close")
@@ -192,7 +191,7 @@ final class AMQPSession: ClientSession {
     }
 }
 
-/// The queue manager that serves a connection, and the connection's number there.
+/// A connection's handle for the queue manager: the manager, the client id that it assigned, and the virtual host.
 struct QueueSession {
     let manager: QueueManager
     let client: QueueClient
