@@ -79,13 +79,13 @@ package final class HoldfastServer {
         }
     }
 
-    /// Set if this node is the store of a spool.
+    /// Source of the spool's status; nil unless this node runs as a spool (a store-and-forward node).
     package var spool: (any SpoolReporter)? {
         get { admin.api.context.spool }
         set { admin.api.context.spool = newValue }
     }
 
-    /// Address of the gateway's main listener; nil if it has none.
+    /// Address of the gateway's main listener; nil if the gateway has no listener.
     package func address(of gateway: any Gateway) -> Address? { listeners.address(of: gateway) }
 
     /// Serves until the node stops, and returns the exit code.
@@ -135,7 +135,7 @@ package final class HoldfastServer {
         }
     }
 
-    /// Ends the process at once after a fault of the node, because the node's answers can no longer be trusted. If a
+    /// Ends the process at once after a fault of the node, because the node's responses can no longer be trusted. If a
     /// restart repairs the fault, the process starts again.
     private func stop(_ fault: NodeError) {
         let rebuild = LogRebuild(disk: disk, configuration: configuration, logger: logger)

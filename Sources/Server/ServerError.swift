@@ -5,10 +5,10 @@ import HoldfastSystemIO
 package enum ServerError: Error, CustomStringConvertible {
     case system(SystemError)
     case disk(DiskError)
-    /// Fault of the node, and its data directory: the fault names only paths relative to this directory.
+    /// Error of the node. `data` is its data directory, to which the paths in the error are relative.
     case node(NodeError, data: String)
     case configuration(ConfigurationError)
-    /// Reason why a node without peers cannot get past damage in its log.
+    /// A node without peers cannot recover from damage in its log. The string gives the reason.
     case damage(String)
 
     package var description: String {

@@ -3,6 +3,6 @@ import HoldfastBroker
 /// Version of this build. `Handbook/Changelog.md` lists all versions.
 package enum Version {
     package static let text = "0.1.0"
-    /// Supported cluster levels, as "levels 1 to 2".
+    /// Cluster levels (format versions) that this build supports, as text such as "levels 1 to 2".
     package static let levels = ClusterLevel.supported.words
 }

@@ -10,11 +10,14 @@ final class AdminAPI: AdminHandler {
     static let prefix = "/api/v1"
 
     private static let cacheLifetime = Duration.milliseconds(500)
-    /// A scan takes less than a microsecond for each topic or queue. So a caller that polls costs under 1 % of a core.
+    /// Cache lifetime for each topic or queue that a listing scans. Scanning one takes under a microsecond, so a caller
+    /// that polls uses less than 1 % of a core.
     private static let cacheLifetimePerTopic = Duration.microseconds(100)
-    /// Maximum times to wait for the leader's response. A read by the leader may itself wait for other nodes.
+    /// Maximum time to wait for the leader's response to a cached read. The leader may itself wait for other nodes.
     private static let readTimeout = AdminChannel.reportTimeout * 2
+    /// Maximum time to wait for the response to a request that only the leader can serve.
     private static let leaderTimeout = Duration.seconds(10)
+    /// Maximum time to wait for the leader's response to a change.
     private static let changeTimeout = Duration.seconds(12)
     /// Maximum time to wait until this node has applied a change. The response is then sent anyway.
     private static let applyTimeout = Duration.seconds(1)
@@ -52,8 +55,8 @@ final class AdminAPI: AdminHandler {
         guard (route.method == .post) == (request.method == "POST") else {
             return respond(AdminError.wrongMethod(request.path, expected: route.method).response)
         }
-        // For a page of another site, a browser sends JSON only after a preflight request, which this port rejects.
-        // So no such page can change the cluster.
+        // Requiring JSON prevents cross-site request forgery. A browser sends JSON to another site only after a
+        // preflight request, and this port rejects preflights.
         if route.method == .post, request.header("content-type")?.lowercased().hasPrefix("application/json") != true {
             let message = "\(request.path) takes Content-Type: application/json"
             return respond(AdminError(415, "bad-request", message).response)
@@ -153,7 +156,7 @@ final class AdminAPI: AdminHandler {
 }
 
 extension HTTPRequest {
-    /// The query as a JSON object of strings. In this form it is forwarded to the leader.
+    /// The query as a JSON object of strings. The query is forwarded to the leader in this form.
     fileprivate var queryAsJSON: ByteSlice {
         ByteSlice(utf8: JSONValue.object(query.map { ($0.name, .string($0.value)) }).encoded)
     }

@@ -54,7 +54,8 @@ final class AdminChannel {
         }
     }
 
-    /// Asks all `nodes` at once; this node may be among them. A document is nil if its node does not respond.
+    /// Sends the request to all `nodes` in parallel; this node may be among them. `completion` gets one document for
+    /// each node, in order, or nil for a node that failed to respond.
     func gather(
         _ path: String, _ parameters: Document, from nodes: [NodeID], _ completion: @escaping ([JSONValue?]) -> Void
     ) {

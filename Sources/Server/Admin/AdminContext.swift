@@ -21,11 +21,11 @@ final class AdminContext {
     let scans: ScanScheduler
     /// Times from the proposal of an entry to its commit, in nanoseconds.
     let commitTimes = LogLinearHistogram()
-    /// Start of the process, as monotonic time and in milliseconds since 1970.
+    /// Start time of the process, by the monotonic clock and in milliseconds since 1970.
     let started: (monotonic: Instant, wall: Int64)
-    /// Set if this node is the store of a spool.
+    /// Source of the spool's status; nil unless this node runs as a spool (a store-and-forward node).
     var spool: (any SpoolReporter)?
-    /// Traffic of the messages that operators have sent through the API, by topic number.
+    /// Traffic of the messages that operators have sent through the API, by the topic's numeric id.
     var apiTraffic: [UInt32: Traffic] = [:]
 
     init(
@@ -58,17 +58,17 @@ extension AdminHandler {
 
     func isVoter(_ node: NodeID) -> Bool { replica.raft.membership.voters.contains(node.rawValue) }
 
-    /// Fields that tell which node has answered a read, and when.
+    /// Fields that tell which node has served a read, and when.
     var source: Document {
         ["node": localID, "term": replica.term, "fromLeader": replica.isLeader, "time": context.loop.wallMilliseconds]
     }
 
-    /// Responds with `source` and `document`. A worker thread encodes them, because they may be large.
+    /// Responds with the fields of `source` and `document`. A worker thread encodes the response, which may be large.
     func send(_ document: Document, _ respond: @escaping Responder) {
         replica.compute({ [whole = source + document] in whole.response }, respond)
     }
 
-    /// Checks that all parameters were read and that this node takes requests as leader, and logs the change.
+    /// Logs a requested change for the audit. Throws if a parameter is unknown, or if this node is not a ready leader.
     func beginChange(of name: String, _ parameters: Parameters) throws(AdminError) {
         try parameters.finish()
         guard replica.isLeader else { throw .noLeader(localID) }
@@ -88,7 +88,7 @@ extension AdminHandler {
         return topic
     }
 
-    /// The partition `number` of `topic`; all its partitions if `number` is nil.
+    /// Range with only the partition index `number`, or with all partitions of `topic` if `number` is nil.
     func partitions(_ number: Int?, of topic: Topic) throws(AdminError) -> Range<Int> {
         guard let number else { return topic.partitions.indices }
         if number < topic.partitions.count { return number..<number + 1 }
@@ -96,7 +96,7 @@ extension AdminHandler {
         throw AdminError(404, "not-found", message)
     }
 
-    /// Numbers of the first topics by name, without queues.
+    /// Numeric ids of the first `limit` topics in name order. Queues are left out.
     func firstTopics(limit: Int) -> [UInt32] {
         let broker = broker
         let wanted = min(limit, broker.topicCount - broker.queueCount)
@@ -108,7 +108,7 @@ extension AdminHandler {
         return numbers
     }
 
-    /// Number of nodes that must have a record of the topic before acks=all is answered.
+    /// Number of nodes that must have a record of the topic before a write with acks=all is acknowledged.
     func requiredCopies(of topic: Topic) -> Int {
         max(topic.settings.minimumInsyncReplicas, replica.raft.membership.voters.count / 2 + 1)
     }
@@ -122,7 +122,7 @@ extension AdminHandler {
         hub.gateways.reduce(context.apiTraffic[number] ?? Traffic()) { $0 + $1.traffic(ofTopic: number) }
     }
 
-    /// The first result of `ask` that is not nil, over all gateways.
+    /// Calls the closure for each gateway, and returns the first result that is not nil.
     func firstReport<Value>(_ ask: (any Gateway) -> Value?) -> Value? {
         for gateway in hub.gateways {
             if let value = ask(gateway) { return value }

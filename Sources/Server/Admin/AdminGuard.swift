@@ -1,8 +1,8 @@
 import HoldfastSystemIO
 
-/// Decides who may use the admin port. Every request passes it before it is routed, so new routes are protected, too.
+/// Decides who may use the admin port. Every request is checked before routing, so new routes are protected, too.
 struct AdminGuard {
-    /// Paths for load balancers and container engines, which often cannot send a token.
+    /// Health probe paths. They need no token, because load balancers and container engines often cannot send one.
     static let probes = ["/health/live", "/health/ready"]
 
     /// Accepted tokens; nil if the node has no key.
@@ -10,7 +10,7 @@ struct AdminGuard {
     /// Accepted host names, in lower case.
     private let names: [String]
     private let hasOpenReads: Bool
-    /// Whether every process on this machine can read all messages as a client, so that a token would protect nothing.
+    /// Whether the client ports check no logins or rights. A token then cannot hide messages from local processes.
     private var hasOpenClients = false
 
     init(key: ClusterKey?, names: [String], hasOpenReads: Bool) {
@@ -46,8 +46,9 @@ struct AdminGuard {
         return tokens?.first { $0.token == token }?.scope
     }
 
-    /// Whether the content of messages needs no token. A proxy on this machine does not make its callers local.
-    /// A read-only token still limits its request, so that an operator can test it.
+    /// Whether `request` may read message contents without a token. A request through a local proxy does not count as
+    /// local. A request with a read-only token stays limited to that token's scope, so that an operator can test the
+    /// token.
     private func showsMessages(to request: HTTPRequest, isLocal: Bool) -> Bool {
         let isProxied = ["forwarded", "x-forwarded-for", "via"].contains { request.header($0) != nil }
         return hasOpenReads && hasOpenClients && isLocal && !isProxied && scope(of: request) != .read
@@ -58,8 +59,9 @@ struct AdminGuard {
         return parts.count == 2 && parts[0].lowercased() == "bearer" ? String(parts[1]) : nil
     }
 
-    /// Recognises requests of foreign web pages. A page can point its own name at this port (DNS rebinding), but the
-    /// browser then sends that name as Host. A request without Host does not come from a browser.
+    /// Returns an error if `request` comes from a web page of another site; otherwise nil. Such a page can point its
+    /// own host name at this port (DNS rebinding), but the browser then sends that name in the Host header. A request
+    /// without Host does not come from a browser.
     private func checkOrigin(_ request: HTTPRequest) -> AdminError? {
         let host = request.header("host")?.lowercased()
         if let host, !isOwn(host) {

@@ -5,7 +5,7 @@ import HoldfastSystemIO
 /// HTTP server for operators. It checks each request with `AdminGuard`, and then serves the API, the browser page,
 /// `/metrics`, `/status` or a health probe.
 final class AdminPort {
-    /// Maximum number of unanswered requests of one host. A request counts even after its connection has ended.
+    /// Maximum number of pending requests from one host. A request counts even after its connection has ended.
     private static let maximumRequestsPerHost = 64
 
     let api: AdminAPI
@@ -15,7 +15,7 @@ final class AdminPort {
     private var metrics: MetricsReporter?
     private var server: HTTPServer?
     private(set) var refusals = RefusalLogFilter()
-    /// Number of unanswered requests, by host.
+    /// Number of pending requests, by host.
     private var pendingRequests: [String: Int] = [:]
 
     /// Opens the port.
@@ -28,7 +28,7 @@ final class AdminPort {
         metrics = MetricsReporter(context, lags, queues, disk: disk, port: self)
         let address = context.configuration.adminListen
         var settings = HTTPServerSettings(host: address.host, port: address.port)
-        // A browser keeps up to six connections open.
+        // Allow more connections if file descriptors permit: each browser keeps up to six open.
         let affordable = (ProcessMetrics.descriptorLimit ?? 0) / 16
         settings.maximumConnections = min(max(affordable, settings.maximumConnections), 512)
         settings.pathLimits = [AdminAPI.prefix + "/message/send": 64 << 10]

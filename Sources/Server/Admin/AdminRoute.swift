@@ -4,29 +4,29 @@ struct AdminRoute: Sendable {
 
     enum Method: String {
         case get = "GET"
-        /// Needs the admin token. Every operation that changes something or reveals all records must use it.
+        /// Needs the admin token. Every operation that changes something or reveals all records must use POST.
         case post = "POST"
     }
 
     /// Node that runs the handler.
     enum Target {
-        /// The node that the caller has asked.
+        /// The node that received the request.
         case local
-        /// Like `local`, but the handler asks all nodes. Callers share a cached response.
+        /// The node that received the request; its handler queries all nodes. Callers share a cached response.
         case allNodes
         /// The leader, or this node if the leader does not respond. Callers share a cached response.
         case preferLeader
-        /// The leader. Without one, the request fails.
+        /// The leader. Without a leader, the request fails.
         case leader
         /// The leader. The response then waits until this node has applied the change, so the caller can read it here.
         case leaderThenApply
-        /// Any node, but only other nodes may ask.
+        /// The node that received the request. Only other nodes may call the route; HTTP clients cannot.
         case peer
     }
 
     let method: Method
     let target: Target
-    /// Whether the handler may take long. It then runs as a step of the `ScanScheduler`, unless too many steps wait.
+    /// Whether the handler may run long. Such a handler is queued in the `ScanScheduler`, or refused if that is full.
     let isScan: Bool
     let handler: @Sendable (AdminResources) -> Handler
 

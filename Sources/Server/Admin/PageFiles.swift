@@ -4,7 +4,7 @@ import HoldfastSystemIO
 
 /// Files of the browser page. They reveal nothing about the cluster, so they need no token.
 enum PageFiles {
-    /// The page may load only files of this node, and no other site may show it in a frame.
+    /// Content Security Policy. The page may load files only from this node, and no other site may show it in a frame.
     private static let policy = "default-src 'self'; object-src 'none'; base-uri 'none'; form-action 'none'; "
         + "frame-ancestors 'none'"
 
@@ -22,7 +22,7 @@ enum PageFiles {
             }
             let body = ByteSlice(UnsafeBufferPointer(start: file.bytes, count: file.count))
             var response = HTTPResponse(contentType: type, body: body)
-            // With "no-cache" the browser asks each time, so it never mixes the files of two builds.
+            // With "no-cache" the browser revalidates each file, so it never mixes the files of two builds.
             response.headers = [
                 ("ETag", "\"\(body.count)-\(CRC32C.checksum(body))\""), ("Cache-Control", "no-cache"),
                 ("Content-Security-Policy", policy), ("X-Content-Type-Options", "nosniff"),

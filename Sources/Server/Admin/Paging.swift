@@ -24,15 +24,18 @@ struct NameSearch {
 
     private static func lowered(_ byte: UInt8) -> UInt8 { byte &- UInt8(ascii: "A") < 26 ? byte | 0x20 : byte }
 
-    /// `name` is evaluated only if there is a text to look for. Only its first 1024 bytes count.
+    /// Whether `name` contains the search text in its first 1024 bytes. An empty text matches without evaluating
+    /// `name`.
     func matches(_ name: @autoclosure () -> String) -> Bool {
         text.isEmpty || name().utf8.prefix(1024).map(Self.lowered).withUnsafeBytes { $0.contains(bytes: text.bytes) }
     }
 }
 
 extension AdminHandler {
-    /// Makes one page of a list with `count` items, in steps. `weigh` returns nil for items to leave out. Heavy items
-    /// come first, and equal ones keep their order. `row` returns nil if the item was deleted meanwhile.
+    /// Sorts a list of `count` items and builds one page of it, spread over several event loop turns.
+    /// - `weigh` returns an item's sort key, or nil to leave the item out. Larger keys come first; ties keep their
+    ///   order.
+    /// - `row` returns an item's row, or nil if the item was deleted meanwhile.
     func makePage(
         _ count: Int, _ paging: Paging, weigh: @escaping (Int) -> Int64?, row: @escaping (Int) -> Document?,
         then completion: @escaping (_ total: Int, _ rows: [Document]) -> Void

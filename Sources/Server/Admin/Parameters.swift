@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Parameters of a request to the admin API: the members of a JSON object. Those of a GET request are all strings.
+/// Parameters of a request to the admin API: the members of a JSON object. In a GET request, all values are strings.
 struct Parameters {
     /// Path of the request, without the API's prefix.
     let path: String
@@ -15,7 +15,7 @@ struct Parameters {
         unread = try body.jsonMembers()
     }
 
-    /// Throws if a member was not read.
+    /// Throws if the request has a parameter that the handler did not read, such as an unknown or repeated one.
     func finish() throws(AdminError) {
         if let other = unread.first { throw .badRequest("'\(other.0)' is unknown, or given twice") }
     }

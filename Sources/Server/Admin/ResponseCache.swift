@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastSystemIO
 
-/// Keeps the responses to reads for a short time, so that callers with the same request share one. Only the event loop
+/// Caches the responses to reads for a short time, so that identical requests share one response. Only the event loop
 /// uses it.
 final class ResponseCache {
     private final class Entry {
@@ -10,8 +10,9 @@ final class ResponseCache {
         var waiters: [Responder] = []
     }
 
-    /// Maximum number of cached responses, and their maximum total size in bytes.
+    /// Maximum number of cached responses.
     private static let maximumCount = 256
+    /// Maximum total size of the cached responses, in bytes.
     private static let maximumBytes = 32 << 20
 
     private let loop: EventLoop
@@ -21,7 +22,8 @@ final class ResponseCache {
 
     func removeAll() { entries = [:] }
 
-    /// Calls `compute` only if no response for `key` is cached or being computed. Errors are not kept.
+    /// Responds with the cached response for `key`. Calls `compute` only if no response is cached or being computed.
+    /// Error responses are not cached.
     func respond(
         to key: ByteString, lifetime: Duration, _ respond: @escaping Responder, _ compute: (@escaping Responder) -> Void
     ) {

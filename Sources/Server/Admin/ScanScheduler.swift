@@ -4,21 +4,24 @@ import HoldfastSystemIO
 /// Runs the long loops of the admin port in short steps, one step per turn of the event loop, so that clients are
 /// served in between. Only the event loop uses it.
 final class ScanScheduler {
-    /// The closures are in a struct because Swift wraps a bare closure each time that it is put into an array. Each
-    /// step would then take more time and more stack than the one before.
+    /// One scheduled loop.
+    ///
+    /// This is a struct because Swift wraps a bare closure each time it is put into an array. Each step would then take
+    /// more time and more stack than the step before.
     private struct Scan {
         /// Visits the next item; false if there is none.
         let advance: () -> Bool
         let done: () -> Void
     }
 
-    /// Steps are short, because a client's request takes several turns and waits for one step in each of them.
+    /// Minimum duration of a step. It is short, because a client's request takes several event loop turns and is
+    /// delayed by one step in each turn.
     static let shortestStep = Duration.microseconds(25)
     private static let longestStep = Duration.microseconds(2_500)
 
     private unowned let loop: EventLoop
     private let now: () -> Instant
-    /// The first scan takes the next step.
+    /// Unfinished scans, in round-robin order. The first scan takes the next step.
     private var waiting: [Scan] = []
 
     /// `now` reads a monotonic clock.
@@ -36,12 +39,14 @@ final class ScanScheduler {
         if waiting.count == 1 { scheduleStep() }
     }
 
-    /// Calls `work` as one step, so that requests that arrive together do not all begin in the same turn.
+    /// Runs `work` in an event loop turn of its own, so that requests that arrive together do not all start in one
+    /// turn.
     func schedule(_ work: @escaping () -> Void) { run(0..<0, { _ in }, then: work) }
 
     private func scheduleStep() { loop.soon { [self, since = now()] in takeStep(waitingSince: since) } }
 
-    /// A step lasts a quarter of the time that it has waited. So scans also end soon on a busy loop with long turns.
+    /// Runs one step of the first scan. The step lasts a quarter of the time that it waited, within limits. So scans
+    /// still make progress when event loop turns are long.
     private func takeStep(waitingSince since: Instant) {
         let (scan, start) = (waiting[0], now())
         let end = start + min(max((start - since) / 4, Self.shortestStep), Self.longestStep)

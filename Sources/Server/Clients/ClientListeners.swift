@@ -7,7 +7,7 @@ final class ClientListeners {
     private struct Port {
         let configuration: ListenerConfiguration
         let gateway: any Gateway
-        /// For a TLS port, it serves the connections that the port's `TLSListener` decrypts.
+        /// Listener that serves the port's connections. For a TLS port, it gets them decrypted from the `TLSListener`.
         let listener: Listener
     }
 
@@ -50,7 +50,7 @@ final class ClientListeners {
                 }
             }
         }
-        // The plain ports of all protocols share one limit, so that another protocol needs no further open files.
+        // All ports without TLS share one connection limit, so that adding a protocol needs no more file descriptors.
         let sharing = ports.filter(\.configuration.sharesConnectionLimit).map(\.listener)
         for listener in sharing {
             listener.otherConnectionCount = { [others = sharing.filter { $0 !== listener }] in
@@ -83,7 +83,7 @@ final class ClientListeners {
         let decrypted = Listener(adoptingOn: loop, settings: settings, files: files)
         let arrivals = loop.makeMailbox(of: TLSListener.Arrival.self) { [unowned self] arrivals in
             for arrival in arrivals {
-                // The handshake was still running when the ports were closed.
+                // Refuse a client whose TLS handshake finished after the ports were closed.
                 if isClosed {
                     arrival.refuse()
                     continue
@@ -121,8 +121,10 @@ final class ClientListeners {
         return limit
     }
 
-    /// Number of clients that each port may have, with a warning if that is less than `wanted`. The process may have
-    /// `openFiles` open files, half of them for the log. A client takes one on the plain port, three on a secure port.
+    /// Computes the maximum number of clients per port from the process's limit on open files. Half of `openFiles` is
+    /// reserved for the log. A client needs one file on the plain port, and three on a secure port.
+    /// - Returns: The limit, and a warning for the operator if the limit is below `wanted`; otherwise the warning is
+    ///   nil.
     static func clientLimit(wanted: Int, openFiles: Int, securePorts: Int) -> (limit: Int, warning: String?) {
         let filesPerClient = 2 * (1 + 3 * securePorts)
         let limit = min(wanted, openFiles / filesPerClient)
@@ -145,7 +147,7 @@ final class ClientListeners {
         ports.reduce(0) { $0 + ($1.gateway === gateway ? $1.listener.connectionCount : 0) }
     }
 
-    /// Address of the gateway's first port; nil if it has none.
+    /// Address of the gateway's first port; nil if the gateway has no port.
     func address(of gateway: any Gateway) -> Address? {
         ports.first { $0.gateway === gateway }?.configuration.address
     }

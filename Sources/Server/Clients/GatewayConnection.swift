@@ -17,7 +17,7 @@ final class GatewayConnection: ConnectionHandler, ClientConnection {
     /// Largest frame of a client that has not logged in yet, in bytes.
     private static let maximumFrameBeforeLogin = 64 * 1024
 
-    /// `subject` is that of the client's certificate; nil if it has none.
+    /// `subject` is the subject of the client's TLS certificate; nil if the client has no certificate.
     init(
         _ connection: Connection, _ listener: ClientListener, _ gateway: any Gateway, _ hub: GatewayHub,
         subject: String?, logger: LineLogger

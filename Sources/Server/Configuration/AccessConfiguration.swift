@@ -8,7 +8,7 @@ struct AccessConfiguration: Sendable {
     /// Certificate and key files; nil if no listener uses TLS.
     let tlsFiles: TLSFiles?
     let settings: AccessSettings
-    /// Whether any listener checks who its clients are, or what they may do.
+    /// Whether clients are authenticated or authorised on any listener.
     let checksClients: Bool
 
     init(_ values: SettingValues) throws(ConfigurationError) {

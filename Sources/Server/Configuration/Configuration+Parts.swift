@@ -46,7 +46,7 @@ extension LeaderTaskSettings {
         let transactions = try values.integer("transactional-id-expiration-ms", in: 1000...Int(Int32.max))
         let producers = try values.integer("producer-id-expiration-ms", in: 1000...Int(Int32.max))
         (transactionExpirationMilliseconds, producerExpirationMilliseconds) = (Int64(transactions), Int64(producers))
-        // Nothing is kept for more than twice its time.
+        // Check at least once per expiration period, so that nothing is kept for more than twice that period.
         expirationCheckMilliseconds = min(expirationCheckMilliseconds, transactions, producers)
         offsetCheckMilliseconds = min(offsetCheckMilliseconds, Int(offsetRetentionMilliseconds))
     }

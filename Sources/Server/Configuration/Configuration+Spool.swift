@@ -10,7 +10,8 @@ package protocol SpoolReporter: AnyObject {
 }
 
 extension Configuration {
-    /// Makes the node the store of a spool: it has no peers, keeps every record, and its log has at most `bytes`.
+    /// Configures the node as the local store of a spool (a store-and-forward node). Such a node has no peers, and its
+    /// log is limited to `bytes`.
     package mutating func becomeSpool(maximumBytes bytes: Int) {
         spoolBytes = bytes
         peerListen = Address(host: peerListen.host, port: 0)

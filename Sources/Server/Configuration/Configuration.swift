@@ -39,9 +39,9 @@ package struct Configuration: Sendable {
     package var electionMilliseconds: Int
     package var heartbeatMilliseconds: Int
     package var logLevel: LogLevel
-    /// Maximum size of the log in bytes, if this node is the store of a spool; otherwise nil.
+    /// Maximum size of the log in bytes if this node runs as a spool (a store-and-forward node); otherwise nil.
     var spoolBytes: Int?
-    /// Whether a spool leaves out damaged records that it has not delivered.
+    /// Whether a spool may discard damaged records that it has not delivered yet (`--give-up-damaged`).
     package var givesUpDamage = false
     var access: AccessConfiguration
 

@@ -9,18 +9,19 @@ protocol ProtocolConfiguration: Sendable {
     static var listenerSettings: [Setting] { get }
     /// Settings that `--help` lists after those of the admin port.
     static var featureSettings: [Setting] { get }
-    /// Name of the main listener, if the nodes advertise its address to clients. A request to add a node may have a
-    /// member of this name, and the setting `NAME-advertise` changes the address.
+    /// Name of the main listener, if the nodes advertise its address to clients. The name is also a JSON field in the
+    /// request that adds a node, and the prefix of the setting `NAME-advertise`.
     static var advertisedListener: String? { get }
     /// Decodes what the protocol stores in the headers of a record, for `/messages`. Runs on a worker thread.
     static func details(of message: MessageDocument, headers: [RecordHeader]) -> MessageDetails
 
-    /// `checksClients` is true if ACLs are enforced, or if an earlier protocol in the list checks its clients.
+    /// Reads the protocol's settings. `checksClients` is true if ACLs are enforced, or if an earlier protocol in
+    /// `Protocols.all` authenticates its clients.
     init(_ values: SettingValues, checksClients: Bool) throws(ConfigurationError)
 
     /// Ports of the protocol. The main listener comes first.
     var listeners: [ListenerConfiguration] { get }
-    /// Whether the protocol's listeners check who their clients are.
+    /// Whether the protocol's listeners authenticate their clients.
     var checksClients: Bool { get }
     /// Host name by which clients know this node; nil if the protocol advertises none.
     var advertisedHost: String? { get }
@@ -49,6 +50,6 @@ struct ListenerConfiguration: Sendable {
     let sharesConnectionLimit: Bool
     /// Address at which clients are told to connect; nil if the protocol does not advertise addresses.
     var advertised: Address?
-    /// Whether the node runs without this port if it cannot be opened.
+    /// Whether the node still starts if this port cannot be opened.
     var isOptional = false
 }

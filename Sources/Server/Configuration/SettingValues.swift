@@ -5,7 +5,7 @@ import HoldfastSystemIO
 package struct SettingValues: Sendable {
     private var values: [String: String] = [:]
 
-    /// `arguments` are the words after `holdfast serve`. `readFile` returns the text of the configuration file.
+    /// Merges the settings. `arguments` are the words after `holdfast serve`. `readFile` loads the configuration file.
     package init(
         arguments: [String], environment: [String: String],
         readFile: (String) throws(ConfigurationError) -> String
@@ -42,8 +42,9 @@ package struct SettingValues: Sendable {
     /// Environment variables that begin with HOLDFAST_ but are not settings: only tests read them.
     private static let testVariables: Set<String> = ["HOLDFAST_REWRITE"]
 
-    /// Whether Kubernetes sets this variable in every container, for services named `holdfast` or `holdfast-…`.
-    /// Compares whole words: a search with `String.contains` would add a megabyte of Swift's libraries to the program.
+    /// Whether this is a variable that Kubernetes sets in every container for a service named `holdfast` or
+    /// `holdfast-…`. The check compares whole words, because `String.contains` would link a megabyte of Swift's
+    /// libraries.
     private static func isKubernetesVariable(_ name: String, _ value: String) -> Bool {
         let words = name.split(separator: "_")
         let isNamed = zip(words, words.dropFirst()).contains { (word: Substring, next: Substring) in

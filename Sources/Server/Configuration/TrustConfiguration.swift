@@ -31,7 +31,8 @@ struct TrustConfiguration: Sendable {
 }
 
 extension Configuration {
-    /// Reads the cluster key from the data directory. Only a node that listens on loopback alone may have none.
+    /// Reads the cluster key from the data directory. If the key is missing, returns nil when all ports are on
+    /// loopback, and throws otherwise.
     func readKey() throws(ServerError) -> ClusterKey? {
         do throws(KeyFileError) {
             if let key = try ClusterKey.read(inDirectory: data) { return key }

@@ -23,7 +23,7 @@ final class GracefulShutdown {
     /// Time of the request to stop; nil while the node serves.
     private var startedAt: Instant?
     private var wasLeader = false
-    /// Time until which a former leader redirects its clients; nil if it has not begun to.
+    /// Time until which a former leader redirects its clients; nil until redirection begins.
     private var redirectDeadline: Instant?
     /// Time until which clients may finish the closing handshake; nil until their sessions are closed.
     private var closeDeadline: Instant?
@@ -69,7 +69,8 @@ final class GracefulShutdown {
         loop.stop()
     }
 
-    /// Returns whether another node leads, and clients have had time to learn of it.
+    /// Starts the grace period once leadership has moved. Returns true when this node no longer leads and that period,
+    /// in which clients learn of the new leader, is over.
     private func redirectClients() -> Bool {
         if hub.replica.isLeader || hub.replica.isTransferringLeadership { return false }
         if redirectDeadline == nil, wasLeader, hasClients(.redirectClients) {
@@ -78,7 +79,7 @@ final class GracefulShutdown {
         return loop.now >= redirectDeadline ?? .zero
     }
 
-    /// Begins the closing handshake of the protocols that have one. Returns whether it has ended.
+    /// Begins the closing handshake for protocols that have one. Returns true once it has finished or timed out.
     private func closeSessions() -> Bool {
         if closeDeadline == nil {
             closeDeadline = loop.now + Self.gracePeriod

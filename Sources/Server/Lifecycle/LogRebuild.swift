@@ -4,15 +4,16 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastSystemIO
 
-/// Rebuilds the log of a node without peers, such as a spool, without its damaged data: no other node has a copy.
-/// The node does so by itself only if that data is no longer needed.
+/// Rebuilds a damaged log, leaving out the damaged data. This is for a node without peers, such as a spool, which
+/// cannot fetch a copy. The rebuild is automatic only if the damaged data is no longer needed.
 struct LogRebuild {
     let disk: any Disk
     let configuration: Configuration
     let logger: LineLogger
 
-    /// Writes a marker, so that the next start rebuilds the log. The marker is needed because a start checks only the
-    /// newest entries. Returns false if a rebuild cannot repair `fault`, or if the marker cannot be written.
+    /// Writes a marker file, so that the next start rebuilds the log. Without the marker, the start could miss the
+    /// damage, because it checks only the newest entries. Returns false if a rebuild cannot repair `fault`, or if the
+    /// marker cannot be written.
     func schedule(after fault: NodeError, of replica: Replica) -> Bool {
         let alone = Membership(voters: [configuration.node.rawValue])
         guard case .noCopyLeft = fault, replica.raft.membership == alone else { return false }
@@ -34,8 +35,8 @@ struct LogRebuild {
         if isMarked { try run() }
     }
 
-    /// Rebuilds the log, and restarts the process. Returns only if the node has peers. Throws if data would be
-    /// lost that the operator has not given up.
+    /// Rebuilds the log, and restarts the process. Returns only if the node has peers. Throws if needed data would be
+    /// lost, unless the operator has set `--give-up-damaged`.
     func run() throws(ServerError) {
         try translatingErrors {
             let (settings, entropy) = (configuration.nodeSettings.log, SystemEntropy())
@@ -54,7 +55,7 @@ struct LogRebuild {
                 membership: Membership(voters: survivor.voters))
             try survivor.image.install(on: disk, as: identity, settings: settings, entropy: entropy)
             logger.warning("the log was rebuilt without the damaged data; the node restarts")
-            // The old files take their space until this process closes them.
+            // Restart to free the disk space of the old files, which this process still holds open.
             restartProcess()
         }
     }

@@ -1,7 +1,7 @@
 import Glibc
 import HoldfastSystemIO
 
-/// Makes `signals` end the process with exit code 0 while it starts. `EventLoop.handleSignals` changes this later.
+/// Makes `signals` end the process with exit code 0 during startup. `EventLoop.handleSignals` takes them over later.
 func endProcess(on signals: [Int32]) {
     var set = sigset_t()
     sigemptyset(&set)
@@ -9,7 +9,7 @@ func endProcess(on signals: [Int32]) {
         signal(number) { _ in _exit(0) }
         sigaddset(&set, number)
     }
-    // After `restartProcess`, these signals are still blocked: a new program inherits the mask of the old one.
+    // Unblock the signals: after `restartProcess`, the new program inherits the old program's signal mask.
     pthread_sigmask(SIG_UNBLOCK, &set, nil)
 }
 

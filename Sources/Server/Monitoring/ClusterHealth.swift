@@ -9,15 +9,15 @@ struct ClusterHealth {
         let isConnected: Bool
         /// Whether the node at this member's address belongs to another cluster with the same id.
         var isForeign = false
-        /// The node's report for the overview; nil if it does not answer.
+        /// The node's report for the overview; nil if it does not respond.
         let report: JSONValue?
-        /// Log entries that the node's disk lacks, according to the leader.
+        /// Number of log entries that the node's disk lacks, according to the leader.
         let lag: Int64?
 
         var isReachable: Bool { report != nil }
     }
 
-    /// Lag from which a follower counts as behind. Under load, a few hundred entries are in flight at any time.
+    /// Lag, in log entries, at which a follower raises an alarm. Under load, a lag of a few hundred entries is normal.
     private static let largeLag: Int64 = 10_000
     private static let largeClockDifferenceMilliseconds: Int64 = 10_000
 
@@ -25,7 +25,8 @@ struct ClusterHealth {
     private var colour = "green"
     private var summary: String
 
-    /// `best` is the leader's report, or else that of this node. `spool` is the status of a spool, if this node is one.
+    /// Evaluates the reports. `best` is the leader's report, or this node's report if the leader sent none. `spool` is
+    /// the spool status; nil unless this node runs as a spool.
     init(_ members: [Member], leader: Int64?, best: JSONValue, spool: JSONValue?) {
         let nodes = members.count == 1 ? "the only node is" : "all \(members.count) nodes are"
         summary = "Everything is all right: \(nodes) up."
@@ -94,7 +95,7 @@ struct ClusterHealth {
                 "It may be left from an earlier restore. Stop it, empty its directory, and restore it again.")
         }
         guard let report = member.report, let status = report["status"] else {
-            // Only a leader can remove a node.
+            // Suggest removal only if there is a leader, because only a leader can remove a node.
             let removal = hasLeader
                 ? " Only if its data is lost permanently, run 'holdfast cluster remove --node \(id)'." : ""
             let advice = member.isConnected
@@ -129,7 +130,7 @@ struct ClusterHealth {
         }
     }
 
-    /// The first alarm sets the colour and the summary.
+    /// Adds an alarm. The first alarm also sets the cluster's colour and summary.
     private mutating func raise(_ level: String, _ code: String, _ node: NodeID?, _ text: String, _ advice: String) {
         if alarms.isEmpty { (colour, summary) = (level, level == "red" ? text : text + " Clients are still served.") }
         alarms.append(["level": level, "code": code, "node": node, "text": text, "advice": advice])

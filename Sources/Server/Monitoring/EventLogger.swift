@@ -44,7 +44,7 @@ struct EventLogger {
                 "messages have reached no queue, and are dropped",
                 ["exchange": name, "vhost": host, "count": notice.count])
         case .dropped(let reason):
-            // Many applications purge and delete queues routinely.
+            // Purges and deletions are routine in many applications, so they are not logged as warnings.
             logger.log(
                 reason == .purged || reason == .deleted ? .info : .warning, "messages dropped",
                 ["queue": name, "vhost": host, "reason": reason.rawValue, "count": notice.count])

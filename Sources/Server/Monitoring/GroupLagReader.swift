@@ -34,7 +34,7 @@ final class GroupLagReader: AdminHandler {
 
     let context: AdminContext
     private var pendingReads = 0
-    /// Whether the batch at a group's next offset is a transaction marker. Only batches of that size are listed.
+    /// Cache of whether the batch at a position is a transaction marker. Only batches of a marker's size have an entry.
     private var markers: [BatchPosition: Bool] = [:]
 
     init(_ context: AdminContext) { self.context = context }
@@ -46,8 +46,8 @@ final class GroupLagReader: AdminHandler {
 
     /// Number of offsets between a committed offset and the partition's end; nil if there is no such partition.
     ///
-    /// A consumer commits the offset after its last record. In a transactional topic a marker is there, which does not
-    /// count: otherwise the group would seem to fall behind whenever the producers pause.
+    /// A transaction marker at the committed offset does not count. Consumers commit the offset after their last
+    /// record, so a caught-up group would otherwise show lag whenever transactional producers pause.
     func records(behind offset: CommittedOffset) -> Int64? {
         guard let partition = broker.partition(offset.key) else { return nil }
         let next = max(offset.offset, partition.logStartOffset)
@@ -55,8 +55,8 @@ final class GroupLagReader: AdminHandler {
         return partition.endOffset - next - (isMarker(BatchPosition(key: offset.key, offset: next)) ? 1 : 0)
     }
 
-    /// Whether the batch is a transaction marker. If it is not in memory, this begins to read it for the next
-    /// caller, and returns false.
+    /// Whether the batch at `position` is a transaction marker. If the batch is not in memory, returns false and starts
+    /// a background read, so that a later call has the result.
     private func isMarker(_ position: BatchPosition) -> Bool {
         if let known = markers[position] { return known }
         var ranges: [StoredRange] = []
@@ -83,7 +83,8 @@ final class GroupLagReader: AdminHandler {
         return GroupLag(end: end, records: count, milliseconds: age)
     }
 
-    /// Age in milliseconds. If the index is on disk, this begins to read it for the next caller, and returns nil.
+    /// Age of the batch at `offset`, in milliseconds. If the offset index is not in memory, returns nil and starts
+    /// loading the index for a later call.
     private func age(ofBatchAt offset: Int64, _ key: PartitionKey) -> Int64? {
         var ranges: [StoredRange] = []
         let outcome = replica.reader.locate(key, from: offset, maximumBytes: 0, into: &ranges)
@@ -91,7 +92,7 @@ final class GroupLagReader: AdminHandler {
             pendingReads += 1
             replica.reader.loadOffsetIndex(key, at: position) { [self] _ in pendingReads -= 1 }
         }
-        // Records without a timestamp have -1.
+        // A batch without a timestamp has -1 there; report its age as 0.
         return ranges.first.map { $0.maxTimestamp < 0 ? 0 : max(context.loop.wallMilliseconds - $0.maxTimestamp, 0) }
     }
 }

@@ -7,7 +7,7 @@ import HoldfastNode
 struct GroupMetrics: Sendable {
     fileprivate typealias PartitionLag = (topic: String, partition: UInt32, lag: GroupLag)
 
-    /// In `lags`, the partitions of a topic are adjacent.
+    /// Measured groups. In `lags`, the partitions of a topic are adjacent.
     fileprivate var groups: [(name: String, members: Int, lags: [PartitionLag])] = []
 
     func add(to page: inout MetricsPage) {
@@ -37,11 +37,12 @@ struct GroupMetrics: Sendable {
 }
 
 extension GroupLagReader {
-    /// Measures the first groups by name, on the leader only: the state of another node may be older.
+    /// Collects the metrics of the first `metrics-max-groups` groups in name order. Only the leader reports groups,
+    /// because the state of other nodes may be stale.
     func measureGroups(_ completion: @escaping (GroupMetrics) -> Void) {
         guard replica.isLeader else { return completion(GroupMetrics()) }
         sortGroupNames { [self] all in
-            // A name is repeated for each partition, and may have 32 KiB.
+            // Skip groups with long names: a name can have 32 KiB, and the metrics repeat it for each partition.
             let names = all.lazy.filter { $0.utf8.count <= 255 }.prefix(context.configuration.groupsInMetrics)
             var metrics = GroupMetrics()
             metrics.groups = names.compactMap(broker.group(named:)).map { ($0.name, $0.memberCount, []) }

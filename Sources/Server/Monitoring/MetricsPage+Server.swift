@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastSystemIO
 
-/// Buckets of a histogram. All nodes always use the same ones, so that Prometheus can add them up.
+/// Buckets of a histogram. All nodes always use the same buckets, so that Prometheus can add them up.
 enum HistogramScale {
     /// Durations, recorded in nanoseconds: from 1 µs to 73 minutes.
     case seconds

@@ -5,7 +5,8 @@ import HoldfastNode
 import HoldfastQueues
 
 extension MetricsReporter {
-    /// Adds the metrics of the queues, on the leader only. Sums cover all queues; only the first have their own series.
+    /// Adds the queue metrics, on the leader only. The sums cover all queues. Only the first `metrics-max-queues`
+    /// queues get their own series.
     func addQueueMetrics(_ totals: QueueTotals?, to page: inout MetricsPage) {
         guard let totals, let manager = replica.leader?.queues else { return }
         page.gauge("holdfast_queues", "queues in all virtual hosts", totals.queues)
@@ -13,7 +14,7 @@ extension MetricsReporter {
         page.gauge("holdfast_expiry_held", "1 while the queues of a restored backup do not expire", isHeld ? 1 : 0)
         page.gauge("holdfast_queues_with_alarm", "queues that need attention", manager.alarms(limit: 0).count)
         page.add(queues: [("", totals)], prefix: "holdfast_queues")
-        // Exclusive queues have random names and short lives. Each would leave its series in Prometheus.
+        // Leave out exclusive queues: with their random names and short lives, they would fill Prometheus with series.
         let reports = manager.reports(
             host: nil, from: "", limit: context.configuration.queuesInMetrics, withExclusive: false)
         let series = reports.map { report -> (String, any QueueStatistics) in
@@ -49,7 +50,7 @@ extension MetricsPage {
         counters("dead_lettered", "messages moved as dead letters") { $0.deadLettered }
         counters("dropped", "messages removed without an ack, for any reason") { $0.dropped }
         for queue in queues {
-            // The sums have all reasons from the start, so that an alert sees the first drop.
+            // For the sums, report every reason even at zero, so that an alert sees the increase at the first drop.
             let drops = queue.statistics.counters.drops
             for reason in DropReason.allCases where queue.labels.isEmpty || drops[reason] != nil {
                 counter(

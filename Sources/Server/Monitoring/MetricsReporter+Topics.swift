@@ -3,7 +3,7 @@ import HoldfastGatewayCore
 import HoldfastNode
 
 extension MetricsReporter {
-    /// Adds the sums of the traffic. The leader also adds series for the first topics by name.
+    /// Adds the total traffic. The leader also adds series for the first `metrics-max-topics` topics in name order.
     func addTopicMetrics(to page: inout MetricsPage) {
         page.add(traffic: [("", totalTraffic)], prefix: "holdfast")
         guard replica.isLeader else { return }

@@ -12,7 +12,7 @@ final class QueueTotalsReader: AdminHandler {
 
     init(_ context: AdminContext) { self.context = context }
 
-    /// `completion` gets nil if this node does not lead.
+    /// Computes the totals of all queues. `completion` gets nil if this node does not lead.
     func read(_ completion: @escaping (QueueTotals?) -> Void) {
         guard let manager = replica.leader?.queues else { return completion(nil) }
         waiters.append(completion)

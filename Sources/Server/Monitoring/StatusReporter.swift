@@ -32,8 +32,8 @@ final class StatusReporter: AdminHandler {
 
     func respond(_ respond: @escaping Responder) { requests.request(respond) }
 
-    /// Tells load balancers whether clients can use this node. With low disk space, it still counts as ready: consumers
-    /// read from it, and it must accept requests that free space.
+    /// Tells load balancers whether clients can use this node. A node with low disk space still counts as ready: it
+    /// serves consumers, and must accept requests that free space.
     var readiness: HTTPResponse {
         let status = node.status
         var text = status.isReady ? "ready" : "not ready"
@@ -112,7 +112,7 @@ final class StatusReporter: AdminHandler {
         return count + Document(totals.statistics) + rest
     }
 
-    /// Calls `completion` with the first groups by name.
+    /// Calls `completion` with one row for each of the first `maximumRows` groups in name order.
     private func listGroups(_ completion: @escaping ([Document]) -> Void) {
         guard broker.groupCount > 0 else { return completion([]) }
         lags.sortGroupNames { [self] names in

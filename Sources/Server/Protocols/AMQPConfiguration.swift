@@ -21,7 +21,8 @@ struct AMQPConfiguration: ProtocolConfiguration {
     private var settings = AMQPSettings()
     private let maximumMessageBytes: Int
 
-    /// If other ports check their clients, AMQP needs logins by default. Otherwise it would bypass those checks.
+    /// Reads the AMQP settings. If other ports check their clients, AMQP requires logins by default, so that clients
+    /// cannot bypass those checks.
     init(_ values: SettingValues, checksClients: Bool) throws(ConfigurationError) {
         let needsLogin = values.isGiven("amqp-login") ? try values.boolean("amqp-login") : checksClients
         maximumMessageBytes = try values.integer("amqp-max-message-bytes", in: 1024...(32 << 20))
@@ -34,7 +35,7 @@ struct AMQPConfiguration: ProtocolConfiguration {
         }
         for (setting, kind) in [("amqp-listen", AMQPListener.plain), ("amqp-tls-listen", .tls)]
         where try values.text(setting) != "off" {
-            // The default address is optional: another node or a RabbitMQ on this machine may have taken it.
+            // Failing to open the default port is not fatal: another node or RabbitMQ on this machine may be using it.
             listeners.append(ListenerConfiguration(
                 setting: setting, listener: kind.listener(needsLogin: needsLogin), address: try values.address(setting),
                 sharesConnectionLimit: kind == .plain, isOptional: !values.isGiven(setting)))

@@ -127,7 +127,7 @@ extension GroupSettings {
         maximumMembers = try values.integer("group-max-size", in: 1...100_000)
         consumerSessionMilliseconds = try values.integer("group-consumer-session-ms", in: 100...Int(Int32.max))
         consumerHeartbeatMilliseconds = try values.integer("group-consumer-heartbeat-ms", in: 10...600_000)
-        // Longer texts do not fit into old versions of Kafka's protocol.
+        // The upper bound is the maximum length of a string in old versions of Kafka's protocol.
         maximumMetadataBytes = try values.integer("offset-metadata-max-bytes", in: 0...Int(Int16.max))
         guard minimumSessionMilliseconds <= maximumSessionMilliseconds else {
             throw ConfigurationError(

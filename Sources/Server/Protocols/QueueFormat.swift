@@ -1,5 +1,5 @@
 import HoldfastAMQPGateway
 import HoldfastQueues
 
-/// Format of the properties that queues store. It is the same on all nodes, whichever listeners they have.
+/// Format of the message properties that queues store. It is the same on all nodes, regardless of their listeners.
 var queueMessageFormat: any ProtocolProperties.Type { AMQPProperties.self }

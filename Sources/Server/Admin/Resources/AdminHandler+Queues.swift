@@ -5,12 +5,13 @@ import HoldfastQueues
 import HoldfastRecords
 import HoldfastSystemIO
 
-/// Helpers for the requests about queues and exchanges. Only the leader knows the consumers, so they run there.
+/// Helpers for the requests about queues and exchanges. Only the leader knows the consumers, so these requests run on
+/// the leader.
 extension AdminHandler {
     /// Client id of the operator, who may also use the exclusive queues of clients.
     var operatorClient: QueueClient { 0 }
 
-    /// Calls `read` as a step of the scans, after a majority has confirmed that this node leads.
+    /// Confirms with a majority that this node leads, and then runs `read` through the `ScanScheduler`.
     func readQueues(
         _ parameters: Parameters, _ respond: @escaping Responder,
         _ read: @escaping (QueueManager) throws(AdminError) -> Void
@@ -54,7 +55,8 @@ extension AdminHandler {
         replica.compute({ document().response }, respond)
     }
 
-    /// Also checks that all parameters were read.
+    /// Returns the leader's queue manager. Throws if a parameter was not read, if the cluster does not support queues
+    /// yet, or if this node is not a ready leader.
     private func queueManager(_ parameters: Parameters) throws(AdminError) -> QueueManager {
         try parameters.finish()
         guard replica.level >= .queues else {
@@ -67,7 +69,8 @@ extension AdminHandler {
         return manager
     }
 
-    /// A deposed leader must not answer from an old state.
+    /// Runs `work` after a majority has confirmed this node's leadership, so that a deposed leader serves no stale
+    /// state.
     private func afterReadBarrier(
         _ manager: QueueManager, _ respond: @escaping Responder, _ work: @escaping () -> Void
     ) {
@@ -76,10 +79,10 @@ extension AdminHandler {
 }
 
 extension Parameters {
-    /// Maximum number of rows that one request lists, and of messages that it moves.
+    /// Maximum value of `limit`: the number of rows that one request lists, or of messages that it moves.
     private static let maximumLimit = 1000
 
-    /// The parameters `name` and `vhost`. The virtual host is "/" unless it is given.
+    /// Reads the parameters `name` and `vhost`. The virtual host defaults to "/".
     mutating func qualifiedName() throws(AdminError) -> QueueName {
         guard let name = try shortString("name"), !name.isEmpty else { throw .badRequest("'name' is missing") }
         return QueueName(host: try shortString("vhost") ?? "/", name: name)
@@ -89,7 +92,7 @@ extension Parameters {
         try integer("limit", in: 1...Self.maximumLimit) ?? Self.maximumLimit
     }
 
-    /// Positions of the requested bindings or exchanges.
+    /// Reads the parameters `start` and `limit`, as the range of the requested bindings or exchanges.
     mutating func rows() throws(AdminError) -> Range<Int> {
         let start = try integer("start", in: 0...Int(Int32.max)) ?? 0
         return start..<start + (try limit())

@@ -57,7 +57,7 @@ final class BackupResource: AdminHandler {
 }
 
 extension Parameters {
-    /// Required 64-bit number. It may be a string, because JSON integers end at 2^63.
+    /// Reads a required unsigned 64-bit integer. It may be given as a string, because `JSONValue` holds only `Int64`.
     fileprivate mutating func unsigned(_ name: String) throws(AdminError) -> UInt64 {
         let value = take(name)
         guard let number = value?.int.flatMap({ UInt64(exactly: $0) }) ?? value?.text.flatMap({ UInt64($0) }) else {

@@ -5,7 +5,7 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastSystemIO
 
-/// Requests that change the membership, the leader or the cluster level.
+/// Requests that change the membership, the leader or the cluster level (the format version that all nodes use).
 final class ClusterResource: AdminHandler {
     let context: AdminContext
 
@@ -42,7 +42,8 @@ final class ClusterResource: AdminHandler {
         replica.change(change, record: record, completion(about: member, respond))
     }
 
-    /// Writes a configuration with the highest level that all members support, also if the cluster has it already.
+    /// Raises the cluster level (format version) to the highest that all members support. Writes a configuration entry
+    /// even if the cluster already has that level.
     private func upgrade(_ respond: @escaping Responder) {
         do throws(UpgradeError) {
             let level = try replica.membership.commonLevel()

@@ -4,12 +4,13 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastSystemIO
 
-/// Partitions of a group and the members that read them. A worker thread builds it, because a group may have many.
+/// Partitions of a group and the members that read them. A worker thread builds the layout, because a group may have
+/// many partitions.
 private struct GroupLayout: Sendable {
     typealias Member = (id: String, document: Document, partitions: [PartitionKey])
 
     private let names: [UInt32: String]
-    /// Sorted by the names of their topics.
+    /// Partitions of the group, sorted by topic name.
     let keys: [PartitionKey]
     private(set) var owners: [PartitionKey: String] = [:]
     private(set) var members = JSONValue.null
@@ -30,7 +31,7 @@ private struct GroupLayout: Sendable {
     func document(for key: PartitionKey) -> Document { ["topic": names[key.topic] ?? "", "partition": key.partition] }
 }
 
-/// Requests about consumer groups. The members are those of the replicated state, so every node knows them.
+/// Requests about consumer groups. Group members are read from the replicated state, so any node can list them.
 final class GroupResource: AdminHandler {
     let context: AdminContext
     private let lags: GroupLagReader

@@ -3,9 +3,11 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastSystemIO
 
-/// Request of the admin API that changes the membership, the leader or the cluster level.
+/// Request of the admin API that changes the membership, the leader or the cluster level (the format version that all
+/// nodes use).
 enum MembershipRequest {
-    /// `listeners` are the new node's addresses for clients, as far as known. The node announces all after joining.
+    /// Adds a node as a learner. `listeners` has those of its client addresses that the caller knows. The node
+    /// announces all its addresses after it has joined.
     case add(NodeID, peer: Endpoint, listeners: [ListenerAddress])
     case promote(NodeID)
     case remove(NodeID)

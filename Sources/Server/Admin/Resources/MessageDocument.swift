@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastDigests
 import HoldfastRecords
 
-/// A protocol's part of a `MessageDocument`.
+/// Protocol-specific fields of a `MessageDocument`, such as AMQP properties.
 struct MessageDetails {
     var fields: Document = [:]
     /// Record headers that the protocol has decoded into `fields`. They are not listed as headers.
@@ -12,7 +12,8 @@ struct MessageDetails {
 
 /// One message as `/messages` shows it.
 struct MessageDocument {
-    /// Maximum number of headers shown. An empty header takes two bytes in the log, but a thousand in a response.
+    /// Maximum number of headers shown. The limit bounds memory: an empty header takes two bytes in the log, but about
+    /// a thousand while the response is built.
     private static let maximumHeaders = 256
 
     /// The record without its headers.
@@ -57,7 +58,8 @@ struct MessageDocument {
         guard let bytes else { return nil }
         let shown = bytes.slice(0, min(bytes.count, maximum))
         let sizes: Document = ["size": bytes.count, "cut": shown.count < bytes.count]
-        // JSON takes six bytes for a control character. The cut may be inside a character, which has up to four bytes.
+        // Show the bytes as text if they are UTF-8 with few control characters, each of which takes six bytes in JSON.
+        // Truncation may have split the last character, so try dropping up to three trailing bytes.
         let controls = shown.withUnsafeBytes { $0.count { $0 < 32 && $0 != 9 && $0 != 10 && $0 != 13 } }
         for dropped in 0...(shown.count < bytes.count ? min(3, shown.count / 2) : 0) where controls <= 1024 {
             let text = shown.withUnsafeBytes { String(validating: $0.dropLast(dropped), as: UTF8.self) }

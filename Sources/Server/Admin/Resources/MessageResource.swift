@@ -14,7 +14,7 @@ final class MessageResource: AdminHandler {
     private static let maximumPartitions = 64
 
     let context: AdminContext
-    /// Waiting searches. Only the first one runs.
+    /// Queue of searches. Only the first search runs; the others wait.
     private var searches: [MessageSearch] = []
 
     init(_ context: AdminContext) { self.context = context }
@@ -73,7 +73,7 @@ final class MessageResource: AdminHandler {
         }
         searches.append(MessageSearch(replica, query, ranges) { [self] found in
             send(found + ["partitions": bounds, "partitionsLeftOut": asked.count - bounds.count], respond)
-            // The search stays in the list until the next turn, so a search that ends at once is not run inside it.
+            // Start the next search in a later event loop turn. Otherwise searches that finish at once would recurse.
             context.loop.soon { [self] in
                 searches.removeFirst()
                 searches.first?.run()
@@ -110,7 +110,7 @@ final class MessageResource: AdminHandler {
         }
     }
 
-    /// Asks all nodes for the log entry at `index`.
+    /// Queries all nodes for the log entry at `index`, and responds with which nodes have stored and applied it.
     private func traceEntry(_ index: UInt64?, _ head: Document, _ respond: @escaping Responder) {
         let (nodes, term) = (nodes, index.flatMap(replica.log.term(at:)))
         context.channel.gather("/entry", ["index": index ?? 0], from: nodes) { [self] documents in
@@ -130,7 +130,7 @@ final class MessageResource: AdminHandler {
         }
     }
 
-    /// Responds with this node's applied index, and with the term of the entry `index` if it is intact on the disk.
+    /// Responds with this node's applied index. Adds the term of the entry `index` if that entry is intact on disk.
     func describeEntry(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (index, log) = (UInt64(try parameters.integer("index") ?? 0), replica.log)
         let isOnDisk = index >= log.firstIndex && index <= log.flushedIndex && log.damagedRange(at: index) == nil
@@ -148,7 +148,7 @@ extension Parameters {
         return bytes
     }
 
-    /// Offsets with commas between them; none if the parameter is missing.
+    /// Reads a comma-separated list of offsets; empty if the parameter is missing.
     fileprivate mutating func offsets(_ name: String) throws(AdminError) -> [Int64] {
         let parts = try text(name, maximumBytes: 2000)?.description.split(
             separator: ",", omittingEmptySubsequences: false)

@@ -7,12 +7,12 @@ import HoldfastRecords
 
 /// Filter and limits of a request for `/messages`.
 struct MessageQuery: Sendable {
-    /// Largest product of `limit` and `maximumBytes`.
+    /// Upper bound for `limit` times `maximumBytes`, which limits the size of a response.
     private static let maximumResponseBytes = 4 << 20
 
     let isNewestFirst: Bool
     let limit: Int
-    /// Size to which keys and values are cut.
+    /// Size to which keys and values are truncated, in bytes.
     let maximumBytes: Int
     /// Earliest timestamp, in milliseconds since 1970.
     let time: Int64?
@@ -28,10 +28,10 @@ struct MessageQuery: Sendable {
         text = try parameters.text("contains")?.bytes ?? []
     }
 
-    /// Whether most records may not match, so that it pays to read many at once.
+    /// Whether the query filters by key or text. Most records may then not match, so the search reads many at once.
     var isSelective: Bool { key != nil || !text.isEmpty }
 
-    /// Stored size up to which the headers of a message are shown.
+    /// Maximum stored size of a message's headers, in bytes. Larger headers are not shown.
     var headerBytes: Int { min((512 << 10) / limit, 256 << 10) }
 
     func matches(_ message: MessageDocument) -> Bool {
@@ -39,7 +39,8 @@ struct MessageQuery: Sendable {
         guard record.timestamp >= time ?? .min, key == nil || record.key == key else { return false }
         if text.isEmpty { return true }
         func hasText(_ bytes: ByteSlice?) -> Bool { bytes?.withUnsafeBytes { $0.contains(bytes: text) } ?? false }
-        // The stored record also has lengths and numbers. So a match in it must be confirmed field by field.
+        // Search the raw record first, which is fast. It also contains lengths and offsets, so confirm a match by
+        // field.
         guard hasText(message.bytes) else { return false }
         return hasText(record.key) || hasText(record.value)
             || message.headers?.contains {
@@ -51,16 +52,17 @@ struct MessageQuery: Sendable {
 /// Finds the newest or the oldest matching messages of some partitions. It scans one partition after the other, and
 /// keeps the best `limit` messages. A worker thread decodes the batches.
 final class MessageSearch {
-    /// Bytes that one search decodes. Each partition gets an equal share, and at least one batch.
+    /// Number of bytes that one search may decode. Each partition gets an equal share, but at least one batch.
     private static let budget = 16 << 20
-    /// Decoded bytes after which no further partition is begun, because single batches can be very large.
+    /// Hard limit on decoded bytes, after which the search skips all remaining partitions. It is needed because a
+    /// single large batch can exceed `budget`.
     private static let limit = 128 << 20
 
     private let replica: Replica
     private let query: MessageQuery
     private let ranges: [(key: PartitionKey, offsets: Range<Int64>)]
     private let done: (Document) -> Void
-    /// For each partition that was scanned, the part of its range that the answer does not cover.
+    /// For each partition that was scanned, the part of its range that the response does not cover.
     private var remainders: [Range<Int64>] = []
     private var best: [PartitionScan.Found] = []
     private var unreadable = 0
@@ -76,7 +78,7 @@ final class MessageSearch {
         self.done = done
     }
 
-    /// Begins with the next partition.
+    /// Scans the next partition, or finishes the search if none is left.
     func run() {
         guard remainders.count < ranges.count else { return done(document) }
         let (key, offsets) = ranges[remainders.count]
@@ -115,7 +117,7 @@ final class MessageSearch {
         unreadable += scan.unreadable
         decodedBytes += Self.budget / ranges.count - scan.budget
         best = (best + scan.found).sorted { $0.rank < $1.rank }
-        // Dropped messages belong to the next request, so each partition's remainder grows to include them.
+        // Drop the messages beyond the limit, and add their offsets back to `remainders` for the next request.
         while best.count > query.limit, let dropped = best.popLast() {
             let rest = remainders[dropped.index]
             remainders[dropped.index] = query.isNewestFirst
@@ -142,14 +144,15 @@ private struct PartitionScan: Sendable {
     struct Found: Sendable {
         let index: Int
         let offset: Int64
-        /// Order among all partitions, lowest first. It follows the timestamps, but never falls within a partition.
+        /// Sort key across partitions, lowest first. It derives from the timestamp, but never decreases within a
+        /// partition.
         let rank: Int64
         let document: Document
     }
 
     /// Minimum cost of a batch, in bytes, so that the budget also bounds the number of reads.
     private static let batchCost = 1024
-    /// Cost of a batch that cannot be decoded. It may have failed only after many megabytes.
+    /// Bytes charged to the budget for a batch that cannot be decoded: decoding may have failed only after megabytes.
     private static let failureCost = 8 << 20
 
     let query: MessageQuery
@@ -159,7 +162,7 @@ private struct PartitionScan: Sendable {
     /// Offsets that were not looked at yet.
     var rest: Range<Int64>
     var budget: Int
-    /// Rank from which messages are not needed, because other partitions have enough better ones.
+    /// Rank at which the scan stops, because other partitions have already supplied enough better messages.
     let cutoff: Int64?
     var found: [Found] = []
     var unreadable = 0
@@ -205,7 +208,7 @@ private struct PartitionScan: Sendable {
     ) throws {
         let body = try Compression.records(of: batch, header)
         budget -= body.count
-        // Headers are decoded only for the messages of the answer: one record can have millions.
+        // Skip the headers here, because one record can have millions. They are decoded later, and only when needed.
         var records = RecordIterator(header: header, body: body, skipsHeaders: true)
         var matches: [MessageDocument] = []
         while let record = try records.next() {

@@ -33,7 +33,7 @@ final class OutcomeResource: AdminHandler {
 }
 
 extension RecordOutcome {
-    /// Members of the JSON answer. Unknown values are left out.
+    /// Members of the JSON response. Unknown values are left out.
     fileprivate var members: [(String, JSONValue)] {
         switch self {
         case .committed(let offset, let entry):

@@ -9,7 +9,7 @@ import HoldfastSystemIO
 
 /// Requests about the state of the cluster and of this node.
 final class OverviewResource: AdminHandler {
-    /// The quantiles of the commit time cover one to two such periods, as long as a caller keeps asking.
+    /// Period of the commit time quantiles. If a caller polls regularly, the quantiles cover one to two periods.
     private static let commitPeriod = Duration.seconds(3)
 
     let context: AdminContext
@@ -55,8 +55,8 @@ final class OverviewResource: AdminHandler {
         context.channel.gather("/node", [:], from: nodes) { [self] documents in
             let leader = documents.compactMap { $0 }.filter { $0["source"]?["fromLeader"]?.flag == true }
                 .max { $0["source"]?["term"]?.int ?? 0 < $1["source"]?["term"]?.int ?? 0 }
-            // A leader of an older build does not answer, but this node knows of it.
-            // Reports may be a second old, so this node's own role counts more than its report.
+            // Fall back to the leader that this node knows, because a leader with an older build sends no report.
+            // Reports may be a second old, so this node's current role overrides its own report.
             let known = replica.leaderID.flatMap { node.connectedPeers.contains($0) ? $0.jsonValue : nil }
             let reported = leader?["source"]?["node"].flatMap { $0 == localID.jsonValue ? nil : $0 }
             let leaderID = replica.isLeader ? localID.jsonValue : reported ?? known

@@ -59,7 +59,7 @@ extension QueueReport: QueueStatistics {
         ] + statistics
     }
 
-    /// Like `members`, with only the first 32 arguments, and without their tables and arrays.
+    /// Row for a list of queues. Like `members`, but with at most 32 arguments, and without table or array values.
     var listing: Document {
         var arguments = FieldTable()
         arguments.fields = declaration.arguments.fields.prefix(32).filter {
@@ -70,7 +70,7 @@ extension QueueReport: QueueStatistics {
 }
 
 extension QueueManager {
-    /// Alarms of the first queues for the overview, and the number of the other queues that have one.
+    /// Alarms of at most ten queues, for the overview, and the number of further queues with an alarm.
     var alarmsDocument: Document {
         let (count, some) = alarms(limit: 10)
         let rows = some.map { queue, alarm -> Document in
@@ -106,7 +106,7 @@ extension BindingPage {
 }
 
 extension Collection {
-    /// Makes rows for the first elements, until the rows take 1 MiB. A single row with large arguments takes 24 KiB.
+    /// Builds rows for the leading elements until they total 1 MiB. One row with large arguments can take 24 KiB.
     func page(_ row: (Element) -> JSONValue) -> [JSONValue] {
         var (rows, bytes) = ([JSONValue](), 0)
         for element in self where bytes < 1 << 20 {
@@ -136,6 +136,6 @@ extension FieldValue {
         }
     }
 
-    /// JSON has no numbers for infinity and NaN.
+    /// Converts a number to JSON. Infinity and NaN become strings, because JSON has no such numbers.
     private static func json(_ number: Double) -> JSONValue { number.isFinite ? .double(number) : .string("\(number)") }
 }

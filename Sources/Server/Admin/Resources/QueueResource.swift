@@ -17,7 +17,7 @@ final class QueueResource: AdminHandler {
 
     // MARK: Reads
 
-    /// Lists queues for the page: filtered, sorted, and with abridged arguments.
+    /// Lists queues for the browser page: filtered, sorted, and with abridged arguments.
     func search(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (paging, search) = (try Paging(&parameters), try NameSearch(&parameters))
         let isByName = try parameters.choice("sort", "name", "messages") == "name"
@@ -55,7 +55,8 @@ final class QueueResource: AdminHandler {
         }
     }
 
-    /// Lists every queue exactly once, with all its arguments. `from` is a cursor: the topic name of the first queue.
+    /// Lists one page of queues with all their arguments. `from` is the cursor: the topic name of the page's first
+    /// queue.
     func list(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let host = try parameters.shortString("vhost")
         let (from, limit) = (try parameters.text("from", maximumBytes: 2000)?.description ?? "", try parameters.limit())

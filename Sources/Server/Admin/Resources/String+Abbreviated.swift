@@ -6,14 +6,14 @@ extension String {
     private static let longestShown = 1024
     private static let abbreviationMark = "…#"
 
-    /// The text itself, or its beginning and its hash if it is long. The result fits into a request.
+    /// The text itself or, if it is too long, a prefix followed by a hash. The result is short enough for a URL.
     var abbreviated: String {
         guard utf8.count > Self.longestShown else { return self }
         let hash = Digest.sha256.hash(ByteSlice(utf8: self)).uint64(at: 0)
         return String(unicodeScalars.prefix(200)) + Self.abbreviationMark + String(hash, radix: 16)
     }
 
-    /// Whether the text could be a result of `abbreviated` that differs from its original.
+    /// Whether the text contains the mark that `abbreviated` inserts.
     var mayBeAbbreviated: Bool {
         ByteSlice(utf8: self).withUnsafeBytes { $0.contains(bytes: Array(Self.abbreviationMark.utf8)) }
     }
