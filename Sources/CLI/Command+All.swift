@@ -1,7 +1,7 @@
 import HoldfastCLICore
 import HoldfastServer
 
-/// `Broker` has a type of this name, too.
+/// Selects the command line's `Command`; the module `HoldfastBroker` has a type of the same name.
 typealias Command = HoldfastCLICore.Command
 
 extension Command {

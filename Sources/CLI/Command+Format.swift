@@ -45,7 +45,7 @@ extension Command {
         Progress.show("formatting \(path)")
         do {
             let disk = try SystemDisk(root: path)
-            // The key comes first, so that a crash cannot leave a node without one.
+            // Write the key first, so that a crash cannot leave a formatted node without a key.
             let names = NodeIdentity.fileNames + [Node.groupDirectory]
             if try !disk.list("").contains(where: { names.contains($0.name) }) {
                 let chosen = try given ?? defaultKey(path, identity.cluster, peers)
@@ -87,7 +87,7 @@ extension Command {
         return try Arguments(words + arguments.words, for: format)
     }
 
-    /// Warns if the directory belongs to another user, whose node could not open the new files.
+    /// Warns if the directory belongs to another user. A node run by that user could not open the new files.
     private static func warnAboutOtherOwner(_ path: String) {
         var details = stat()
         guard stat(path, &details) == 0, details.st_uid != 0, details.st_uid != geteuid() else { return }

@@ -46,7 +46,7 @@ extension Command {
         var node = try spoolNode(arguments, settings)
         node.givesUpDamage = arguments.has("give-up-damaged")
         do {
-            // A forwarder's thread may still run, so the process must end without exit handlers.
+            // Skip the exit handlers, because a thread that forwards records to the cluster may still be running.
             endProcess(code: try Spool(node, settings).run())
         } catch {
             guard case ServerError.system = error else { throw .failed("\(error)") }
@@ -86,7 +86,8 @@ extension Command {
         return settings
     }
 
-    /// Settings of the spool's node. It stays on loopback, because its clients get the spool's rights unchecked.
+    /// Builds the configuration of the spool's local node. The client ports must be on loopback, because clients use
+    /// the spool's rights in the cluster without logging in.
     private static func spoolNode(
         _ arguments: Arguments, _ spool: SpoolSettings
     ) throws(CommandError) -> Configuration {

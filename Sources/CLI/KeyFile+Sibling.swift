@@ -24,7 +24,7 @@ extension KeyFile {
         return nil
     }
 
-    /// Cluster of a data directory; nil if it has no readable identity. Changes nothing, because its node may run.
+    /// Cluster id of a data directory; nil if its identity file is unreadable. Only reads, as its node may be running.
     private static func clusterID(of directory: String) -> ClusterID? {
         do {
             let disk = try SystemDisk(root: directory, creating: false, exclusive: false)

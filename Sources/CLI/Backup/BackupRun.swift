@@ -5,9 +5,10 @@ import HoldfastNode
 import HoldfastServer
 import HoldfastSystemIO
 
-/// Copies a cluster from one node at a time. If that node fails, the next one continues, at a newer log index.
+/// Copies a cluster's data from one node. If that node fails, the copy continues from the next node, and the backup may
+/// then end at a newer log index.
 struct BackupRun {
-    /// Entries are written to a file when they have this many bytes, or after `partTime`.
+    /// Size at which buffered entries are written to a file, in bytes. They are also written after `partTime`.
     private static let partBytes = 64 << 20
     private static let partTime = Duration.seconds(1)
 
@@ -90,7 +91,7 @@ struct BackupRun {
                     node, "entries", ["first": next, "last": range.upperBound - 1, "bytes": UInt64(pieceBytes)])
                 next += UInt64(try BackupPart.decode(piece, first: next).count)
             } catch {
-                // The entries before a failure are kept: the next node may have damage among them.
+                // Store the entries received so far: the next node's copy of them may be damaged.
                 if !pieces.isEmpty { try writer.store(range.lowerBound..<next, pieces) }
                 throw error is DecodeError ? RetriableError(reason: "\(node) sent damaged entries: \(error)") : error
             }
@@ -105,7 +106,8 @@ struct BackupRun {
         return next
     }
 
-    /// Every action but "index" belongs to the session. Numbers are sent as strings, because JSON integers end at 2^63.
+    /// Sends the backup request `action` to `node`, and returns the response body. Every action except "index" carries
+    /// the session id. Parameters are sent as strings, because they may exceed `Int64`.
     private func ask(
         _ node: Address, _ action: String, _ parameters: KeyValuePairs<String, UInt64> = [:]
     ) throws -> ByteSlice {

@@ -25,7 +25,7 @@ extension Command {
         let rate = arguments.has("bytes-per-second")
             ? try arguments.integer("bytes-per-second", in: 1024...(1 << 40)) : nil
         let nodes = try AdminNodes(arguments)
-        // The files hold all records, and the hashes of all passwords.
+        // Keep the files private: they hold all records, and the hashes of all passwords.
         umask(0o077)
         let manifest = try namingErrors(with: path) {
             Progress.show("checking \(path)")

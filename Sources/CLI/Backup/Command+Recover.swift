@@ -93,7 +93,7 @@ extension Command {
         return identity
     }
 
-    /// Asks the other nodes and prints their answers. Throws if the answers forbid the recovery.
+    /// Queries the status of the other nodes and prints it. Throws if their status forbids the recovery.
     private static func checkOtherNodes(_ survivor: SurvivingNode, key: ClusterKey?, _ arguments: Arguments) throws {
         let own = survivor.identity
         let voters = survivor.voters.filter { $0 != own.node.rawValue }
@@ -101,7 +101,7 @@ extension Command {
         if voters.isEmpty { throw BackupError("node \(own.node) is alone in cluster \(own.cluster); start it") }
         let selection = try ClusterSelection(arguments, .admin)
         let addresses = try selection.addresses()
-        // The addresses must be explicit: no answer at the default ones says nothing about this cluster.
+        // Require explicit addresses: silence at the default addresses says nothing about this cluster.
         guard arguments.has("admin") || arguments.has("context"), Set(addresses.map { "\($0)" }).count >= voters.count
         else {
             let names = voters.map { "\($0)" }.joined(separator: ", ")

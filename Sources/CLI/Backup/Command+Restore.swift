@@ -63,8 +63,9 @@ extension Command {
         return 0
     }
 
-    /// Id of the new cluster. The default depends on everything that must be equal on all its nodes. So nodes that were
-    /// restored from different backups refuse each other. `changes` describes what the restore alters.
+    /// Returns the id of the new cluster. Without `--cluster-id`, the id is derived from all inputs that must be equal
+    /// on every node. So nodes that were restored from different backups refuse each other. `changes` describes what
+    /// the restore alters in the state.
     private static func newCluster(
         _ arguments: Arguments, from manifest: BackupManifest, changes: String
     ) throws(CommandError) -> ClusterID {

@@ -15,7 +15,7 @@ struct NewDirectory {
         let bytes = try arguments.integer("segment-bytes", in: (1 << 20)...(1 << 31))
         settings = LogStoreSettings(segmentBytes: UInt64(bytes))
         do throws(SystemError) {
-            // A log keeps all its segments open.
+            // Raise the limit on open files, because a log keeps all its segments open.
             try ProcessMetrics.raiseDescriptorLimit()
         } catch {
             Console.error("the limit of open files cannot be raised: \(error)")
@@ -31,8 +31,8 @@ struct NewDirectory {
         }
     }
 
-    /// Prints what is damaged. Throws if something is lost, unless the operator gives it up.
-    /// `advice` suggests an alternative.
+    /// Prints what is damaged. Throws if needed data is lost, unless `--give-up-damaged` is set. `advice` suggests an
+    /// alternative.
     static func check(_ damage: LogDamage, _ arguments: Arguments, advice: String) throws(CommandError) {
         Progress.show(nil)
         for line in damage.lines { Console.error(line) }

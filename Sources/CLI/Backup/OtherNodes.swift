@@ -5,9 +5,10 @@ import HoldfastPorts
 import HoldfastServer
 import HoldfastSystemIO
 
-/// Answers of the other nodes of a survivor's cluster. They decide whether the survivor may become a new cluster.
+/// Status of the other nodes in the cluster of a surviving node. It decides whether `holdfast recover` may turn that
+/// node into a new cluster.
 struct OtherNodes {
-    /// One line for each address.
+    /// Status lines for the operator, one for each address.
     private(set) var lines: [String] = []
     /// Reasons against the recovery; empty if it may go on.
     private(set) var objections: [String] = []
@@ -50,7 +51,7 @@ struct OtherNodes {
         }
         lines.append("\(address): node \(node), whose log ends at entry \(last) of term \(term)")
         if status["member"]?.flag == true { answering.insert(node) }
-        // The survivor's list of voters may be out of date, so a leader counts even without a majority of that list.
+        // Object to any other leader, even if few nodes respond: the survivor's list of voters may be out of date.
         if let leader = status["leader"]?.int, leader != survivor.identity.node.rawValue {
             objections.append("node \(node) says that node \(leader) leads a majority; see 'holdfast status'")
         } else if (UInt64(clamping: term), UInt64(clamping: last)) > (survivor.lastTerm, survivor.image.last) {

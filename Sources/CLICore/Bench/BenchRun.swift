@@ -28,7 +28,8 @@ struct BenchRun {
         }
     }
 
-    /// Pseudo-random bytes: a constant value would look too fast if disks or networks compress data.
+    /// Builds a record value of pseudo-random bytes. Constant bytes would inflate the results if disks or networks
+    /// compress data.
     private func payload() -> ByteSlice {
         let storage = ByteStorage(capacity: plan.size)
         var state: UInt64 = 0x9e37_79b9_7f4a_7c15

@@ -15,8 +15,8 @@ extension AdminNodes {
         }
     }
 
-    /// Asks the nodes in turn until one answers or the time limit is over. With a `body`, the request is a change. It
-    /// is not repeated if it may have been carried out.
+    /// Sends a request to one node after another, until a node responds or the time limit is reached. With a `body`,
+    /// the request is a POST that changes state, and is never retried if it may have taken effect.
     mutating func ask(_ path: String, posting body: JSONValue? = nil) throws(CommandError) -> JSONValue {
         restart()
         var last = "no node answers"

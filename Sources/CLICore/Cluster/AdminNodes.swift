@@ -1,12 +1,12 @@
 import HoldfastBytes
 import HoldfastSystemIO
 
-/// Admin addresses of the nodes that a command asks, and the time limits of its retries.
+/// Admin addresses of the nodes that a command contacts, and the time limits of its retries.
 package struct AdminNodes {
     /// Start of all paths of the admin API.
     package static let apiPrefix = "/api/v1"
 
-    /// Default time limit if nodes answer but cannot execute the request yet.
+    /// Default time limit if nodes respond but cannot execute the request yet.
     private static let defaultTimeoutMilliseconds = 10_000
     /// Default time limit if no node can be reached.
     private static let defaultUnreachableMilliseconds = 5_000
@@ -40,7 +40,8 @@ package struct AdminNodes {
         reachedAt = startedAt
     }
 
-    /// Waits before a retry, or throws `reason` if the time is over. `isReached` tells whether a node got the request.
+    /// Waits before a retry, or throws an error with `reason` if the time limit is reached. `isReached` tells whether
+    /// any node received the last request.
     package mutating func pause(_ reason: String, isReached: Bool) throws(CommandError) {
         let now = SystemClock.now
         if isReached { reachedAt = now }

@@ -17,7 +17,8 @@ extension Flag {
         Flag("timeout", "SECONDS", "give up after this time [30, or 5 if no node can be reached]"),
     ])
 
-    /// Like `kafkaCluster`, for a spool: it has no default cluster, and never gives up.
+    /// Cluster flags for `holdfast spool`. Unlike `kafkaCluster`, there are no default addresses, and `--timeout`
+    /// limits one request, not the retries.
     package static let spoolCluster = clusterFlags(
         [Flag("bootstrap", "HOST:PORT,...", "Kafka addresses of some nodes", alias: "to")])
         + kafkaCluster.filter { $0.name != "bootstrap" && $0.name != "timeout" }

@@ -38,8 +38,8 @@ package struct ClusterSelection {
     /// True if `--context` or HOLDFAST_CONTEXT names the context, which then overrides the environment variables.
     private let isContextExplicit: Bool
 
-    /// If a flag or a variable has the addresses, the saved cluster is ignored unless the user names it: its password
-    /// must not be sent to another cluster.
+    /// Selects the cluster. If a flag or an environment variable gives the addresses, the saved cluster is ignored
+    /// unless the user names it explicitly. This keeps a saved password from being sent to another cluster.
     package init(
         _ arguments: Arguments, _ port: Port, environment: [String: String] = Environment.variables,
         contexts: () throws(CommandError) -> ContextFile = ContextFile.read
@@ -107,7 +107,8 @@ package struct ClusterSelection {
 
     // MARK: Admin ports
 
-    /// Token for the admin ports; nil if no key and no token is given, and the cluster is not one of `cluster/up`.
+    /// Token for the admin ports; nil if none is found. It comes from a token file or a key file, or else from the key
+    /// of the local cluster that `cluster/up` has started.
     package func adminToken() throws(CommandError) -> AdminToken? {
         if arguments.has("key-file"), arguments.has("token-file") {
             throw .usage("give --key-file or --token-file, not both")

@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastSystemIO
 
-/// Answer of one node to `/status`, or the reason why there is none.
+/// Response of one node to `/status`, or the reason why the node did not respond.
 package enum NodeReport: Sendable {
     case answered(Address, JSONValue)
     case unreachable(Address, String)
@@ -15,7 +15,7 @@ package enum NodeReport: Sendable {
 /// State of the cluster for `holdfast status`, combined from the reports of all nodes.
 package struct ClusterStatus {
     let nodes: [NodeReport]
-    /// Node that a majority of the asked nodes name as leader, in the same term; nil if there is none.
+    /// Node that a majority of the queried nodes name as leader, in the same term; nil if there is none.
     let leader: Int64?
     /// Highest term in the reports.
     let term: Int64
@@ -36,7 +36,7 @@ package struct ClusterStatus {
         leader = votes.first { $0.count > nodes.count / 2 }?.leader
     }
 
-    /// Report of the leader. If it has not answered, report of the node that has applied the most entries.
+    /// Report of the leader or, if the leader has not responded, of the node that has applied the most entries.
     private var best: JSONValue? {
         let documents = nodes.compactMap(\.document)
         return documents.first { $0["node"]?.int == leader && leader != nil }
@@ -45,7 +45,7 @@ package struct ClusterStatus {
 
     private var topics: [JSONValue] { best?["topics"]?.elements ?? [] }
     private var groups: [JSONValue] { best?["groups"]?.elements ?? [] }
-    /// Statistics of the queues; null if the leader has not answered.
+    /// Statistics of the queues; null if the leader has not responded.
     private var queues: JSONValue { best?["queues"] ?? .null }
 
     // MARK: For programs
@@ -105,7 +105,7 @@ package struct ClusterStatus {
         return "'holdfast \(kind) list' shows all \(count) \(kind)s\n"
     }
 
-    /// The first queues, and the sums of all if there are more.
+    /// Table of the queues in the report, and any warnings. If the report omits queues, a last row has the totals.
     private var queueTable: String {
         let warnings = QueueText.warnings(queues)
         guard case .object(let totals) = queues, let count = queues["count"]?.int, count > 0 else { return warnings }
@@ -126,7 +126,8 @@ package struct ClusterStatus {
             + (isStopped ? "\nrecords are refused: disks are low on space" : "") + upgradeAdvice
     }
 
-    /// Line that names the next step of an upgrade; empty if no node supports a higher level than the cluster has.
+    /// Line that names the next step of an upgrade. Empty if no node supports a higher cluster level (format version)
+    /// than the one in use.
     private var upgradeAdvice: String {
         let documents = nodes.compactMap(\.document)
         guard let level = best?["level"]?.int else { return "" }

@@ -158,7 +158,7 @@ extension ContextFile {
         return file
     }
 
-    /// Changes the user's contexts. A new file replaces the old one in a single step, and only the user can read it.
+    /// Changes the user's contexts. The file is replaced atomically, and only the user can read it.
     static func update(_ change: (inout ContextFile) throws(CommandError) -> Void) throws(CommandError) {
         let path = try standardPath()
         var file = try read()

@@ -31,7 +31,7 @@ package enum KeyFile {
             where: isOwnedByUser)
     }
 
-    /// Folder in which this program was built, if it still is below `.build`.
+    /// Repository in which this program was built: the part of the executable's path before `.build`.
     private static var repository: String {
         guard let program = realpath("/proc/self/exe", nil) else { return "." }
         defer { free(program) }

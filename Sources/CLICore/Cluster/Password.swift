@@ -29,7 +29,7 @@ enum Password {
         return password
     }
 
-    /// Asks at the terminal and does not show the answer. Nil if there is no terminal or the answer is empty.
+    /// Prompts for a password at the terminal, without echo. Returns nil if there is no terminal or the input is empty.
     static func ask(_ question: String) -> String? {
         guard isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1, let answer = getpass(question) else { return nil }
         let password = String(cString: answer)

@@ -1,5 +1,5 @@
 package struct Command: Sendable {
-    /// One word, or two: "topic create".
+    /// Name of the command: one word, or two as in "topic create".
     let name: String
     let summary: String
     /// Arguments without a flag, as the usage line shows them; empty if the command takes none.

@@ -21,7 +21,7 @@ package struct CommandLineTool: Sendable {
     package func main() -> Never {
         // Ignore SIGPIPE: otherwise, writing to a closed pipe or connection would end the process without a message.
         signal(SIGPIPE, SIG_IGN)
-        // `CommandLine.arguments` would lose the bytes of a name that are not UTF-8.
+        // Read the raw arguments, because `CommandLine.arguments` would lose bytes that are not UTF-8.
         let words = (0..<Int(CommandLine.argc)).dropFirst().compactMap { CommandLine.unsafeArgv[$0] }.map {
             String(escapingInvalid: Array(UnsafeRawBufferPointer(start: $0, count: strlen($0))))
         }
@@ -38,7 +38,7 @@ package struct CommandLineTool: Sendable {
                 Console.error("\(program): \(reason)")
                 return 2
             case .failed, .cluster:
-                // The reason may quote a name that a client has chosen.
+                // Escape unprintable characters: the reason may quote a name that a client has chosen.
                 let lines = error.reason.split(separator: "\n", omittingEmptySubsequences: false)
                 Console.error("\(program): " + lines.map { String($0).printable }.joined(separator: "\n"))
                 return 1

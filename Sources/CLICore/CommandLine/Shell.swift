@@ -1,4 +1,4 @@
-/// Shells for which there is a completion script. It calls `holdfast completion`, which prints the possible words.
+/// Shells that have a completion script. Each script calls `holdfast completion`, which prints the candidates.
 package enum Shell: String, CaseIterable {
     case bash, zsh, fish
 

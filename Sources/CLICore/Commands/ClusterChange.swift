@@ -20,7 +20,8 @@ package struct ClusterChange {
         try post(action, fields, doneCode: doneCode)
     }
 
-    /// Raises the cluster level. Returns the level that the nodes report afterwards; nil if none answers.
+    /// Raises the cluster level (format version). Returns the level that the nodes then report; nil if no node
+    /// responds.
     mutating func upgrade() throws(CommandError) -> Int64? {
         try post("upgrade", [], doneCode: nil)
         return statuses().compactMap { $0["level"]?.int }.max()
@@ -43,7 +44,7 @@ package struct ClusterChange {
         }
     }
 
-    /// Asks the nodes in turn until one gives an answer that is not a temporary error. Nil means success.
+    /// Sends the request to one node after another, until the result is not a temporary error. Returns nil on success.
     private func ask(_ action: String, _ body: String) -> AdminErrorResponse? {
         var last = AdminErrorResponse(code: "unreachable", message: "no node answers")
         for admin in nodes.addresses {
@@ -107,7 +108,7 @@ package struct ClusterChange {
         }
     }
 
-    /// Whether `node` leads, according to any node in the newest term: the command may not know the address of `node`.
+    /// Whether any node in the newest term names `node` as leader. The command may lack the address of `node` itself.
     private func isLeading(_ node: Int) -> Bool {
         let answers = statuses()
         let newest = answers.compactMap { $0["term"]?.int }.max()

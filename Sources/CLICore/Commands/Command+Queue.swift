@@ -79,7 +79,8 @@ extension Command {
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
         let limit = arguments.has("limit") ? Int64(try arguments.integer("limit", in: 1...Int.max)) : .max
-        // Messages may fail and return at once. Without this bound, the command would move them for ever.
+        // Move at most as many messages as are there now. A moved message may fail and be dead-lettered again at once,
+        // so the loop might otherwise never end.
         let wanted = min(limit, try admin.get("/queue", QueueAdmin.consistent)["ready"]?.int ?? 0)
         var (moved, left): (Int64, Int64) = (0, 0)
         while moved < wanted {

@@ -1,8 +1,8 @@
 import HoldfastBytes
 
-/// Sends the requests of `holdfast queue` and `holdfast exchange` to the admin ports, and prints the answers.
+/// Sends the requests of `holdfast queue` and `holdfast exchange` to the admin ports, and prints the responses.
 struct QueueAdmin {
-    /// Parameter that asks for the current state of a confirmed leader, instead of a cached answer.
+    /// Parameter that requests a linearizable read from the leader, instead of a cached response.
     static let consistent = [("consistent", "true")]
 
     private var nodes: AdminNodes
@@ -29,7 +29,7 @@ struct QueueAdmin {
         try nodes.ask(path, posting: .object(commonParameters.map { ($0.0, .string($0.1)) } + members))
     }
 
-    /// All queues, in pages.
+    /// Fetches all queues, page by page.
     mutating func queues() throws(CommandError) -> [JSONValue] {
         var queues: [JSONValue] = []
         var next: String? = ""
@@ -53,7 +53,8 @@ struct QueueAdmin {
         try getAll("/exchanges", rows: "exchanges", total: "exchangeCount")["exchanges"]?.elements ?? []
     }
 
-    /// Asks for one page after the other. Returns the first page, with the rows of all in its member `rows`.
+    /// Fetches all pages of a list. Returns the first page's document, with the rows of all pages in the field `name`.
+    /// `total` names the field that has the total number of rows.
     mutating func getAll(
         _ path: String, _ parameters: [(String, String)] = [], rows name: String = "bindings",
         total: String = "bindingCount"
