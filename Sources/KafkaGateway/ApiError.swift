@@ -32,7 +32,7 @@ struct ApiError: Error {
         self.init(error)
     }
 
-    /// Runs an operation of the hub, and translates its error.
+    /// Runs an operation of `GatewayHub`, and converts its error to an `ApiError`.
     static func translating<Value>(_ operation: () throws(OperationError) -> Value) throws(ApiError) -> Value {
         do { return try operation() } catch { throw ApiError(error) }
     }

@@ -34,7 +34,8 @@ extension KafkaGateway {
         }
     }
 
-    /// Kafka's name for the state of a group. Only the leader knows of a rebalance.
+    /// Kafka's name for the state of a group. Only the leader knows of rebalances; other nodes report "Empty" or
+    /// "Stable".
     package func state(of group: ConsumerGroup) -> String? {
         coordinator.active(group.name)?.stateName ?? (group.memberCount == 0 ? "Empty" : "Stable")
     }

@@ -5,7 +5,7 @@ import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastPorts
 
-/// Serves Kafka's protocol on one node. Has the state that all Kafka sessions share. Only the event loop uses it.
+/// Serves Kafka's protocol on one node. Holds the state that all Kafka sessions share. Only the event loop uses it.
 package final class KafkaGateway: Gateway {
     package unowned let hub: GatewayHub
     package let settings: KafkaSettings
@@ -18,10 +18,11 @@ package final class KafkaGateway: Gateway {
     /// Lookups of records by timestamp. They run one at a time, because each may decompress much data.
     let lookups = FairQueue()
 
-    /// Decides whether a client that names this rack may fetch from the topic with this number. A spool sets it.
+    /// Optional filter for fetches, by the topic's internal id and the client's rack. Only a spool (a store-and-forward
+    /// node) sets it.
     package var mayFetch: ((_ topic: UInt32, _ rack: String) -> Bool)?
-    /// Called with the names of topics that are about to be created automatically. The creation waits for `proceed`.
-    /// A spool uses this time to copy the cluster's topics of these names.
+    /// Called with the names of topics that are about to be created automatically. The creation waits for `proceed`. A
+    /// spool (a store-and-forward node) uses this hook to copy the definitions of these topics from its cluster.
     package var beforeCreating: (_ names: [String], _ proceed: @escaping () -> Void) -> Void = { $1() }
 
     package internal(set) var metrics = KafkaMetrics()

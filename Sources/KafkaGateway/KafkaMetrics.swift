@@ -10,14 +10,14 @@ package struct KafkaMetrics: Sendable {
     package var producedBytes: UInt64 = 0
     package var producedBatches: UInt64 = 0
     package var produceErrors: UInt64 = 0
-    /// Partitions whose batches were refused, because too few voters for `min.insync.replicas` were in contact.
+    /// Partition writes refused because fewer voters were in contact than `min.insync.replicas` requires.
     package var notEnoughReplicas: UInt64 = 0
-    /// Partitions whose producer got an error: the batches are on fewer disks than `min.insync.replicas` requires.
+    /// Partition writes that were appended, but failed because fewer nodes stored them than `min.insync.replicas`.
     package var notEnoughReplicasAfterAppend: UInt64 = 0
-    /// Partitions whose batches were refused, because disks are low on space.
+    /// Partition writes refused because disks are low on space.
     package var refusedForSpace: UInt64 = 0
     package var fetchedBytes: UInt64 = 0
-    /// Searches for the records of a fetch. An idle consumer causes none.
+    /// Number of times that records were looked up for a fetch. An idle consumer causes no lookups.
     package internal(set) var fetchSearches: UInt64 = 0
     /// Produce requests with `acks=1` that were handled like `acks=all`.
     package var upgradedAcks: UInt64 = 0
@@ -25,8 +25,9 @@ package struct KafkaMetrics: Sendable {
     package var leaderAcks: UInt64 = 0
     /// Failed comparisons of a topic name with a subscription pattern (KIP-848). The topic counts as not matching.
     package var patternFailures: UInt64 = 0
-    /// Transactions that this node has ended for clients. `Node` counts those aborted because of a timeout.
+    /// Transactions that this node has committed for clients.
     package var committedTransactions: UInt64 = 0
+    /// Transactions that this node has aborted for clients. `Node` counts the aborts after a timeout separately.
     package var abortedTransactions: UInt64 = 0
 
     /// Number of decoded requests for each API, in the order of the API keys. APIs without a request are left out.

@@ -8,11 +8,13 @@ extension KafkaSession {
     private static let maximumTimeoutMilliseconds = 120_000
 
     /// Assumed size of a response that is built only after a wait, in bytes. It counts towards the connection's memory
-    /// limit, so that a client cannot make a thousand large responses at the same time.
+    /// limit, so that a client cannot have thousands of large responses pending.
     static let expectedBytes = 1 << 20
 
-    /// Lets the leader execute a request: this node or another one. `timeoutMs`: timeout in the request; nil if it has
-    /// none. `expecting`: approximate size of the response, in bytes. `execute` and `refusal`: see `LeaderCall`.
+    /// Runs a request on the leader, and forwards it if another node leads.
+    /// - `timeoutMs`: timeout in the request; nil if the request has none.
+    /// - `bytes`: approximate size of the response.
+    /// - `execute` runs if this node leads. `refusal` runs if no leader responds in time.
     func runOnLeader(
         _ header: KafkaRequestHeader, frame: ByteSlice, timeoutMs: Int32?, expecting bytes: Int = 0,
         execute: @escaping (LeaderCall) -> Void, refusal: @escaping (LeaderCall) -> Void
@@ -28,8 +30,8 @@ extension KafkaSession {
             execute: execute, refusal: refusal))
     }
 
-    /// Lets the leader answer a read request, so that a client also sees changes that it has made through other nodes.
-    /// If there is no leader in time, this node answers from its own applied state.
+    /// Runs a read request on the leader, so that a client also sees changes that it has made through other nodes. If
+    /// there is no leader in time, this node responds from its own applied state.
     func answerFromLeader(
         _ header: KafkaRequestHeader, frame: ByteSlice, _ answer: @escaping (KafkaSession) -> some KafkaResponseBody
     ) {
@@ -38,7 +40,7 @@ extension KafkaSession {
             header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes, execute: reply, refusal: reply)
     }
 
-    /// `completion` gets the outcomes of the commands no later than the deadline of `call`.
+    /// Proposes `commands`. `completion` gets their outcomes no later than the deadline of `call`.
     func propose(
         _ commands: [Command], for call: LeaderCall, completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {

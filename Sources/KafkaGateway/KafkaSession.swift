@@ -4,22 +4,23 @@ import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
 
-/// Session of one Kafka client: turns requests into commands and queries, and answers in request order, without I/O.
+/// Session of one Kafka client. It turns requests into commands and queries, and responds in request order. It does no
+/// I/O.
 package final class KafkaSession: ClientSession {
     let gateway: KafkaGateway
     package let link: ClientLink
     let replica: Replica
     var responses = ResponseQueue()
     let writes: WriteTracker
-    /// Topic of the latest produce request. To compare its name is cheaper than a lookup.
+    /// Name and internal id of the last topic produced to. Comparing the name is cheaper than a lookup.
     var topicCache: (name: ByteSlice, number: UInt32)?
     var gaps = SequenceGaps()
-    /// Checked records of the next produce request; nil if it needs no check, or if the check has not ended.
+    /// Result of validating the records of the next produce request; nil if no check is needed or it is still running.
     var recordCheck: RecordCheck?
     let watches = WatchSet()
     /// Whether a Metadata response on this connection has reported that there is no leader.
     var hasReportedNoLeader = false
-    /// State that a held request reads, and that unanswered requests may still change. Empty if no request is held.
+    /// Parts of the state that a held request needs, and that earlier requests may still change. Empty if none is held.
     private var heldFor: StateParts = []
     private var changes = PendingChanges()
 
@@ -68,13 +69,14 @@ package final class KafkaSession: ClientSession {
         }
     }
 
-    /// Notes which state an unanswered request may still change. `ResponseQueue` itself counts Produce requests.
+    /// Records which parts of the state a pending request may still change. Produce requests are tracked by
+    /// `ResponseQueue` instead.
     private func recordChanges(_ key: ApiKey, _ ticket: ResponseQueue.Ticket) {
         if key.changes.isEmpty || responses.isAnswered(ticket) { return }
         changes.add(key.changes, ticket)
     }
 
-    /// Handles the held requests, if all earlier requests that they waited for are answered.
+    /// Resumes the held requests once all earlier requests that they wait for have their responses.
     package func onSent() {
         guard !heldFor.isEmpty, changes.parts(responses).isDisjoint(with: heldFor) else { return }
         heldFor = []
@@ -149,7 +151,7 @@ package final class KafkaSession: ClientSession {
         }
     }
 
-    /// Requests that the leader executes or answers for other nodes; ConsumerGroupHeartbeat only for leaving members.
+    /// Requests that other nodes may forward to the leader. ConsumerGroupHeartbeat is forwarded only to leave a group.
     private static let forwardable: Set<ApiKey> = [
         .metadata, .createTopics, .deleteTopics, .initProducerId, .createPartitions, .alterConfigs,
         .incrementalAlterConfigs, .electLeaders, .alterClientQuotas, .describeQuorum, .createAcls, .deleteAcls,
@@ -158,8 +160,8 @@ package final class KafkaSession: ClientSession {
         .consumerGroupDescribe, .deleteGroups, .offsetDelete,
     ]
 
-    /// ApiVersions in an unknown version is answered in version 0 with error 35 (KIP-511). For other requests, the
-    /// layout of the response is unknown, so the connection is closed, as in Kafka.
+    /// Handles a request that cannot be decoded. An ApiVersions request of an unknown version gets a version 0 response
+    /// with UNSUPPORTED_VERSION (KIP-511). Any other request closes the connection, as in Kafka.
     private func refuse(_ error: KafkaRequestError) {
         gateway.metrics.malformedRequests += 1
         if case .unsupportedVersion(let header) = error, header.apiKey == .apiVersions {

@@ -7,8 +7,9 @@ package struct KafkaSettings: Sendable {
     package var dataDirectory = ""
     /// Addresses that this node listens on, for DescribeConfigs.
     package var listeners: [ListenerAddress] = []
-    /// `socket.request.max.bytes` and `max.connections`: only reported in DescribeConfigs. The server enforces them.
+    /// Value of `socket.request.max.bytes` that DescribeConfigs reports. The server, not the gateway, enforces it.
     package var maximumRequestBytes = 104_857_600
+    /// Value of `max.connections` that DescribeConfigs reports. The server enforces it, too.
     package var maximumConnections = 10_000
     /// Maximum number of pending responses of a connection. Above it, no more requests are read from the connection.
     package var maximumPendingResponses = 16 * 1024

@@ -3,14 +3,15 @@ import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
 
-/// Request that only the leader can execute. It exists while the request waits for a leader or for the leader's answer.
+/// Request that only the leader can execute. It exists while the request waits for a leader or for the leader's
+/// response.
 final class LeaderCall: LeaderRequest {
     let session: KafkaSession
     let header: KafkaRequestHeader
     /// Request frame as received, for forwarding.
     let frame: ByteSlice
     let ticket: ResponseQueue.Ticket
-    /// Time by which the client expects an answer.
+    /// Time by which the client expects a response.
     let deadline: Instant
     /// Time at which the wait for a leader ends.
     let leaderDeadline: Instant
@@ -19,7 +20,8 @@ final class LeaderCall: LeaderRequest {
     private let execute: (LeaderCall) -> Void
     private let refusal: (LeaderCall) -> Void
 
-    /// `execute` runs on the leader, and answers at once or later. `refusal` answers with a retriable error.
+    /// `execute` runs on the leader, and responds at once or later. `refusal` responds with a retriable error if no
+    /// leader is available.
     init(
         session: KafkaSession, header: KafkaRequestHeader, frame: ByteSlice, ticket: ResponseQueue.Ticket,
         deadline: Instant, leaderDeadline: Instant, execute: @escaping (LeaderCall) -> Void,

@@ -15,10 +15,10 @@ struct StateParts: OptionSet {
     static let users = StateParts(rawValue: 64)
 }
 
-/// Kafka executes a connection's requests in order ("Network" in its protocol guide). Here, a request may begin before
-/// the log entries of earlier ones are committed. It waits only if the client could notice the difference.
+/// Rules for the order of requests. Kafka executes a connection's requests in order ("Network" in its protocol guide).
+/// Here a request may begin before earlier requests are committed. It waits only if it reads state that they change.
 extension ApiKey {
-    /// Parts of the state that a request of this kind may still change until it is answered.
+    /// Parts of the state that a request of this kind may still change until its response is ready.
     var changes: StateParts {
         switch self {
         case .produce, .deleteRecords: .records
@@ -59,13 +59,13 @@ extension ApiKey {
     }
 }
 
-/// Changes by unanswered requests of one connection, except for Produce requests, which `ResponseQueue` counts.
+/// Changes by pending requests of one connection, except for Produce requests, which `ResponseQueue` counts.
 struct PendingChanges {
     private var changes: [(ticket: ResponseQueue.Ticket, parts: StateParts)] = []
 
     mutating func add(_ parts: StateParts, _ ticket: ResponseQueue.Ticket) { changes.append((ticket, parts)) }
 
-    /// Parts of the state that unanswered requests, including Produce requests in `responses`, may still change.
+    /// Parts of the state that pending requests, including Produce requests in `responses`, may still change.
     mutating func parts(_ responses: ResponseQueue) -> StateParts {
         if changes.isEmpty { return responses.produceCount > 0 ? .records : [] }
         changes.removeAll { responses.isAnswered($0.ticket) }

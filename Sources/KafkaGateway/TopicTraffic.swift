@@ -11,7 +11,7 @@ package final class TopicTraffic {
 
     package subscript(topic: UInt32) -> Traffic { topics[topic] ?? Traffic() }
 
-    /// `batches` must be valid.
+    /// Counts the records and bytes that a client has produced. `batches` must be valid record batches.
     func countIn(_ batches: ByteSlice, topic: UInt32) {
         var (position, count) = (0, UInt64(0))
         while position < batches.count {
@@ -37,7 +37,7 @@ package final class TopicTraffic {
         change(&topics[topic, default: Traffic()])
     }
 
-    /// Drops the counters of deleted topics when they are the majority.
+    /// Drops the counters of deleted topics, once there are more than twice as many counters as topics.
     func removeDeleted(in broker: Broker) {
         if topics.count > 2 * broker.topicCount { topics = topics.filter { broker.hasTopic($0.key) } }
     }

@@ -47,7 +47,7 @@ private enum AclPermission {
     static let allow: Int8 = 3
 }
 
-/// Kafka's pattern types with their numbers in requests (KIP-290).
+/// Kafka's pattern types with their codes in the protocol (KIP-290).
 private enum AclPattern: Int8 {
     case any = 1
     /// Every ACL that applies to the named resource: ACLs for exactly this name, for a prefix of it, and for "*".
@@ -58,7 +58,7 @@ private enum AclPattern: Int8 {
 
 /// Filter of a DescribeAcls or DeleteAcls request.
 struct AclFilter {
-    /// Number that stands for "any" in the fields for resource type, operation and permission type.
+    /// Code that stands for "any" in the fields for resource type, operation and permission type.
     private static let any: Int8 = 1
 
     private let filter: KafkaAclFilter

@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 
-/// SASL login (KIP-43, KIP-152): SaslHandshake chooses the mechanism, SaslAuthenticate carries each SASL message.
+/// SASL login (KIP-43, KIP-152): SaslHandshake chooses the mechanism, and SaslAuthenticate carries each SASL message.
 extension KafkaSession {
     private static let allowedBeforeLogin: Set<ApiKey> = [.apiVersions, .saslHandshake, .saslAuthenticate]
 

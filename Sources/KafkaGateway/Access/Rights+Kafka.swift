@@ -18,7 +18,8 @@ extension Rights {
         refusal(operation, .cluster, AclResource.clusterName)
     }
 
-    /// Topic and group settings need a right on the topic or group itself. Other settings need a right on the cluster.
+    /// Error if the client may not perform `operation` on a resource's settings; otherwise nil. Topic and group
+    /// settings need a right on the topic or group itself. Other settings need a right on the cluster.
     func refusal(_ operation: AclOperation, ofConfigs type: Int8, _ name: String) -> KafkaErrorCode? {
         switch type {
         case ConfigResource.topic: refusal(operation, .topic, name)

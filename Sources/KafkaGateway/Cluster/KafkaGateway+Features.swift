@@ -3,12 +3,12 @@ import HoldfastKafkaWire
 import HoldfastNode
 
 extension KafkaGateway {
-    /// Versions of the APIs, and the features that the cluster's level has turned on (KIP-584).
+    /// Versions of the APIs, and the features that the cluster level (format version) enables (KIP-584).
     var apiVersions: ApiVersionsResponse {
         var response = ApiVersionsResponse.served
         // A node that has applied nothing does not know the level yet.
         let level = replica.appliedIndex > 0 ? broker.level : .first
-        // This request is forwarded, and the leader may be an older build.
+        // DescribeGroups is forwarded to the leader, which may be an older build without version 6.
         let describeGroups = response.apiKeys.firstIndex { $0.apiKey == ApiKey.describeGroups.rawValue }
         if level < .transactionsV2, let describeGroups { response.apiKeys[describeGroups].maxVersion = 5 }
         let features: [(name: String, supported: Int16, finalized: Int16)] = [

@@ -9,14 +9,15 @@ struct KafkaBroker {
     let host: String
     let port: Int32
     let rack: String?
-    /// False if the leader does not reach the node. Clients wait for every broker in the metadata, so it is left out.
+    /// False if the leader cannot reach the node. Metadata responses omit such a node, because clients wait for every
+    /// listed broker.
     let isOnline: Bool
 }
 
 extension KafkaGateway {
     func brokerID(of node: NodeID) -> Int32 { Int32(clamping: node.rawValue) - 1 + settings.firstBrokerID }
 
-    /// Leader as far as this node knows; nil if it knows none. Kafka's leader epoch is the Raft term.
+    /// Leader as far as this node knows; nil if no leader is known. Kafka's leader epoch is the Raft term.
     var currentLeader: KafkaLeader? {
         guard let leader = replica.leaderID else { return nil }
         return KafkaLeader(leaderId: brokerID(of: leader), leaderEpoch: leaderEpoch)

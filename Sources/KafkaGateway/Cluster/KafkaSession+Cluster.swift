@@ -4,7 +4,7 @@ import HoldfastNode
 import HoldfastPorts
 
 extension KafkaSession {
-    /// DescribeCluster (key 60). Every node answers from its own state.
+    /// DescribeCluster (key 60). Every node responds from its own state.
     func describeCluster(_ header: KafkaRequestHeader, _ request: DescribeClusterRequest) {
         var response = DescribeClusterResponse(
             endpointType: request.endpointType, clusterId: gateway.node.identity.cluster.description, brokers: [])

@@ -5,7 +5,7 @@ import HoldfastKafkaWire
 import HoldfastNode
 
 extension KafkaSession {
-    /// One node leads all partitions, so a single transfer of leadership serves the whole request.
+    /// ElectLeaders (key 43). One node leads all partitions, so a single leadership transfer serves the whole request.
     func electLeaders(_ header: KafkaRequestHeader, _ request: ElectLeadersRequest, frame: ByteSlice) {
         if let refusal = rights.refusal(.alter) {
             return respond(header, LeaderElection.failing(request, ApiError(unauthorized: refusal)))
@@ -43,7 +43,7 @@ extension KafkaSession {
 
 /// The partitions of one ElectLeaders request.
 private struct LeaderElection {
-    /// Election types, with Kafka's numbers.
+    /// Election types, with Kafka's codes.
     enum Kind: Int8 {
         case preferred = 0
         case unclean = 1
@@ -80,7 +80,7 @@ private struct LeaderElection {
     /// Whether at least one of the requested partitions exists.
     var namesPartitions: Bool { topics.contains { $0.partitions.contains { $0.refusal == nil } } }
 
-    /// `outcome`: error for all partitions that exist; nil if the election succeeded.
+    /// Builds the response. `outcome` is the error for all existing partitions; nil if the election succeeded.
     func response(_ outcome: ApiError?) -> ElectLeadersResponse {
         if isForAll, outcome?.code == .electionNotNeeded { return ElectLeadersResponse(replicaElectionResults: []) }
         return ElectLeadersResponse(replicaElectionResults: topics.map { topic in

@@ -5,13 +5,13 @@ import HoldfastKafkaWire
 import HoldfastNode
 
 extension KafkaSession {
-    /// This node answers if the request names only topics that it knows. Otherwise the leader answers: a node that has
-    /// just started may not know all topics yet. The leader also creates missing topics, if that is allowed.
+    /// Metadata (key 3). This node responds if it knows all requested topics. Otherwise the request goes to the leader,
+    /// because this node's state may be stale. The leader also creates missing topics, if that is allowed.
     func metadata(_ header: KafkaRequestHeader, _ request: MetadataRequest, frame: ByteSlice) {
         if shouldRedirect() { return link.close(reason: "no leader known here; the other nodes may know one") }
         let (missing, refused) = topicsToCreate(request)
         let describer = MetadataDescriber(for: self, version: header.apiVersion, request: request)
-        // Without a leader, answer with what this node knows. Clients soon ask again.
+        // Without a leader, respond from this node's state. Clients soon retry.
         guard mayBeStale(request), replica.leaderID != nil else {
             return respond(header, describer.response(errors: refused, isAuthoritative: false))
         }
@@ -25,13 +25,14 @@ extension KafkaSession {
     }
 
     private func mayBeStale(_ request: MetadataRequest) -> Bool {
-        // No list means all topics. Any node may lack some, even a leader that does not know yet that it was replaced.
+        // A nil list requests all topics. Any node may lack some topics, even a leader that was deposed unknowingly.
         guard let topics = request.topics else { return true }
         return topics.contains { topic in
             guard let name = topic.wantedName else {
                 return gateway.broker.topicNumber(id: TopicID(topic.topicId)) == nil
             }
-            // Clients give up on an invalid name. So only the leader may say that it is not the topic of a queue.
+            // A name with "%" or "/" is valid only as the topic of a queue. Clients do not retry after "invalid topic",
+            // so only the leader may report such a name as invalid.
             let isEscaped = name.utf8.contains { $0 == UInt8(ascii: "%") || $0 == UInt8(ascii: "/") }
             return isEscaped ? gateway.broker.topicNumber(named: name) == nil : isUnknownHere(name)
         }
@@ -48,8 +49,8 @@ extension KafkaSession {
         header.apiKey == .metadata && !link.isForwarded && gateway.hub.isElecting
     }
 
-    /// Whether to close the connection, so that the client asks another node: this one may be cut off from the leader.
-    /// The first response without a leader is still sent, because it names the other nodes.
+    /// Whether to close the connection, so that the client tries another node, because this node may be cut off from
+    /// the leader. The first leaderless response is still sent, because it lists the other nodes.
     private func shouldRedirect() -> Bool {
         guard !link.isForwarded, replica.leaderID == nil else {
             hasReportedNoLeader = false
@@ -81,7 +82,8 @@ extension KafkaSession {
         }
     }
 
-    /// `missing`: topics to create, without duplicates. `refused`: errors for topics that the client may not create.
+    /// Finds the requested topics that do not exist yet. Returns the topics to create (`missing`, without duplicates),
+    /// and the errors for topics that the client may not create (`refused`).
     private func topicsToCreate(
         _ request: MetadataRequest
     ) -> (missing: [String], refused: [String: KafkaErrorCode]) {

@@ -7,7 +7,7 @@ import HoldfastPorts
 struct LeaderTransferWait {
     let call: LeaderCall
     let target: NodeID
-    /// Called once at the end: with nil if `target` leads, otherwise with the reason why it does not.
+    /// Called once at the end: with nil if `target` leads, otherwise with the error.
     let completion: (ApiError?) -> Void
 
     /// Result of the transfer; nil while it is in progress.

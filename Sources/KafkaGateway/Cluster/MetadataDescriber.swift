@@ -19,7 +19,8 @@ struct MetadataDescriber {
     private var gateway: KafkaGateway { session.gateway }
     private var rights: Rights { session.rights }
 
-    /// `errors` has the topics that were not created. `isAuthoritative` is false if this node may lack topics.
+    /// Builds the response. `errors` has the error for each topic that could not be created. `isAuthoritative` is false
+    /// if this node may lack topics; unknown topics then get a retriable error.
     func response(errors: [String: KafkaErrorCode], isAuthoritative: Bool) -> MetadataResponse {
         var response = MetadataResponse(
             brokers: gateway.brokers(by: session.link.client.listener).filter(\.isOnline).map {
@@ -54,7 +55,7 @@ struct MetadataDescriber {
         return topics
     }
 
-    /// Topics with the same number of partitions share one list of partitions, because there may be 100,000 topics.
+    /// Describes all topics. There may be 100,000, so topics with the same partition count share one partition list.
     private func allTopics(_ replicas: Replicas) -> [MetadataResponse.Topic] {
         let (broker, rights) = (gateway.broker, rights)
         var lists: [Int: [MetadataResponse.Partition]] = [:]
@@ -122,7 +123,7 @@ struct Replicas {
     let inSync: [Int32]
     let offline: [Int32]
 
-    /// Every node reports the leader's view. Without a leader, no copy counts as in sync.
+    /// Takes the replica states from the leader's last report, so all nodes agree. Without a leader, none is in sync.
     init(_ gateway: KafkaGateway) {
         let voters = gateway.voters
         let status = gateway.replica.membership.voterStatus

@@ -13,7 +13,7 @@ package struct BrokerConfig {
 
     var name: String { definition.name }
 
-    /// Settings of `holdfast serve`, by the names that they have in Kafka.
+    /// Maps the name of each Kafka broker setting to the corresponding setting of `holdfast serve`.
     package static let nodeSettings = [
         "advertised.listeners": "kafka-advertise", "auto.create.topics.enable": "auto-create-topics",
         "broker.id": "first-broker-id", "broker.rack": "rack", "connections.max.idle.ms": "connections-max-idle-ms",

@@ -4,7 +4,7 @@ import HoldfastKafkaWire
 
 /// Changes to the settings of one resource, from an AlterConfigs or IncrementalAlterConfigs request.
 struct ConfigAlteration {
-    /// Operations of IncrementalAlterConfigs, with Kafka's numbers (KIP-339).
+    /// Operations of IncrementalAlterConfigs, with Kafka's codes (KIP-339).
     private enum Operation: Int8 {
         case set = 0
         case delete = 1
@@ -56,7 +56,8 @@ struct ConfigAlteration {
         }
     }
 
-    /// Broker settings apply to all brokers, whichever one the request names, because all have the same partitions.
+    /// Builds the command that changes broker settings. The change applies to all brokers, whichever broker the request
+    /// names, because all brokers have the same partitions.
     private func planBrokers(_ gateway: KafkaGateway) throws(ApiError) -> Command {
         let brokers = gateway.voters.map { "\(gateway.brokerID(of: $0))" }
         guard resource.name.isEmpty || brokers.contains(resource.name) else {
@@ -70,7 +71,7 @@ struct ConfigAlteration {
                 "'\(fixed.name)' cannot be changed while a node runs; " + (advice ?? "it has no setting in Holdfast"))
         }
         var changes = try resolved(ConfigCatalog.ofBrokers, gateway.broker.configs.brokers)
-        // Kafka's tools do not see the hold of a restore, so they must not end it.
+        // Keep the hidden setting that pauses queue expiry after a restore. Kafka's tools cannot see it to resend it.
         if replacesAll, let hold = gateway.broker.hold {
             changes.append(ConfigChange(name: Broker.holdSetting, value: hold))
         }
@@ -96,7 +97,8 @@ struct ConfigAlteration {
         return .configuration(.set(owner, changes: changes, replacesAll: replacesAll))
     }
 
-    /// `current`: settings in force. If a name occurs twice, the last value counts.
+    /// Validates the changes and computes each setting's new value. `current` has the settings in force; if a name
+    /// occurs twice there, the last value counts.
     private func resolved(
         _ definitions: [ConfigDefinition], _ current: [ConfigEntry]
     ) throws(ApiError) -> [ConfigChange] {
@@ -114,8 +116,8 @@ struct ConfigAlteration {
         return resolved
     }
 
-    /// New value of the setting; nil restores the default. Append and subtract start from the list that this node
-    /// knows: of two requests that change a list at the same time, one may have no effect.
+    /// New value of the setting; nil restores the default. Append and subtract start from the list that this node has
+    /// applied. So if two requests change a list concurrently, one change may be lost.
     private static func value(
         after change: Change, _ definitions: [ConfigDefinition], _ current: [ConfigEntry]
     ) throws(ApiError) -> String? {
@@ -148,7 +150,7 @@ struct ConfigAlteration {
     }
 }
 
-/// Resource that has settings. The types have Kafka's numbers.
+/// Resource that has settings. `type` is Kafka's code for the resource type.
 struct ConfigResource: Hashable {
     static let topic: Int8 = 2
     static let broker: Int8 = 4

@@ -46,7 +46,7 @@ extension ConfigCatalog {
 }
 
 extension ConfigType {
-    /// Number that stands for this type in Kafka's protocol (KIP-569).
+    /// Code that stands for this type in Kafka's protocol (KIP-569).
     var kafkaNumber: Int8 {
         switch self {
         case .boolean: 1

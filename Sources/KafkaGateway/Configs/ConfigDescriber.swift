@@ -72,7 +72,8 @@ struct ConfigDescriber {
             })
     }
 
-    /// `synonyms`: values from all sources (topic, brokers), the one in force first; nil if `value` is the only one.
+    /// Describes one setting. `synonyms` has the values from all sources (topic, brokers), with the value in force
+    /// first; nil if `value` is the only value.
     private func describe(
         _ definition: ConfigDefinition, _ value: String, _ source: ConfigSource, isReadOnly: Bool = false,
         synonyms: [DescribeConfigsResponse.Synonym]? = nil
@@ -85,7 +86,7 @@ struct ConfigDescriber {
             documentation: request.includeDocumentation ? definition.documentation : nil)
     }
 
-    /// An empty resource name selects the settings that are set for all brokers.
+    /// Describes the settings of this broker. An empty resource name selects the settings that are set cluster-wide.
     private func describeBroker(_ resource: DescribeConfigsRequest.Resource) -> DescribeConfigsResponse.Resource {
         let configs = BrokerConfig.all(gateway)
         if resource.resourceName.isEmpty {

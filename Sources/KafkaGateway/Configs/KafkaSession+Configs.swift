@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastKafkaWire
 
 extension KafkaSession {
-    /// DescribeConfigs (key 32). The leader answers for topics and groups, because it has their newest settings.
+    /// DescribeConfigs (key 32). Requests about topics and groups go to the leader, which has the newest settings.
     func describeConfigs(_ header: KafkaRequestHeader, _ request: DescribeConfigsRequest, frame: ByteSlice) {
         if request.resources.allSatisfy({ $0.resourceType != ConfigResource.broker }) {
             return answerFromLeader(header, frame: frame) { $0.describeConfigs(request) }

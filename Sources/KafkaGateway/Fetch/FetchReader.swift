@@ -5,8 +5,10 @@ import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastRecords
 
-/// Finds the records that a fetch may return now, and builds the response. An index tells where records are stored.
-/// Parts of it that are not in memory are listed in `missing`: load them, then start a new reader with them.
+/// Finds the records that a fetch may return now, and builds the response.
+///
+/// Each partition's offset index locates its records. Index parts that are not in memory are listed in `missing`. The
+/// caller loads these parts and passes them to a new reader.
 struct FetchReader {
     /// Part of a partition's index that must be loaded from disk.
     struct MissingIndex {
@@ -38,10 +40,11 @@ struct FetchReader {
     /// Whether the response leaves out records that the client can get at once with another fetch.
     private var isCut = false
     private(set) var missing: [MissingIndex] = []
-    /// Element of `ranges` from which only some batches are sent. It must be read to find where each batch ends.
+    /// Element of `ranges` of which only some batches are sent. Trimming requires a read, to find the batch boundaries.
     struct Cut {
-        /// `partition` is a position in `found`, `range` is a position in `ranges`.
+        /// Position of the partition in `found`.
         let partition: Int
+        /// Position of the range in `ranges`.
         let range: Int
         /// Offset that the client has requested. The first batch to send is the one that has this offset.
         let offset: Int64
@@ -55,7 +58,7 @@ struct FetchReader {
     private var expectedBytes = 0
     /// Parts of the index that the caller has loaded from disk, by partition; a nil value if they could not be read.
     private let loaded: [PartitionKey: OffsetIndex?]
-    /// Whether a tool asks for this node's copy, so that a follower answers, too.
+    /// Whether a tool requests this node's own copy of the partitions. A follower then serves the fetch, too.
     private var readsOwnCopy = false
 
     init(for session: KafkaSession, loaded: [PartitionKey: OffsetIndex?] = [:]) {
@@ -65,7 +68,8 @@ struct FetchReader {
 
     private var gateway: KafkaGateway { session.gateway }
 
-    /// Whether the response can be sent now. If its size limit is below `minBytes`, reaching the limit is enough.
+    /// Whether the response can be sent without further waiting. A response that reaches its size limit is sent even if
+    /// that limit is below `minBytes`.
     func isSatisfied(by request: FetchRequest) -> Bool {
         hasError || isCut || !missing.isEmpty || bytes >= min(Int(request.minBytes), limit(of: request))
     }
@@ -75,7 +79,8 @@ struct FetchReader {
         return hasError && found.contains { $0.error == .offsetOutOfRange }
     }
 
-    /// Call this if the node no longer leads: it may lack the newest records, so `offsetOutOfRange` may be wrong.
+    /// Replaces `offsetOutOfRange` with the retriable `notLeaderOrFollower`. Call this if the node no longer leads: it
+    /// may lack the newest records, so the range error may be wrong.
     mutating func makeRangeErrorsRetriable() {
         for position in found.indices where found[position].error == .offsetOutOfRange {
             found[position].error = .notLeaderOrFollower
@@ -181,7 +186,8 @@ struct FetchReader {
             maximumBytes: isTooLarge ? maximumBytes : .max, sendsFirst: isFirstData))
     }
 
-    /// Applies the last of `cuts` and removes it. `bytes`: content of the range to be cut; nil if it is unreadable.
+    /// Trims the range of the last element of `cuts`, and removes that element. `bytes` is the content of the range;
+    /// nil if it is unreadable.
     mutating func cut(_ bytes: ByteSlice?) {
         guard let cut = cuts.popLast() else { return }
         guard let bytes else { return fail(cut) }

@@ -12,7 +12,7 @@ final class FetchWait: LongPollRequest {
     let header: KafkaRequestHeader
     let request: FetchRequest
 
-    /// The request must not have an error: errors are reported without a wait.
+    /// Creates the wait for a request without errors. A request with an error gets its response at once instead.
     init(session: KafkaSession, ticket: ResponseQueue.Ticket, header: KafkaRequestHeader, request: FetchRequest) {
         self.session = session
         self.ticket = ticket

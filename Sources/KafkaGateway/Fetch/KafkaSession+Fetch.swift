@@ -5,9 +5,9 @@ import HoldfastKafkaWire
 import HoldfastNode
 
 extension KafkaSession {
-    /// Only the leader returns records. Session id 0 in the response declines fetch sessions (KIP-227).
+    /// Fetch (key 1). Only the leader returns records. Fetch sessions (KIP-227) are declined with session id 0.
     func fetch(_ header: KafkaRequestHeader, _ request: FetchRequest, frame: ByteSlice) {
-        // Session epochs 0 and -1 ask for all partitions in full. Others continue a fetch session, but none exists.
+        // Session epochs 0 and -1 request a full fetch. Other epochs continue a fetch session, which cannot exist here.
         if request.sessionEpoch != 0 && request.sessionEpoch != -1 {
             return respond(header, FetchResponse(errorCode: .fetchSessionIdNotFound))
         }
@@ -38,7 +38,8 @@ extension KafkaSession {
         link.hub.longPolls.add(fetch, to: watch, deadline: deadline)
     }
 
-    /// Answers a fetch that may wait no longer. An idle consumer gets its last answer again, with a new correlation id.
+    /// Responds to a fetch whose wait has timed out. An idle consumer gets the cached empty response, with the new
+    /// correlation id.
     func completeAtDeadline(_ fetch: FetchWait, _ watch: PartitionWatch) {
         guard watch.isQuiet, replica.leader != nil, !link.hasFetchQuota else {
             return complete(fetch, fetch.searchAgain())
@@ -50,7 +51,7 @@ extension KafkaSession {
             return fill(fetch.ticket, [.memory(writer.finish())])
         }
         let reader = fetch.searchAgain()
-        // Only an answer without records and errors may be repeated.
+        // Only a response without records and errors may be cached.
         if reader.bytes > 0 || reader.isSatisfied(by: fetch.request) { return complete(fetch, reader) }
         replica.reader.open([]) { [self] read in
             let pieces = reader.response(to: fetch.header, fetch.request, read, throttleTimeMs: 0)
@@ -61,7 +62,7 @@ extension KafkaSession {
         }
     }
 
-    /// Answers a fetch request whose wait has ended, with the records that `reader` has found.
+    /// Responds to a fetch request whose wait has ended, with the records that `reader` has found.
     func complete(_ fetch: FetchWait, _ reader: FetchReader) {
         guard !isClosed else { return }
         if !reader.missing.isEmpty { return load(reader.missing, fetch.ticket, fetch.header, fetch.request) }
@@ -104,8 +105,8 @@ extension KafkaSession {
         }
     }
 
-    /// Loads missing parts of the index from disk, then answers. If they are not enough, the client's next fetch loads
-    /// more. A loop here might never end, because the log changes meanwhile.
+    /// Loads the missing parts of the offset index from disk, and then responds. If more parts are needed, the client's
+    /// next fetch loads them. Looping here might never end, because the log keeps changing.
     private func load(
         _ missing: [FetchReader.MissingIndex], _ ticket: ResponseQueue.Ticket, _ header: KafkaRequestHeader,
         _ request: FetchRequest

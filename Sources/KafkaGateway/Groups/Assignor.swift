@@ -16,8 +16,8 @@ enum Assignor: String, CaseIterable {
         var readers: [Int]
     }
 
-    /// Partitions that each member should get, in the order of `members`. `subscriptions`: names of the topics that
-    /// each member reads, in the same order. `find` returns nil for a missing topic.
+    /// Computes the partitions that each member should get, in the order of `members`. `subscriptions` has the topic
+    /// names of each member, in the same order. `find` returns nil for a topic that does not exist.
     func targets(
         of members: [ConsumerMember], reading subscriptions: [[String]],
         _ find: (String) -> (number: UInt32, partitions: Int)?
@@ -38,7 +38,8 @@ enum Assignor: String, CaseIterable {
         return targets.map { $0.sorted() }
     }
 
-    /// Topics that few members read come first: partitions of the others can then go to members that have few so far.
+    /// Lists the subscribed topics, those with the fewest subscribers first. Widely subscribed topics are assigned
+    /// last, so that their partitions can even out the load.
     private static func topics(
         in subscriptions: [[String]], _ find: (String) -> (number: UInt32, partitions: Int)?
     ) -> [Topic] {
@@ -53,7 +54,8 @@ enum Assignor: String, CaseIterable {
         return topics.values.sorted { ($0.readers.count, $0.number) < ($1.readers.count, $1.number) }
     }
 
-    /// Static members come first, by instance id: a member that restarts then gets the same range again.
+    /// Gives each subscriber a contiguous range of each topic. Static members are sorted first, by instance id, so a
+    /// static member that restarts gets the same range again.
     private static func assignRanges(
         _ topics: [Topic], _ members: [ConsumerMember], _ targets: inout [[PartitionKey]]
     ) {

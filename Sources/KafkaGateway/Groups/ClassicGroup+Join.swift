@@ -4,7 +4,7 @@ import HoldfastKafkaWire
 
 /// JoinGroup requests, and the rebalance from one generation to the next.
 extension ClassicGroup {
-    /// From version 4 on, a new member first gets an id and then joins again with it (KIP-394).
+    /// Handles JoinGroup. From version 4 on, a new member first gets an id and then joins again with it (KIP-394).
     func join(
         _ request: JoinGroupRequest, version: Int16, client: GroupClient, now: Instant,
         answer: @escaping (JoinGroupResponse) -> Void
@@ -78,7 +78,7 @@ extension ClassicGroup {
         rebalance(now: now)
     }
 
-    /// Replaces the process of a static member by a new one. If the subscription is unchanged, no rebalance is needed.
+    /// Gives a restarted static member its new member id. If the subscription is unchanged, no rebalance is needed.
     private func replace(
         _ member: ClassicMember, by id: String, _ request: JoinGroupRequest, version: Int16, client: GroupClient,
         now: Instant, answer: @escaping (JoinGroupResponse) -> Void
@@ -96,8 +96,8 @@ extension ClassicGroup {
         }
         let generation = generation
         store(generationRecord { $0.assignment }) { [self] isStored in
-            // Meanwhile an even newer process may have replaced this one and changed the member's id. This process must
-            // not get that id, or both processes would act as the member.
+            // Meanwhile the static member may have restarted again and got yet another id. Fence the sender of this
+            // request, or two processes would act as the same member.
             if member.id != id { return answer(.failed(.fencedInstanceId, memberId: id)) }
             guard isStored, self.generation == generation, phase == .stable else {
                 return answer(.failed(.rebalanceInProgress, memberId: id))
@@ -117,8 +117,8 @@ extension ClassicGroup {
     ) {
         let isUnchanged = member.matches(request.protocols)
         switch phase {
-        // An unchanged request is a retry after a lost answer. But the leader of a stable group repeats its request to
-        // start a rebalance.
+        // An unchanged request is a retry after a lost response, so repeat the response. The exception is the leader of
+        // a stable group, which resends its request to start a rebalance.
         case .assigning where isUnchanged, .stable where isUnchanged && member.id != leader:
             member.touch(now)
             answer(currentGeneration(for: member))
@@ -216,7 +216,7 @@ extension ClassicGroup {
         }
     }
 
-    /// Protocol that all members support and most prefer. On a tie, the one that the first member lists first.
+    /// Protocol that all members support and that most members prefer. A tie follows the first member's preference.
     func chosenProtocol() -> String? {
         let offered = members.first?.protocols.map(\.name) ?? []
         let common = offered.filter { name in members.allSatisfy { $0.supports(name) } }

@@ -27,10 +27,10 @@ extension ClassicGroup {
         return member
     }
 
-    /// Stores the assignment, then answers the waiting members. Members that it does not name get no partitions.
+    /// Stores the assignment, then responds to the waiting members. A member without an entry gets no partitions.
     private func storeAssignment(_ assignments: [SyncGroupRequest.Assignment], now: Instant) {
         if assignments.reduce(0, { $0 + $1.assignment.count }) > settings.maximumBytes {
-            // Kafka, too, answers with this error if a group does not fit into one record.
+            // Kafka, too, returns this error if a group does not fit into one record.
             for member in members { member.answerSync(.failed(.unknownServerError)) }
             return
         }

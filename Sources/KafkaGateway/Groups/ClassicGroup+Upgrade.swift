@@ -48,7 +48,7 @@ extension ClassicGroup {
             code: .groupIdNotFound, message: "group \(name) cannot change to the consumer protocol: \(reason)")
     }
 
-    /// Passes waiting JoinGroup requests on to `group`. Members that wait for an assignment are told to join again.
+    /// Moves the waiting JoinGroup requests to `group`. Members that wait for an assignment are told to join again.
     func move(to group: ConsumerProtocolGroup, now: Instant) {
         for member in members {
             guard let answer = member.takeJoin() else { continue }

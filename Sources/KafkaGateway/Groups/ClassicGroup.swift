@@ -6,7 +6,7 @@ import HoldfastKafkaWire
 ///
 /// The log stores only complete generations (`GroupGeneration`). A node that takes over continues with the stored
 /// generation, so a change of leadership moves no partitions. This class does no I/O: time comes in as an
-/// argument, answers go out through closures.
+/// argument, responses go out through closures.
 ///
 /// ```
 ///            join          all have joined, or timeout         assignment is stored
@@ -113,7 +113,7 @@ final class ClassicGroup {
         }
     }
 
-    /// Answers all waiting requests with `code`: another node coordinates the group now, or its protocol has changed.
+    /// Fails all waiting requests with `code`. Called when the group moves to another coordinator or changes protocol.
     func abandon(_ code: KafkaErrorCode) {
         storing = nil
         for member in members { member.answerAll(code) }
@@ -128,21 +128,24 @@ struct GroupError: Error {
 
 /// Settings of the group coordinator, with Kafka's names and, unless noted, Kafka's defaults.
 package struct GroupSettings: Sendable {
-    /// `group.min.session.timeout.ms` and `group.max.session.timeout.ms`
+    /// Shortest session timeout that a member may request (`group.min.session.timeout.ms`).
     package var minimumSessionMilliseconds: Int32 = 6_000
+    /// Longest session timeout that a member may request (`group.max.session.timeout.ms`).
     package var maximumSessionMilliseconds: Int32 = 1_800_000
-    /// `group.consumer.session.timeout.ms` and `group.consumer.heartbeat.interval.ms`, for the consumer protocol.
+    /// Session timeout in the consumer protocol (`group.consumer.session.timeout.ms`).
     package var consumerSessionMilliseconds = 45_000
+    /// Heartbeat interval in the consumer protocol (`group.consumer.heartbeat.interval.ms`).
     package var consumerHeartbeatMilliseconds = 5_000
-    /// `group.initial.rebalance.delay.ms`
+    /// Time that a new group waits for more members (`group.initial.rebalance.delay.ms`).
     package var initialRebalanceDelayMilliseconds = 3_000
-    /// `group.max.size`. The limit includes clients that only have a member id so far. Kafka's default is no limit.
+    /// Maximum number of members (`group.max.size`), including clients that have a member id but have not joined yet.
+    /// Kafka's default is no limit.
     package var maximumMembers = 10_000
     /// Maximum number of assignment protocols that a member may offer. Clients usually offer only a few.
     package var maximumProtocols = 32
     /// Maximum total size of a group's subscriptions, and also of its assignments, in bytes.
     package var maximumBytes = 8 << 20
-    /// `offset.metadata.max.bytes`
+    /// Maximum size of the metadata stored with an offset (`offset.metadata.max.bytes`).
     package var maximumMetadataBytes = 4_096
     /// Maximum number of groups that have settings of their own.
     package var maximumConfigured = 10_000

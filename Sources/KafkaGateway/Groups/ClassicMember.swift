@@ -15,9 +15,9 @@ final class ClassicMember {
     var assignment: ByteSlice
     /// Time when the member's session expires.
     private(set) var deadline = Instant.zero
-    /// Closure that answers the member's waiting JoinGroup request when the next generation begins; nil if none waits.
+    /// Callback for the member's waiting JoinGroup request, called when the next generation begins; nil if none waits.
     private(set) var join: ((JoinGroupResponse) -> Void)?
-    /// Closure that answers the member's waiting SyncGroup request when the assignment is stored; nil if none waits.
+    /// Callback for the member's waiting SyncGroup request, called when the assignment is stored; nil if none waits.
     private(set) var sync: ((SyncGroupResponse) -> Void)?
     /// Whether the member has asked for the assignment of this generation.
     private(set) var hasSynced = false
@@ -56,7 +56,7 @@ final class ClassicMember {
     /// Restarts the session timeout.
     func touch(_ now: Instant) { deadline = now + .milliseconds(max(sessionMilliseconds, 0)) }
 
-    /// Whether the session has expired. It does not expire while a request of the member waits for its answer.
+    /// Whether the session has expired. It does not expire while a request of the member waits for its response.
     func isExpired(_ now: Instant) -> Bool { deadline <= now && join == nil && sync == nil }
 
     func update(_ request: JoinGroupRequest, now: Instant) {
@@ -68,7 +68,8 @@ final class ClassicMember {
         touch(now)
     }
 
-    /// Replaces the process of this static member by a new one. Waiting requests of the old process are refused.
+    /// Gives this static member a new id after its client has restarted. Requests that wait under the old id are
+    /// fenced.
     func replace(id: String, client: GroupClient) {
         answerAll(.fencedInstanceId)
         self.id = id
@@ -84,7 +85,7 @@ final class ClassicMember {
 
     func supports(_ protocolName: String) -> Bool { protocols.contains { $0.name == protocolName } }
 
-    /// Keeps `answer` until the next generation begins. An earlier request of the member that still waits is refused.
+    /// Stores the callback of a JoinGroup request until the next generation begins. Fails any earlier waiting request.
     func awaitJoin(_ answer: @escaping (JoinGroupResponse) -> Void) {
         answerJoin(JoinGroupResponse.failed(.rebalanceInProgress, memberId: id))
         join = answer
@@ -98,7 +99,7 @@ final class ClassicMember {
 
     func answerJoin(_ response: JoinGroupResponse) { takeJoin()?(response) }
 
-    /// Removes `join` and returns it. The caller must answer the waiting request with this closure.
+    /// Removes `join` and returns it. The caller must respond to the waiting request with this closure.
     func takeJoin() -> ((JoinGroupResponse) -> Void)? {
         defer { join = nil }
         return join
@@ -115,7 +116,8 @@ final class ClassicMember {
         answerSync(.failed(code))
     }
 
-    /// Restarts the session timeout only if the member has joined: an absent static member must still expire.
+    /// Resets the member for a new generation. The session timeout restarts only if the member has rejoined, so that an
+    /// absent static member still expires.
     func beginGeneration(now: Instant) {
         hasSynced = false
         assignment = .empty

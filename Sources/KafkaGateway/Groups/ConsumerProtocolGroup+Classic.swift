@@ -121,7 +121,7 @@ extension ConsumerProtocolGroup {
         return member
     }
 
-    /// The member may also use the consumer protocol: administrators remove members of both protocols with LeaveGroup.
+    /// Removes a member of either protocol: administrators also use LeaveGroup to remove consumer-protocol members.
     func leave(_ id: String, instance: String?, now: Instant) -> KafkaErrorCode {
         let found = instance.map(state.position(instance:)) ?? state.position(of: id)
         guard let found else { return .unknownMemberId }

@@ -5,7 +5,8 @@ import HoldfastKafkaWire
 import HoldfastNamePatterns
 
 extension ConsumerProtocolGroup {
-    /// The caller has checked the fields of `request`. `id`: member id in the request, or a new one if it has none.
+    /// Handles a ConsumerGroupHeartbeat request whose fields the caller has validated. `id` is the member id in the
+    /// request, or a new id if the request has none.
     func heartbeat(
         _ request: ConsumerGroupHeartbeatRequest, id: String, client: GroupClient, rights: Rights, now: Instant,
         answer: @escaping (ConsumerGroupHeartbeatResponse) -> Void
@@ -42,7 +43,7 @@ extension ConsumerProtocolGroup {
     }
 
     /// Stores a member's subscription, and moves it one step towards its target assignment.
-    /// - Parameter before: the member as it was before this request, or the one that it replaces; nil for a new one.
+    /// - Parameter before: the member as it was before this request, or the member that it replaces; nil if it is new.
     /// - Parameter owned: partitions that the member says it owns; nil if it does not say.
     /// - Parameter answer: receives the member after the step, and the result of writing it to the log.
     func update(
@@ -108,8 +109,8 @@ extension ConsumerProtocolGroup {
         return position
     }
 
-    /// Throws if the member sends a wrong epoch. The previous epoch is accepted, too, because the member may have
-    /// missed an answer. But then all partitions that it reports must still be assigned to it.
+    /// Throws if the member sends a wrong epoch. The previous epoch is also accepted, because the member may have
+    /// missed a response, but only if all partitions in `owned` are still assigned to the member.
     private func checkEpoch(
         of member: ConsumerMember, _ epoch: Int32, _ owned: [PartitionKey]?
     ) throws(GroupError) {
@@ -170,7 +171,8 @@ extension ConsumerMembership {
                 return
             }
         }
-        // Partitions that the member gets below are not listed, so they count as assigned in its new epoch.
+        // Record when each held partition was assigned. Partitions added below get no entry, and so count as assigned
+        // in the new epoch.
         if member.epoch != epoch {
             member.assignmentEpochs = member.held.compactMap { key in
                 member.assignmentEpoch(of: key).flatMap { $0 > 0 ? AssignmentEpoch(key: key, epoch: $0) : nil }
@@ -249,7 +251,7 @@ extension ConsumerMember {
 }
 
 extension ConsumerGroupHeartbeatRequest {
-    /// Whether all fields are set. Clients that missed an answer send them all, and need their whole assignment.
+    /// Whether all fields are set. A client sends all fields after a lost response, and then needs its full assignment.
     fileprivate var isFull: Bool {
         rebalanceTimeoutMs != -1 && (subscribedTopicNames != nil || subscribedTopicRegex != nil)
             && topicPartitions != nil

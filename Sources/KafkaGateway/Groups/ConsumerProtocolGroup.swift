@@ -7,7 +7,7 @@ import HoldfastKafkaWire
 /// coordinator assigns partitions and moves each member step by step to its assignment.
 ///
 /// The log has the whole membership, except for uncommitted changes. The members' deadlines are only in memory. This
-/// class does no I/O: time comes in as an argument, answers go out through closures.
+/// class does no I/O: time comes in as an argument, responses go out through closures.
 ///
 /// During a migration, the group may also have classic members. They get their member epoch as the generation.
 final class ConsumerProtocolGroup {
@@ -38,7 +38,7 @@ final class ConsumerProtocolGroup {
         var rebalance: Instant?
     }
 
-    /// Change that is proposed but not committed yet, with the answers that wait for it.
+    /// Change that is proposed but not committed yet, with the callbacks that wait for the commit.
     private struct PendingChange {
         let number: UInt64
         var waiting: [(KafkaErrorCode) -> Void]
@@ -119,8 +119,9 @@ final class ConsumerProtocolGroup {
         } ?? .uniform
     }
 
-    /// Records the rights of a member with a pattern. They may differ from those with which its target was computed.
-    /// A new leader does this for every member, so only this member's topics are looked at.
+    /// Records the rights of a member that subscribes by pattern. If the rights change which topics the member matches,
+    /// schedules a check of the target assignment. Only this member's topics are examined, because a new leader calls
+    /// this for every member.
     func record(_ rights: Rights, of member: ConsumerMember) {
         guard patterns.record(rights, of: member.id) else { return }
         let wanted = Set(patterns.topics(of: member).compactMap { catalog.find($0)?.number })
@@ -130,8 +131,8 @@ final class ConsumerProtocolGroup {
         }
     }
 
-    /// Whether subscribed topics were created or deleted, or got partitions, since the targets were computed. For a
-    /// member with a pattern, a topic also comes and goes with the right to describe it.
+    /// Whether subscribed topics were created or deleted, or got partitions, since the targets were computed. Also true
+    /// if a member with a pattern has gained or lost the right to describe a matching topic.
     func topicsHaveChanged(_ next: ConsumerMembership) -> Bool {
         let stamp = catalog.stamp
         if checkedStamp == stamp { return false }
@@ -171,7 +172,8 @@ final class ConsumerProtocolGroup {
         let overdue = state.members.filter { member in
             guard let deadline = deadlines[member.id] else { return false }
             if deadline.session <= now { return true }
-            // A static member that is away has no partitions to give up, but may still have a time limit for that.
+            // Check `awaits`, too: a static member that has left temporarily may still have an outdated rebalance
+            // deadline.
             return deadline.rebalance.map { $0 <= now } ?? false && state.awaits(member)
         }
         guard !overdue.isEmpty else { return }
@@ -181,7 +183,7 @@ final class ConsumerProtocolGroup {
         pruneDeadlines()
     }
 
-    /// Removes members and reassigns their partitions. If only classic members remain, one of them assigns partitions.
+    /// Removes members and reassigns their partitions. If only classic members remain, the group's leader reassigns.
     func remove(_ ids: [String], from next: inout ConsumerMembership) {
         for id in ids { next.remove(id) }
         if !next.isClassic { computeTargets(&next) }

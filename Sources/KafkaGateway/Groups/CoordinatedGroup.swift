@@ -5,18 +5,18 @@ import HoldfastKafkaWire
 /// Group of the classic or the consumer protocol, for requests that work with both.
 protocol CoordinatedGroup: AnyObject {
     var stateName: String { get }
-    /// "classic" or "consumer".
+    /// Type of the group: "classic" or "consumer".
     var typeName: String { get }
     var protocolType: String { get }
     var hasMembers: Bool { get }
     /// Topics that the members subscribe to; nil if the subscriptions cannot be read.
     var subscribedTopics: [String]? { get }
 
-    /// Calls `answer` when the member is in the group. `version` is the version of the request.
+    /// Handles JoinGroup, and responds once the member is in the group. `version` is the version of the request.
     func join(
         _ request: JoinGroupRequest, version: Int16, client: GroupClient, now: Instant,
         answer: @escaping (JoinGroupResponse) -> Void)
-    /// Calls `answer` when the assignment is committed.
+    /// Handles SyncGroup, and responds once the assignment is committed.
     func sync(_ request: SyncGroupRequest, now: Instant, answer: @escaping (SyncGroupResponse) -> Void)
     func heartbeat(_ request: HeartbeatRequest, now: Instant) -> KafkaErrorCode
     /// Removes one member, found by its id or, if it is static, by its instance id.

@@ -29,15 +29,16 @@ final class GroupCoordinator {
         return gateway.replica.isLeader ? .coordinatorLoadInProgress : .notCoordinator
     }
 
-    /// Error code for a node's empty list of groups or transactions; nil if this node has the full list. While there is
-    /// no leader, the client must ask again: all nodes would list nothing.
+    /// Error code to send with an empty list of groups or transactions; nil if this node leads and has the real list.
+    /// The code is `.none` if another node leads. Without a leader it is retriable, because all nodes would list
+    /// nothing.
     var emptyListCode: KafkaErrorCode? {
         guard let refusal else { return nil }
         let hasOtherLeader = refusal == .notCoordinator && gateway.replica.leaderID != nil
         return hasOtherLeader ? KafkaErrorCode.none : .coordinatorLoadInProgress
     }
 
-    /// Loads the stored groups if this node has become the leader, and drops all if it no longer is.
+    /// Loads the stored groups if this node has become the leader, and drops all if it has lost leadership.
     func syncWithLeadership() {
         let leadingTerm = gateway.replica.leader != nil ? gateway.replica.term : nil
         if leadingTerm == term { return }
@@ -186,7 +187,7 @@ final class GroupCoordinator {
         return stored + inMemory.filter { gateway.broker.group(named: $0) == nil }
     }
 
-    /// The group in memory; unlike `findAny`, this loads none.
+    /// Group with this name if it is in memory. Unlike `findAny`, this does not load it from the replicated state.
     func active(_ name: String) -> (any CoordinatedGroup)? { groupOfName[name] ?? consumerGroupOfName[name] }
 
     /// Drops a group that was deleted from the replicated state, unless a new member is joining it.

@@ -5,7 +5,8 @@ import HoldfastKafkaWire
 
 /// Requests about groups of the consumer protocol (KIP-848).
 extension KafkaSession {
-    /// Any node forwards a leaving member's request to the coordinator: clients do not repeat it after an error.
+    /// ConsumerGroupHeartbeat (key 68). A leaving member's request is forwarded to the coordinator, because clients do
+    /// not retry it after an error.
     func consumerGroupHeartbeat(
         _ header: KafkaRequestHeader, _ request: ConsumerGroupHeartbeatRequest, frame: ByteSlice
     ) {

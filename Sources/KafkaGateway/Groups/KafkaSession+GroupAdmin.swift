@@ -4,7 +4,7 @@ import HoldfastGatewayCore
 import HoldfastKafkaWire
 
 extension KafkaSession {
-    /// Clients ask every node and combine the answers. So the leader lists all groups, and the other nodes list none.
+    /// ListGroups (key 16). Clients query every node and merge the results, so only the leader lists any groups.
     func listGroups(_ header: KafkaRequestHeader, _ request: ListGroupsRequest) {
         if let code = gateway.coordinator.emptyListCode {
             return respond(header, ListGroupsResponse(errorCode: code, groups: []))
@@ -39,7 +39,7 @@ extension KafkaSession {
         DescribeGroupsResponse(groups: names.map { name in
             if let refusal = rights.refusal(.describe, .group, name) { return .failed(name, refusal, state: "") }
             if name.isEmpty { return .failed(name, .invalidGroupId, state: "") }
-            // A group that does not exist or is not a classic one is dead. From version 6 on, that is an error.
+            // Report a missing or non-classic group in the state "Dead". From version 6 on, also return an error.
             guard var group = gateway.coordinator.find(name)?.summary else {
                 var dead = DescribeGroupsResponse.Group.failed(name, .none, state: "Dead")
                 if version >= 6 { (dead.errorCode, dead.errorMessage) = (.groupIdNotFound, "Group \(name) not found.") }
@@ -96,7 +96,8 @@ extension ClassicGroup {
             })
     }
 
-    /// Nil if the subscriptions cannot be read: only protocol type "consumer" has a known format.
+    /// Topics that the members subscribe to. Nil if a subscription cannot be decoded; only the protocol type "consumer"
+    /// has a known format.
     var subscribedTopics: [String]? {
         if members.isEmpty { return [] }
         guard protocolType == "consumer" else { return nil }

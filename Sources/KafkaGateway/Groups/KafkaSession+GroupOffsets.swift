@@ -42,7 +42,8 @@ extension KafkaSession {
         }
     }
 
-    /// Number of a topic, by its name or id. `refusal` is set if the id is unknown, or the client lacks the right.
+    /// Finds a topic's internal id by its name or UUID. `refusal` is set if the UUID is unknown, or if the client may
+    /// not perform `operation`.
     private func find<Partition>(
         _ topic: KafkaOffsetTopic<Partition>, for operation: AclOperation
     ) -> (number: UInt32?, refusal: KafkaErrorCode?) {
@@ -138,7 +139,7 @@ extension KafkaGateway {
 }
 
 extension KafkaSession {
-    /// `committed` has the offsets of each of `groups`.
+    /// Builds an OffsetFetch response. `committed` has the committed offsets of each of `groups`, in the same order.
     private func response(
         to request: OffsetFetchRequest, _ groups: [OffsetFetchRequest.Group], _ committed: [[CommittedOffset]]
     ) -> OffsetFetchResponse {
@@ -148,7 +149,8 @@ extension KafkaSession {
         })
     }
 
-    /// `unstable` partitions get an error, because an open transaction may change their offset (KIP-447).
+    /// Builds one group's part of an OffsetFetch response. Partitions in `unstable` get an error, because an open
+    /// transaction may still change their offsets (KIP-447).
     private func offsets(
         _ request: OffsetFetchRequest.Group, _ committed: [CommittedOffset], unstable: Set<PartitionKey>
     ) -> OffsetFetchResponse.Group {
@@ -198,7 +200,7 @@ extension KafkaSession {
 }
 
 extension OffsetFetchResponse.Partition {
-    /// `offset` is nil if nothing is committed.
+    /// Creates the result for one partition. `offset` is nil if the group has committed no offset there.
     fileprivate init(_ index: Int32, _ offset: CommittedOffset?) {
         self.init(
             partitionIndex: index, committedOffset: offset?.offset ?? -1,
@@ -224,7 +226,7 @@ extension OffsetFetchRequest.Group {
 }
 
 extension OffsetCommitRequest {
-    /// `codes` has one element for each partition, in the order of the request.
+    /// Builds the response. `codes` has one error code for each partition, in the order of the request.
     fileprivate func answer(_ codes: [KafkaErrorCode]) -> OffsetCommitResponse {
         var codes = codes.makeIterator()
         return OffsetCommitResponse(topics: topics.map { topic in

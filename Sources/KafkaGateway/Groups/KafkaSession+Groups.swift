@@ -67,7 +67,8 @@ extension KafkaSession {
         respond(header, HeartbeatResponse(errorCode: code))
     }
 
-    /// Any node forwards the request to the coordinator: clients do not repeat it after an error.
+    /// LeaveGroup (key 13). The request is forwarded to the coordinator, because clients do not retry it after an
+    /// error.
     func leaveGroup(_ header: KafkaRequestHeader, _ request: LeaveGroupRequest, frame: ByteSlice) {
         runOnLeader(header, frame: frame, timeoutMs: nil) { call in
             call.answer(call.session.leave(request, version: header.apiVersion))
@@ -79,7 +80,7 @@ extension KafkaSession {
     private func leave(_ request: LeaveGroupRequest, version: Int16) -> LeaveGroupResponse {
         if let refusal = refusal(of: request.groupId) { return LeaveGroupResponse(errorCode: refusal) }
         let group = gateway.coordinator.findAny(request.groupId)
-        // Refuse more members than a group can have: the search takes time for each of them.
+        // Refuse a request that lists more members than a group can have, because each member costs a search.
         if request.members.count > gateway.settings.groups.maximumMembers {
             return LeaveGroupResponse(errorCode: .invalidRequest)
         }

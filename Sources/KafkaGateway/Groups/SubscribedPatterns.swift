@@ -11,14 +11,14 @@ struct SubscribedPatterns {
     /// Rights of the members, by member id. The log does not have them, so a new leader learns them from heartbeats.
     private var rights: [String: Rights] = [:]
 
-    /// Results of `describable`, and the state of topics and rules for which they hold.
+    /// Cached results of `describable`, and the version of the topics and access rules for which they are valid.
     private var filtered: (stamp: TopicCatalog.Stamp?, names: [[String]: [String]]) = (nil, [:])
 
     private struct Matches {
         let pattern: NamePattern
         /// Names of the matching topics, sorted, without duplicates.
         var names: [String] = []
-        /// Number of the first topic that is not compared with the pattern yet.
+        /// Internal id of the first topic that has not been compared with the pattern yet.
         var next: UInt32 = 0
         /// Value of `catalog.stamp.directory` at the last update. If it is still the same, the topics have not changed.
         var stamp: DirectoryVersion?
@@ -54,7 +54,8 @@ struct SubscribedPatterns {
         return member.topics.isEmpty ? names : Set(names).union(member.topics).sorted()
     }
 
-    /// Filters `names` by `rights`. Members of one user on one host share the result, because groups can be large.
+    /// Keeps the `names` that `rights` may describe. The result is cached by user and host, because groups can be
+    /// large.
     private mutating func describable(_ names: [String], matching text: String, by rights: Rights) -> [String] {
         if filtered.stamp != catalog.stamp { filtered = (catalog.stamp, [:]) }
         let key = [text, rights.client.principal, rights.client.host, rights.client.listener.name]
@@ -64,7 +65,8 @@ struct SubscribedPatterns {
         return allowed
     }
 
-    /// Matching topics; nil if this node cannot compile the pattern. A comparison with too many steps is no match.
+    /// Matching topics; nil if this node cannot compile the pattern. A comparison that exceeds the step limit counts as
+    /// no match.
     private mutating func names(matching text: String) -> [String]? {
         guard var found = matches[text] ?? compile(text) else { return nil }
         update(&found) { _ in catalog.countPatternFailure() }
@@ -101,7 +103,7 @@ struct SubscribedPatterns {
         found.stamp = stamp
     }
 
-    /// Removes the patterns that none of `members` uses, and the rights of other members.
+    /// Removes the patterns that none of `members` uses, and the rights of members that have left.
     mutating func retain(_ members: [ConsumerMember]) {
         if matches.isEmpty { return }
         filtered.names = [:]

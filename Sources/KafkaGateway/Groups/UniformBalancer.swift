@@ -1,7 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// Computes a new assignment from the current one. Moves a partition only to a member that has fewer partitions.
+/// Computes a new assignment from the current one. A partition moves only if that evens out the load.
 struct UniformBalancer {
     private let topics: [Assignor.Topic]
     /// Position of the member that owns a partition, by topic and partition; -1 if none does.

@@ -6,8 +6,9 @@ import HoldfastNode
 import HoldfastRecords
 
 extension KafkaSession {
-    /// With `acks=all` or `acks=1`, the response waits until the log entry is applied. If all topics allow it, `acks=1`
-    /// waits only for the leader's disk. With `acks=0` there is no response, but an error closes the connection.
+    /// Produce (key 0). With `acks=all` or `acks=1`, the response waits until the log entry is applied. If all topics
+    /// allow it, `acks=1` waits only for the leader's disk. With `acks=0` there is no response, but an error closes the
+    /// connection.
     func produce(_ header: KafkaRequestHeader, _ request: ProduceRequest, frame: ByteSlice) {
         if let code = refusal(of: request) {
             if request.acks == 0 { return link.close(reason: "a produce request with acks=0 failed: \(code)") }
@@ -47,8 +48,8 @@ extension KafkaSession {
         }
     }
 
-    /// Completes a request: topics get the names for their ids, and an empty transactional id becomes nil.
-    /// The name of an unknown id stays empty.
+    /// Normalises a request: fills in the names of topics that are given by id, and turns an empty transactional id
+    /// into nil. The name of an unknown topic stays empty.
     func complete(_ request: inout ProduceRequest) {
         if request.transactionalId?.isEmpty == true { request.transactionalId = nil }
         guard request.topics.first?.id != nil else { return }
@@ -93,7 +94,7 @@ extension KafkaSession {
             currentLeader: code == .notLeaderOrFollower ? gateway.currentLeader : nil)
     }
 
-    /// Response with the same error for every partition, unless `gaps` replaces it.
+    /// Builds a response that fails every partition with `code`. `SequenceGaps` may substitute another code.
     private func failing(_ request: ProduceRequest, _ code: KafkaErrorCode) -> ProduceResponse {
         var response = ProduceResponse()
         for topic in request.topics {
@@ -136,9 +137,11 @@ extension KafkaSession: WriteTrackerDelegate {
 
     package func onWriteProgress() { link.markDirty() }
 
-    /// Corrects the responses for the entry at `index`: some batches were refused, because their topic had been
-    /// deleted. A response has only the topic's name, which may belong to a new topic by now. So all batches with the
-    /// partition and offset of a refused one get an error and are sent again: a duplicate is better than a loss.
+    /// Fails the waiting responses whose batches were rejected when the entry at `index` was applied, because their
+    /// topic had been deleted.
+    ///
+    /// A response has only the topic's name, which a new topic may have taken by now. So every batch with the same
+    /// partition and offset as a rejected batch fails, and the client resends it: a duplicate is better than a loss.
     package func onRejected(_ rejected: [RejectedItem], at index: UInt64) {
         responses.changeProduces(at: index) { answer in
             answer.failStored { [self] topic, partition, _ in

@@ -20,7 +20,8 @@ extension KafkaSession {
         return true
     }
 
-    /// Leaves out records that will be refused anyway: a client without rights must not cause any decompression.
+    /// Lists the partitions whose records need a check. Skips records that will be refused anyway, so that a client
+    /// without rights cannot cause any decompression.
     private func itemsToCheck(_ request: ProduceRequest) -> [RecordCheck.Item] {
         var items: [RecordCheck.Item] = []
         for topic in request.topics {

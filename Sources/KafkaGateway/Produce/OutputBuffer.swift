@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastNode
 
-/// Collects bytes to send to a client. Small responses are copied together, because many single pieces cost more.
+/// Collects bytes to send to a client. Small responses are copied into one buffer, which is cheaper than many pieces.
 struct OutputBuffer {
     /// Minimum size of a piece that is sent without copying it, in bytes.
     private static let referenceThreshold = 8 * 1024
@@ -19,7 +19,7 @@ struct OutputBuffer {
         pieces.append(.memory(slice))
     }
 
-    /// `more`: number of further results to reserve memory for.
+    /// Encodes a produce result. `more` is the number of further results to reserve memory for.
     mutating func append(_ result: ProduceResult, more: Int) {
         if writer.count == 0 { writer.reserve(min(more + 1, 1024) * Self.resultBytes) }
         result.encode(into: &writer)

@@ -8,7 +8,7 @@ struct ProduceResult {
     struct Appended {
         let partition: Int32
         let baseOffset: Int64
-        /// Milliseconds since 1970; -1 unless the topic uses LogAppendTime.
+        /// Append time in milliseconds since 1970; -1 unless the topic uses LogAppendTime.
         let logAppendTime: Int64
         let logStartOffset: Int64
 
@@ -36,8 +36,9 @@ struct ProduceResult {
     private let version: Int16
     private let correlationId: Int32
     private let throttleTimeMs: Int32
-    /// Name and id of the topic; unused if `full` is set.
+    /// Name of the topic; unused if `full` is set.
     private let topicName: ByteSlice
+    /// Id of the topic if the request has one; unused if `full` is set.
     private let topicID: KafkaUUID?
     private let appended: Appended
     private let origin: BatchOrigin?
@@ -58,7 +59,7 @@ struct ProduceResult {
         self.origin = origin
     }
 
-    /// `origins`: one element for each of `response.partitions`.
+    /// Creates a result from a complete response. `origins` has one element for each of `response.partitions`.
     init(
         to request: ByteSlice, _ header: KafkaRequestHeader, _ response: ProduceResponse, _ origins: [BatchOrigin?]
     ) {
@@ -86,7 +87,7 @@ struct ProduceResult {
         return response
     }
 
-    /// Replaces the success of a partition by the error that `failure` returns for it; nil keeps the success.
+    /// Calls `failure` for each successful partition. A returned error replaces the success; nil keeps the success.
     mutating func failStored(
         _ failure: (KafkaTopicRange, ProduceResponse.Partition, BatchOrigin?) -> ProduceResponse.Partition?
     ) {

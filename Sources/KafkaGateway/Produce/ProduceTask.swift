@@ -33,7 +33,7 @@ struct ProduceTask {
 
     private var gateway: KafkaGateway { session.gateway }
 
-    /// Adds the batches of all partitions to the log. The answer may be sent once the condition of `write` is met.
+    /// Adds the batches of all partitions to the log. The response may be sent once the condition of `write` is met.
     mutating func run(_ header: KafkaRequestHeader, frame: ByteSlice, throttleTimeMs: Int32) -> ProduceResult {
         let isSingle = request.partitions.count == 1 && request.topics.count == 1
         var response = ProduceResponse(throttleTimeMs: throttleTimeMs)
@@ -99,7 +99,8 @@ struct ProduceTask {
         // The batch is in a transaction, but the request has no transactional id for which to check the rights.
         if owner == nil { return session.failure(partition.index, .transactionalIdAuthorizationFailed) }
         if writer == owner { return nil }
-        // The transaction has ended, and its last epoch was used up. Other errors would be fatal for the producer.
+        // The producer used up its epochs and got a new id, so this batch is from an ended transaction. Report a wrong
+        // epoch, because other errors are fatal for the producer.
         if request.transactionalId.flatMap({ gateway.broker.transaction(named: $0) })?.previous?.id == writer {
             return session.failure(partition.index, .invalidProducerEpoch)
         }

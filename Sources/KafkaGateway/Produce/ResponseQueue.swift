@@ -5,7 +5,7 @@ import HoldfastNode
 
 /// Responses of one connection. They become ready in any order, and are sent in request order, as Kafka requires.
 struct ResponseQueue {
-    /// Number of a response on this connection, counted from 0.
+    /// Sequence number of a response on this connection, counted from 0.
     typealias Ticket = UInt64
 
     enum Slot {
@@ -28,7 +28,8 @@ struct ResponseQueue {
     private var firstTicket: Ticket = 0
     /// Number of produce responses that wait.
     private(set) var produceCount = 0
-    /// Number of produce responses that wait for more copies than a majority, or only for the leader's flush.
+    /// Number of produce responses that wait for a disk flush instead of the commit alone. They need either more copies
+    /// than a majority, or only the leader's copy.
     private(set) var flushCount = 0
     private(set) var heldBytes = 0
 
@@ -76,7 +77,8 @@ struct ResponseQueue {
         }
     }
 
-    /// Ends the wait of produce responses for which `failure` returns an error. `apply` puts it into the result.
+    /// Fails each waiting produce response for which `failure` returns an error. `apply` writes the error into the
+    /// result.
     mutating func failProduces(
         _ failure: (AcknowledgementCondition) -> OperationError?,
         _ apply: (AcknowledgementCondition, inout ProduceResult, OperationError) -> Void

@@ -1,20 +1,21 @@
 import HoldfastBroker
 import HoldfastKafkaWire
 
-/// Refused batches of idempotent producers on one connection, after which no batch of the producer was stored yet.
+/// Tracks the gaps that refused batches leave in the sequence numbers of idempotent producers on one connection. A gap
+/// lasts until the producer's next batch is stored.
 ///
 /// A batch is stored only if each earlier sequence number of its epoch is stored, or was refused permanently. So the
 /// order of the records does not depend on how a client retries.
 ///
-/// The gaps also decide the error code. A client sends up to five batches of a partition without waiting for answers:
+/// The gaps also decide the error code. A client sends up to five batches of a partition without waiting for responses:
 /// 1. Batch A is refused with a retriable error. Batches B and C are on their way.
-/// 2. The reason for the error has gone. B and C arrive, and A is missing before them.
+/// 2. The cause of the error goes away. B and C arrive, and A is missing before them.
 /// 3. If B got the error "out of order", the client would begin a new epoch and send all unacknowledged batches again.
 ///    Batches that are stored would then be stored twice. So B and C get a retriable error as well.
 struct SequenceGaps {
     struct Key: Hashable {
         let producer: Int64
-        /// The topic as the request names it. A node that has just started may not know its internal number yet.
+        /// Topic name or id, as in the request. A node that has just started may not know the topic's internal id yet.
         let topic: String
         let partition: Int32
     }
@@ -26,7 +27,7 @@ struct SequenceGaps {
         let epoch: Int16
         /// Sequence number of the first record in the earliest refused batch.
         var first: Int32 { didSet { refusedEnd = first } }
-        /// The records from `first` up to this sequence number were refused permanently, but not this one.
+        /// Exclusive end of the sequence numbers, starting at `first`, that were refused permanently.
         var refusedEnd: Int32
         /// Whether the client was asked to send one of the refused batches again.
         var awaitsRetry = false
@@ -41,16 +42,17 @@ struct SequenceGaps {
 
     var isEmpty: Bool { gaps.isEmpty }
 
-    /// The gap in the epoch of `batch`. If the gap is from another epoch, all earlier batches of this one are missing.
+    /// Gap for `key` in the epoch of `batch`; nil if there is none. If the recorded gap is from another epoch, the
+    /// result starts at sequence number 0.
     private func gap(_ key: Key, _ batch: BatchOrigin) -> Gap? {
         gaps[key].map { $0.epoch == batch.epoch ? $0 : Gap(epoch: batch.epoch, first: 0, refusedEnd: 0) }
     }
 
-    /// This connection's knowledge of the batches before `batch`.
+    /// Tells whether the batches before `batch` are missing or refused, as far as this connection knows.
     ///
-    /// Some clients go on with the next sequence number after their first batch was refused permanently. Others give
-    /// the waiting batches new numbers, or split the refused one. So such a batch is accepted only at its second
-    /// attempt: the client has seen the refusal by then, and has kept the numbers.
+    /// After a permanent refusal, some clients continue with the next sequence number. Other clients renumber their
+    /// waiting batches, or split the refused batch. So the batch after the gap is accepted only at its second attempt:
+    /// by then the client has seen the refusal and has kept its sequence numbers.
     func earlier(than batch: BatchOrigin, at key: Key) -> EarlierBatches {
         guard let gap = gap(key, batch), isAhead(batch.sequence, of: gap.first) else { return .unknown }
         let isNext = gap.refusedEnd == batch.sequence && gap.hasRefused(batch.sequence)
@@ -67,7 +69,7 @@ struct SequenceGaps {
         case .unknownProducerId, .outOfOrderSequenceNumber:
             guard code == .unknownProducerId || gap.awaitsRetry, !gap.hasRefused(batch.sequence), hasCapacity(key)
             else {
-                // A partition that may have forgotten the producer would accept the next attempt without this entry.
+                // For `unknownProducerId`, keep the gap: without it, the partition would accept the next attempt.
                 if code == .outOfOrderSequenceNumber { gaps[key] = nil }
                 return .outOfOrderSequenceNumber
             }

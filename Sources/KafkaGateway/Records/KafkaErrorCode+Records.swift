@@ -2,7 +2,8 @@ import HoldfastKafkaWire
 import HoldfastRecords
 
 extension KafkaErrorCode {
-    /// Damage that can happen on the network becomes `corruptMessage`, after which clients send the batch again.
+    /// Maps a record error to Kafka's code. Damage that the network can cause becomes `corruptMessage`, so that clients
+    /// resend the batch.
     init(_ error: RecordError) {
         switch error {
         case .truncated, .badLength, .badChecksum: self = .corruptMessage

@@ -5,7 +5,8 @@ import HoldfastKafkaWire
 import HoldfastNode
 
 extension KafkaSession {
-    /// Confirms leadership first: a deposed leader may know an old end of the partition, and refuse a valid offset.
+    /// Handles DeleteRecords (key 21). Confirms leadership first: a deposed leader may have a stale end offset, and
+    /// refuse a valid offset.
     func deleteRecords(_ header: KafkaRequestHeader, _ request: DeleteRecordsRequest) {
         guard replica.leader != nil else {
             return respond(header, DeleteRecordsResponse(failing: request, .notLeaderOrFollower))
@@ -25,11 +26,11 @@ extension KafkaSession {
     }
 }
 
-/// One DeleteRecords request. Some partitions are answered at once; for the others, a command must go through the log.
+/// One DeleteRecords request. Each partition either has its result at once, or needs a command in the log.
 private struct RecordDeletion {
     private enum Step {
         case answered(DeleteRecordsResponse.Partition)
-        /// The answer for this partition depends on the outcome of `commands[command]`.
+        /// The result for this partition depends on the outcome of `commands[command]`.
         case proposed(Int32, command: Int)
     }
 
@@ -66,7 +67,7 @@ private struct RecordDeletion {
         // -1 stands for the end of the committed records. Records that are not committed yet stay.
         let target = asked.offset == -1 ? state.endOffset : asked.offset
         if target < 0 || target > state.endOffset { return .answered(.init(failing: index, .offsetOutOfRange)) }
-        // Answer without a command, so that repeated requests do not fill the log.
+        // Nothing to delete. Respond without a command, so that repeated requests do not fill the log.
         if target <= state.logStartOffset {
             return .answered(.init(partitionIndex: index, lowWatermark: state.logStartOffset))
         }

@@ -5,7 +5,8 @@ import HoldfastKafkaWire
 import HoldfastNode
 
 extension KafkaSession {
-    /// Confirms leadership first: a deposed leader may lack newer records, and report an end offset that is too low.
+    /// ListOffsets (key 2). Confirms leadership first: a deposed leader may lack newer records, and report an end
+    /// offset that is too low.
     func listOffsets(_ header: KafkaRequestHeader, _ request: ListOffsetsRequest) {
         if request.replicaId == KafkaGateway.debuggingReplica {
             let ticket = reserve(holding: 0)
@@ -27,7 +28,8 @@ extension KafkaSession {
         }
     }
 
-    /// Confirms leadership first: a deposed leader may report an end offset that is too low, as if records were lost.
+    /// OffsetForLeaderEpoch (key 23). Confirms leadership first: a deposed leader may report an end offset that is too
+    /// low, as if records were lost.
     func offsetForLeaderEpoch(_ header: KafkaRequestHeader, _ request: OffsetForLeaderEpochRequest) {
         let ticket = reserve(holding: 0)
         replica.readBarrier { [self] isCurrent in

@@ -5,7 +5,7 @@ import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastRecords
 
-/// Answers one ListOffsets request. Lookups by timestamp read the log, one at a time, because there may be many.
+/// Serves one ListOffsets request. Lookups by timestamp read the log, one at a time, because there may be many.
 final class OffsetLookup {
     private let session: KafkaSession
     private let version: Int16
@@ -19,7 +19,7 @@ final class OffsetLookup {
 
     private enum Step {
         case answer(ListOffsetsResponse.Partition)
-        /// Search for the first record not older than `reaching`; if nil, for the record with the largest timestamp.
+        /// Search for the first record whose timestamp is at least `reaching`. Nil selects the largest timestamp.
         case search(PartitionKey, reaching: Int64?)
     }
 

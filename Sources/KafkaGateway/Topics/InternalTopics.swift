@@ -1,7 +1,7 @@
 import HoldfastBytes
 
-/// Names under which Kafka keeps its own state. Tools take topics with these names for that state, and MirrorMaker
-/// leaves them out. So clients cannot create them, and cannot change their records.
+/// Names of Kafka's internal topics. Tools assume that such topics hold Kafka's own state, and MirrorMaker skips them.
+/// So clients may neither create these topics nor change their records.
 enum InternalTopics {
     private static let names = [
         OffsetsPublisher.topic, "__transaction_state", "__share_group_state", "__cluster_metadata",

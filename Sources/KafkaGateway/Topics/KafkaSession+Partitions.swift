@@ -25,8 +25,8 @@ extension KafkaSession {
         return request.topics.contains { isUnknownHere($0.name) }
     }
 
-    /// All partitions share one directory. Deleted batches count towards a partition's size until all its batches in
-    /// the same log segment are deleted.
+    /// DescribeLogDirs (key 35). All partitions share one directory. Deleted batches count towards a partition's size
+    /// until all its batches in the same log segment are deleted.
     func describeLogDirs(_ header: KafkaRequestHeader, _ request: DescribeLogDirsRequest) {
         if let refusal = rights.refusal(.describe) {
             return respond(header, DescribeLogDirsResponse(errorCode: refusal, results: []))

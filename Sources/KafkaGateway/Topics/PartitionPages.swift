@@ -2,7 +2,7 @@ import HoldfastBroker
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 
-/// Describes partitions for one DescribeTopicPartitions request (KIP-966), sorted by topic name and partition number.
+/// Describes partitions for one DescribeTopicPartitions request (KIP-966), sorted by topic name and partition index.
 /// The number of partitions in a response is limited. The response tells the client where to continue.
 struct PartitionPages {
     /// Maximum number of partitions in one response, even if the client allows more; the same as in Kafka.

@@ -1,7 +1,7 @@
 import HoldfastBroker
 import HoldfastGatewayCore
 
-/// Source of a setting's value, with Kafka's numbers (KIP-226, KIP-848).
+/// Source of a setting's value, with Kafka's codes (KIP-226, KIP-848).
 enum ConfigSource: Int8 {
     case topic = 1
     /// Value that an administrator has set for all brokers while they were running.

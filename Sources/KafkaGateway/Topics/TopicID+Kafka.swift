@@ -10,7 +10,8 @@ extension KafkaUUID {
 }
 
 extension Broker {
-    /// Nil if the topic does not exist. The id of a deleted topic never finds a new topic with the same name.
+    /// Internal id of the topic; nil if it does not exist. The UUID of a deleted topic does not match a new topic of
+    /// the same name.
     func topicNumber(of topic: KafkaTopicRange) -> UInt32? {
         if let id = topic.id { topicNumber(id: TopicID(id)) } else { topicNumber(named: topic.nameText) }
     }

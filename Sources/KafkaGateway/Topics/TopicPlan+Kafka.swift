@@ -17,7 +17,8 @@ extension TopicPlan {
         }
     }
 
-    /// Accepts any replication factor up to the number of voters, but each voter has every partition anyway.
+    /// Validates the partition count and replication factor; nil if they are valid. Any factor up to the number of
+    /// voters is accepted but has no effect, because every voter has every partition.
     private static func refusalOfPlacement(_ topic: CreateTopicsRequest.Topic, _ gateway: KafkaGateway) -> ApiError? {
         guard topic.assignments.isEmpty else { return refusalOfAssignments(topic, gateway) }
         if topic.numPartitions != -1, topic.numPartitions < 1 {
@@ -54,7 +55,8 @@ extension TopicPlan {
 }
 
 extension KafkaGateway {
-    /// Each list must name distinct brokers. It has no effect, because every voter has every partition.
+    /// Validates replica assignments: each list must name distinct, existing brokers. Returns nil if all lists are
+    /// valid. The lists have no effect, because every voter has every partition.
     func refusal(ofReplicas lists: [[Int32]]) -> ApiError? {
         let known = voters.map(brokerID)
         for list in lists {

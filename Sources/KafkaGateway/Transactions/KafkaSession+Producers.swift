@@ -4,8 +4,8 @@ import HoldfastGatewayCore
 import HoldfastKafkaWire
 
 extension KafkaSession {
-    /// An idempotent producer gets a new id, or the next epoch of its id (KIP-360). Without a leader, the error is
-    /// COORDINATOR_LOAD_IN_PROGRESS, after which all clients ask again.
+    /// InitProducerId (key 22). An idempotent producer gets a new id, or the next epoch of its id (KIP-360). Without a
+    /// leader, the error is COORDINATOR_LOAD_IN_PROGRESS, after which all clients retry.
     func initProducerId(_ header: KafkaRequestHeader, _ request: InitProducerIdRequest, frame: ByteSlice) {
         if let refusal = Self.refusal(of: request) { return respond(header, Self.failed(refusal)) }
         let bumping = request.producerId < 0
@@ -27,7 +27,8 @@ extension KafkaSession {
             refusal: { $0.answer(Self.failed(.coordinatorLoadInProgress)) })
     }
 
-    /// The right to write to any topic is enough to get a producer id, as in Kafka (KIP-679).
+    /// Error if the client may not get a producer id; otherwise nil. Without a transactional id, the right to write to
+    /// any topic is enough, as in Kafka (KIP-679).
     private func refusalOfRights(_ request: InitProducerIdRequest) -> KafkaErrorCode? {
         if let name = request.transactionalId { return rights.refusal(.write, .transactionalID, name) }
         return rights.allowWritingSomewhere ? nil : rights.refusal(.idempotentWrite)

@@ -7,7 +7,7 @@ import HoldfastPorts
 
 /// Requests with which administrators inspect transactions (KIP-664).
 extension KafkaSession {
-    /// Clients ask every node and combine the answers. So the leader lists all transactions, and other nodes list none.
+    /// ListTransactions (key 66). Clients query every node and merge the results, so only the leader lists any.
     func listTransactions(_ header: KafkaRequestHeader, _ request: ListTransactionsRequest) {
         if let code = gateway.coordinator.emptyListCode {
             return respond(header, ListTransactionsResponse(errorCode: code))
@@ -67,7 +67,7 @@ extension KafkaSession {
         respond(header, DescribeTransactionsResponse(transactionStates: states))
     }
 
-    /// DescribeProducers (key 61). Each node answers about its own copy, as in Kafka.
+    /// DescribeProducers (key 61). Each node describes its own copy, as in Kafka.
     func describeProducers(_ header: KafkaRequestHeader, _ request: DescribeProducersRequest) {
         var left = gateway.settings.maximumItemsPerRequest
         let topics = request.topics.uniqued(by: \.name).map { topic -> DescribeProducersResponse.Topic in

@@ -34,7 +34,8 @@ extension KafkaSession {
         }
     }
 
-    /// As in Kafka, membership is checked only if the request names a member, which versions below 3 cannot (KIP-447).
+    /// Error for a TxnOffsetCommit request; nil if it is accepted. As in Kafka, group membership is checked only if the
+    /// request names a member, which is possible from version 3 on (KIP-447).
     private func refusal(of request: TxnOffsetCommitRequest, _ keys: [PartitionKey]) -> KafkaErrorCode? {
         let refusal = rights.refusal(.write, .transactionalID, request.transactionalId)
             ?? rights.refusal(.read, .group, request.groupId) ?? gateway.coordinator.refusal

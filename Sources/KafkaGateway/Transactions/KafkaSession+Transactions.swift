@@ -111,7 +111,8 @@ extension KafkaSession {
 }
 
 extension CommandBatch.Outcome {
-    /// Requests below `version` do not know PRODUCER_FENCED, and get INVALID_PRODUCER_EPOCH instead (KIP-588).
+    /// Error code for a transaction request. Requests below `version` get INVALID_PRODUCER_EPOCH in place of
+    /// PRODUCER_FENCED, which they do not know (KIP-588).
     fileprivate func transactionCode(fencedFrom version: Int16, _ header: KafkaRequestHeader) -> KafkaErrorCode {
         let code = coordinatorCode
         return code == .producerFenced && header.apiVersion < version ? .invalidProducerEpoch : code

@@ -16,7 +16,7 @@ final class TransactionCoordinator {
         gateway.replica.leader?.isOpen(transaction) ?? false
     }
 
-    /// Answers InitProducerId: gives the producer its id and epoch for the transactional id `name`. If the previous
+    /// Serves InitProducerId: gives the producer its id and epoch for the transactional id `name`. If the previous
     /// producer with this name left a transaction open, one log entry both aborts it and assigns the id and epoch.
     func initialize(
         _ name: String, timeoutMilliseconds: Int32, expected: ProducerIdentity?,
@@ -36,8 +36,9 @@ final class TransactionCoordinator {
         end(open, commits: false, next: next, completion: completion)
     }
 
-    /// Commits or aborts a transaction. If this was already done, reports success: the client missed the first answer.
-    /// With `bumps`, the producer gets its next epoch, also if it aborts without having begun a transaction (KIP-890).
+    /// Commits or aborts a transaction. If this was already done, reports success: the client missed the first
+    /// response. With `bumps`, the producer gets its next epoch, also if it aborts without having begun a transaction
+    /// (KIP-890).
     func end(
         _ name: String, _ producer: ProducerIdentity, commits: Bool, bumps: Bool,
         completion: @escaping (CommandBatch.Outcome) -> Void
