@@ -11,23 +11,23 @@ package protocol Gateway: GatewayReporting {
     /// All listeners that a node can have for clients of this protocol.
     var listeners: [ClientListener] { get }
 
-    /// `link` owns the session until the connection is gone.
+    /// Creates the session for a new connection. `link` owns the session until the connection is gone.
     func makeSession(_ link: ClientLink) -> any ClientSession
 
     /// Called after entries were applied, at most once in a turn of the event loop, and before `endTurn`.
     func onApplied(_ changes: BrokerChanges)
-    /// Called when this node's role has changed, or the leader that it knows.
+    /// Called when this node's role or the known leader has changed.
     func onRoleChange()
     /// Called about 20 times a second, for deadlines.
     func tick()
     /// Called at the end of each turn of the event loop. Responses that become ready here are still sent in this turn.
     func endTurn()
-    /// Called when a simulated process has ended. Clients get no more answers.
+    /// Called when a simulated process has ended. Clients get no more responses.
     func abandon()
 
     /// Text that tells why no client may create or write the topic `name`; nil if this protocol does not reserve it.
     func reservationReason(ofTopic name: String) -> String?
-    /// Whether clients of this protocol are members of the consumer group. Only the leader knows.
+    /// Whether clients of this protocol are members of the consumer group. Only the leader can tell.
     func hasMembers(inGroup name: String) -> Bool
     /// Called on the leader after it has deleted a consumer group.
     func onGroupDeleted(_ name: String)
@@ -44,12 +44,12 @@ extension Gateway {
     package func onGroupDeleted(_ name: String) {}
 }
 
-/// Requests of one session whose answers are not sent yet.
+/// Requests of one session whose responses are not sent yet.
 package struct SessionBacklog {
     let isEmpty: Bool
-    /// Whether the requests are so many that reading must stop.
+    /// Whether so many requests are pending that the link must stop reading.
     package let isFull: Bool
-    /// Size of the requests and of their answers, as far as it is known.
+    /// Size of the pending requests and their responses, in bytes, as far as it is known.
     let bytes: Int
 
     package init(isEmpty: Bool = true, isFull: Bool = false, bytes: Int = 0) {

@@ -15,7 +15,7 @@ package struct GatewayDescriptor: Sendable {
         case leader
     }
 
-    /// What a stopping node does for its clients before it closes their connections.
+    /// Action that a stopping node takes for its clients before it closes their connections.
     package enum Shutdown: Sendable {
         /// A former leader keeps serving for a grace period, so that its responses can name the new leader.
         case redirectClients

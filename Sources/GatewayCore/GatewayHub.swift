@@ -4,8 +4,8 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastQueues
 
-/// Connections, logins and quotas of a node's clients in all protocols, and the way of their requests to the leader.
-/// `NodeRuntime` calls `tick` about 20 times a second, and `endTurn` after each burst of events (a turn).
+/// Manages a node's clients in all protocols: connections, logins, quotas, and the routing of requests to the leader.
+/// `NodeRuntime` calls `tick` about 20 times a second, and `endTurn` after each turn of the event loop.
 package final class GatewayHub {
     package let node: Node
     package let settings: GatewaySettings
@@ -32,9 +32,11 @@ package final class GatewayHub {
     /// Clock that keeps running while a request is handled, for the quota on request time. The node's
     /// own clock stands still during a turn of the event loop. If nil, that quota has no effect.
     package var stopwatch: (() -> Instant)?
-    /// Makes the event loop take another turn soon, for work that no event would start. If nil, the next tick does it.
+    /// Requests another turn of the event loop, for pending work that no event would trigger. If nil, such work waits
+    /// for the next tick.
     package var requestTurn: (() -> Void)?
-    /// Acknowledgements that a spool holds back until the cluster has the records; nil on all other nodes.
+    /// Acknowledgements that a spool (a store-and-forward node) holds back until its cluster has the records; nil on
+    /// all other nodes.
     package var hold: AcknowledgementHold?
     package private(set) lazy var acknowledgements = Acknowledgements(self)
     package private(set) lazy var longPolls = LongPolls(self)
@@ -42,9 +44,11 @@ package final class GatewayHub {
     private(set) lazy var quotas = ClientQuotas(self)
     /// Queue of password comparisons. Each takes milliseconds on purpose, so that guessing is slow.
     let passwords = FairQueue()
-    /// Queue of the work for `ClientLink.hold(_:during:_:)`. Several jobs keep the thread busy during a long turn.
+    /// Queue of the jobs of `ClientLink.hold(_:during:_:)`. Several jobs may be outstanding, so that the worker thread
+    /// stays busy during a long turn of the event loop.
     let frameJobs = FairQueue(concurrency: 4)
-    /// Size of the frames that wait for `frameJobs`, in bytes. The server reads no large frames while it is high.
+    /// Size of the frames that wait for `frameJobs`, in bytes. The server reads no large frames while this size exceeds
+    /// its limit.
     package internal(set) var offloadedBytes = 0
 
     package init(node: Node, settings: GatewaySettings) {
@@ -60,7 +64,8 @@ package final class GatewayHub {
     package var broker: Broker { node.replica.broker }
     package var now: Instant { node.clock.now }
     package var connectionCount: Int { links.count }
-    /// Bytes that `unreadBytes` may still grow by; negative above the limit. Responses stay small if it is low.
+    /// Number of bytes by which `unreadBytes` may still grow; negative above the limit. Gateways shrink their responses
+    /// when the budget is low.
     package var responseBudget: Int { settings.maximumUnreadBytes - unreadBytes }
 
     /// Links of this node's own clients for which `isWanted` is true, oldest first.
@@ -77,7 +82,8 @@ package final class GatewayHub {
 
     // MARK: Connections
 
-    /// `user` is the subject of the client's certificate; nil if the client has shown none.
+    /// Opens a link for a new connection. `user` is the subject of the client's certificate; nil if it has no
+    /// certificate.
     package func open(
         _ connection: any ClientConnection, by listener: ClientListener, of gateway: any Gateway, user: String? = nil
     ) -> ClientLink {
@@ -91,7 +97,8 @@ package final class GatewayHub {
         return link
     }
 
-    /// Maximum number of connections that wait for their login. Above it, the host with the most loses its oldest one.
+    /// Maximum number of connections that wait for their login. Above this limit, the oldest such connection of the
+    /// host with the most is closed.
     package var maximumWaitingLogins: Int {
         get { awaitingLogin.limit }
         set { awaitingLogin.limit = max(newValue, 1) }
@@ -124,7 +131,7 @@ package final class GatewayHub {
         awaitingLogin.remove(link.number)
     }
 
-    /// Called when a simulated process has ended. Clients get no more answers, and reference cycles are broken.
+    /// Called when a simulated process has ended. Clients get no more responses, and reference cycles are broken.
     package func abandon() {
         for link in links.values { link.end() }
         links = [:]
@@ -189,7 +196,7 @@ package final class GatewayHub {
                 relay.serve()
                 waiting.flushDirty()
             }
-            // Links that read again may have more records, and queues may have more for them. Both go in this turn.
+            // Resumed links may have produced records, and queues may have new deliveries. Process both in this turn.
             node.endTurn()
         } while waiting.hasDirty
     }
@@ -202,7 +209,8 @@ package final class GatewayHub {
         }
     }
 
-    /// Whether an election is probably under way. False if it takes too long: this node is then probably cut off.
+    /// Whether an election is probably under way. False once there has been no leader for `leaderWaitMilliseconds`:
+    /// this node is then probably cut off.
     package var isElecting: Bool {
         guard replica.leaderID == nil else { return false }
         guard let since = leaderlessSince else { return true }

@@ -3,7 +3,7 @@ package struct GatewaySettings: Sendable {
     package var access = AccessSettings()
     /// Maximum size of a client's requests or responses in memory, in bytes. Above it, the link stops reading.
     package var maximumQueuedBytes = 32 << 20
-    /// `maximumQueuedBytes` for a client that has not logged in yet.
+    /// Limit that replaces `maximumQueuedBytes` for a client that has not logged in yet.
     package var maximumBytesBeforeLogin = 64 << 10
     /// Maximum size of the responses that all clients together have not read yet, in bytes. See `ClientLimits`.
     package var maximumUnreadBytes = 256 << 20
@@ -23,14 +23,16 @@ package struct GatewaySettings: Sendable {
 package struct GatewayMetrics: Sendable {
     package internal(set) var forwardedRequests: UInt64 = 0
     package internal(set) var refusedLogins: UInt64 = 0
-    /// Connections that were closed because they were silent, and because of their unread responses.
+    /// Connections that were closed because they were idle.
     package internal(set) var closedSilent: UInt64 = 0
+    /// Connections that were closed because they had too many unread responses.
     package internal(set) var closedUnread: UInt64 = 0
     /// Connections that were closed because too many waited for their login.
     package internal(set) var closedBeforeLogin: UInt64 = 0
     /// Operations that access rules did not allow.
     package internal(set) var refusedForRights: UInt64 = 0
-    /// Requests that exceeded a quota, and the total time for which their connections were not read from.
+    /// Requests that exceeded a quota.
     package internal(set) var throttledRequests: UInt64 = 0
+    /// Total time for which quotas paused connections, in milliseconds.
     package internal(set) var throttleMilliseconds: UInt64 = 0
 }

@@ -40,8 +40,8 @@ package final class NodeRuntime {
         if ticks % ticksPerGatewayTick == 0 { hub?.tick() }
     }
 
-    /// Call it at the end of each turn of the event loop. The node proposes the records that it has collected, and the
-    /// gateways send their responses. If the result `isCutShort`, another turn must follow soon.
+    /// Finishes a turn of the event loop: the node proposes the records that it has collected, and the gateways send
+    /// their responses. If `isCutShort` is set in the result, another turn must follow soon.
     @discardableResult package func endTurn() -> TurnWork {
         node.endTurn()
         hub?.endTurn()

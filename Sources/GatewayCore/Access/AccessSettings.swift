@@ -8,7 +8,8 @@ package struct AccessSettings: Sendable {
     /// Whether everybody may use a resource that no rule names (Kafka's `allow.everyone.if.no.acl.found`).
     package var allowsWithoutACL = false
 
-    /// Secret from which the salts of unknown users are made. It must be the same on all nodes and after a restart.
+    /// Secret for deriving fake salts, which hide that a user does not exist. It must be the same on all nodes and
+    /// across restarts.
     package var mockSaltSecret = ByteSlice(utf8: "no cluster key")
 
     /// Time that a client has to log in. After that, its connection is closed.

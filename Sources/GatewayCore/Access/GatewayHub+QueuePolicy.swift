@@ -3,7 +3,8 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastQueues
 
-/// The leader moves dead letters for a user who need not be connected. That work has the user's rights and quota.
+/// Rights and quotas for dead-lettering. The leader moves dead letters on behalf of a user, who need not be connected,
+/// and applies that user's rights and quota.
 extension GatewayHub: QueuePolicy {
     func allows(_ verdict: AclTable.Decision) -> Bool {
         verdict == .allowed || verdict == .withoutACL && settings.access.allowsWithoutACL

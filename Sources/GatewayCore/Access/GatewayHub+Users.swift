@@ -13,8 +13,10 @@ extension GatewayHub {
     /// Characters of the salts that Kafka's own tools make.
     private static let saltLetters = Array("0123456789abcdefghijklmnopqrstuvwxyz".utf8)
 
-    /// Credential that checks a login; `chosen` is nil for PLAIN. An unknown user gets a decoy that no password fits.
-    /// Tools differ in iterations and in the form of their salts, so the decoy imitates one of the real users.
+    /// Finds the credential against which to check a login. `chosen` is the SCRAM mechanism; nil for PLAIN.
+    ///
+    /// An unknown user gets a decoy credential that matches no password. The decoy copies the iteration count and salt
+    /// format of a real user, so that an attacker cannot tell that the user is unknown.
     func credential(
         of name: String, _ chosen: ScramMechanism?
     ) -> (mechanism: ScramMechanism, credential: ScramCredential) {
@@ -24,7 +26,7 @@ extension GatewayHub {
         let mechanism = chosen ?? users.firstMechanism(of: name)
             ?? other.flatMap { users.firstMechanism(of: $0.name) } ?? .sha256
         let model = other.map { users.credential(of: $0.name, mechanism) ?? $0.credential } ?? .decoy
-        // The decoy is also made for a known user, so that both answers take the same time.
+        // Build the decoy for a known user, too, so that timing does not reveal whether the user exists.
         var salt = Array(keyedHash(mechanism.name, name).array.prefix(model.salt.count))
         if model.salt.slice(0, salt.count).array.allSatisfy(Self.saltLetters.contains) {
             salt = salt.map { Self.saltLetters[Int($0) % Self.saltLetters.count] }

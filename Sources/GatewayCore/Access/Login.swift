@@ -12,14 +12,14 @@ struct Login {
         /// Another thread is comparing the client's password with the stored credential.
         case isComparing
         case isRefused
-        /// The password of the login no longer holds, for this reason. Earlier requests are still answered.
+        /// The user's password was changed or deleted, as the string explains. Earlier requests still get responses.
         case isRevoked(String)
     }
 
     /// Delay before the connection ends after a refused login. It slows down the guessing of passwords. Without the
     /// delay, some clients would miss the response. Kafka: `connection.failed.authentication.delay.ms`.
     static let refusalDelay = Duration.milliseconds(100)
-    /// Time for which a client that may have changed its own password stays connected, to get the answer.
+    /// Time for which a client that may have changed its own password stays connected, to receive the response.
     static let revocationDelay = Duration.seconds(1)
 
     var step = Step.awaitsChoice
@@ -53,7 +53,7 @@ package enum LoginMechanism {
 }
 
 package enum LoginResult {
-    /// The login goes on: the client has to answer this message.
+    /// The login goes on: the client has to respond to this message.
     case challenge(ByteSlice)
     /// Last message to the client: with SCRAM, a proof that the server knows the password, too; with PLAIN, empty.
     case accepted(ByteSlice)
@@ -64,7 +64,8 @@ package enum LoginResult {
 }
 
 extension ClientLink {
-    /// Returns false if no mechanism has this name; nil if the client has chosen one before or need not log in.
+    /// Selects the SASL mechanism. Returns true on success, and false if the name is unknown. Returns nil if the client
+    /// has already chosen a mechanism or need not log in.
     package func chooseMechanism(_ name: String) -> Bool? {
         guard case .awaitsChoice? = login?.step else { return nil }
         guard let mechanism = LoginMechanism(name) else { return false }
@@ -72,7 +73,7 @@ extension ClientLink {
         return true
     }
 
-    /// Handles a login message. `answer` is called at once, or later if another thread has to compare a password.
+    /// Handles a login message. The callback runs at once, or later if another thread has to compare a password.
     package func authenticate(_ message: ByteSlice, _ answer: @escaping (LoginResult) -> Void) {
         switch login?.step {
         case nil, .awaitsChoice, .isComparing, .isRefused, .isRevoked: answer(.illegalState)
@@ -101,7 +102,7 @@ extension ClientLink {
         return (String(decoding: parts[1], as: UTF8.self), ByteSlice(parts[2]))
     }
 
-    /// Logs in as the subject of the client's certificate (SASL EXTERNAL). False if the client has shown none.
+    /// Logs in as the subject of the client's certificate (SASL EXTERNAL). False if the client has no certificate.
     package func logInByCertificate() -> Bool {
         if client.isAnonymous {
             refuseLogin { _ in }
@@ -111,7 +112,8 @@ extension ClientLink {
         return true
     }
 
-    /// Another thread compares the password with the user's SCRAM credential. Nil `credentials` are refused.
+    /// Logs in with a name and password, which a worker thread checks against the user's SCRAM credential. The login is
+    /// refused if `credentials` is nil.
     package func logIn(_ credentials: (name: String, password: ByteSlice)?, _ answer: @escaping (LoginResult) -> Void) {
         guard let (name, password) = credentials else { return refuseLogin(answer) }
         let (mechanism, credential) = hub.credential(of: name, nil)
@@ -131,7 +133,8 @@ extension ClientLink {
         }
     }
 
-    /// False for a decoy, and if the user was deleted or got another password during the login.
+    /// Whether `credential` is the user's stored credential now. False for the decoy of an unknown user, and if the
+    /// user was deleted or got another password during the login.
     private func isCurrent(_ credential: ScramCredential, of user: String, _ mechanism: ScramMechanism) -> Bool {
         hub.broker.users.credential(of: user, mechanism) == credential
     }

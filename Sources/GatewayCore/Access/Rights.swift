@@ -9,7 +9,7 @@ package final class Rights {
         let isAboutDenial: Bool
     }
 
-    /// Maximum number of cached answers in `cache`.
+    /// Maximum number of decisions in `cache`.
     private static let maximumCached = 10_000
 
     private unowned let hub: GatewayHub
@@ -34,7 +34,7 @@ package final class Rights {
         }
     }
 
-    /// Whether a rule denies the operation. That is more than the lack of a rule that allows it.
+    /// Whether a rule explicitly denies the operation. The mere lack of an allowing rule does not count.
     private func deny(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
         if areUnlimited { return false }
         return decide(Query(operation: operation, type: type, name: name, isAboutDenial: true)) {
@@ -43,8 +43,8 @@ package final class Rights {
     }
 
     private func decide(_ query: Query, _ evaluate: (AclTable.Rules) -> Bool) -> Bool {
-        // The rules for `dlq.<queue>` also depend on the queues that exist, so these answers are not cached.
-        // Long names are not cached either: they would fill the memory.
+        // Do not cache decisions about `dlq.<queue>`, which also depend on the queues that exist. Do not cache long
+        // names either: they would fill the memory.
         if query.name.utf8.count > 256 || query.type == .topic && hub.broker.mayBeDeadLetterQueue(query.name) {
             return evaluate(hub.broker.rules(for: query.type, query.name))
         }
@@ -66,7 +66,7 @@ package final class Rights {
         return true
     }
 
-    /// Like `mustRefuse`, for an operation that needs no permission of its own, and that only a denial stops.
+    /// Whether a rule explicitly denies the operation. If so, this counts a refusal in the metrics.
     package func mustRefuse(ifDenied operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
         guard deny(operation, type, name) else { return false }
         hub.metrics.refusedForRights += 1

@@ -2,13 +2,13 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastDigests
 
-/// The server's side of one SCRAM login (RFC 5802): two messages from the client, two answers.
+/// The server's side of one SCRAM login (RFC 5802): two messages from the client, and two from the server.
 struct ScramExchange {
     let mechanism: ScramMechanism
     let credential: ScramCredential
     /// The client's first message without the part about channel binding. Client and server both sign it.
     private let clientFirstBare: String
-    /// The server's first answer. Client and server both sign it.
+    /// The server's first message. Client and server both sign it.
     private let challenge: String
     private let nonce: String
     /// The part about channel binding in the client's first message. Its second message must repeat this part.
@@ -17,7 +17,7 @@ struct ScramExchange {
 
     var serverFirst: ByteSlice { ByteSlice(utf8: challenge) }
 
-    /// Nil if the client's first message is malformed or asks for channel binding.
+    /// Starts an exchange. Fails if the client's first message is malformed or asks for channel binding.
     /// - Parameter ownNonce: characters that were never used before and cannot be guessed.
     init?(
         _ mechanism: ScramMechanism, firstMessage: ByteSlice, ownNonce: String,
@@ -81,7 +81,8 @@ struct ScramExchange {
 }
 
 extension String {
-    /// Index where the last `part` begins. Bytes are compared: going back by characters can take quadratic time.
+    /// Index where the last `part` begins. The search compares bytes, because stepping back by characters can take
+    /// quadratic time.
     fileprivate func start(ofLast part: String) -> String.Index? {
         utf8.indices.reversed().first { utf8[$0...].starts(with: part.utf8) }
     }
@@ -97,7 +98,7 @@ extension ScramMechanism {
 }
 
 extension ScramCredential {
-    /// `saltedPassword`: the password after key stretching (RFC 5802, section 3).
+    /// Derives a credential. `saltedPassword` is the password after key stretching (RFC 5802, section 3).
     package init(_ mechanism: ScramMechanism, salt: ByteSlice, iterations: UInt32, saltedPassword: ByteSlice) {
         let digest = mechanism.digest
         let clientKey = digest.authenticate(ByteSlice(utf8: "Client Key"), key: saltedPassword)
@@ -106,7 +107,7 @@ extension ScramCredential {
             serverKey: digest.authenticate(ByteSlice(utf8: "Server Key"), key: saltedPassword))
     }
 
-    /// Whether `password` belongs to this credential. Takes milliseconds, so the event loop must not call it.
+    /// Whether `password` matches this credential. Takes milliseconds, so the event loop must not call it.
     package func matches(_ password: ByteSlice, _ mechanism: ScramMechanism) -> Bool {
         let salted = mechanism.digest.pbkdf2(password, salt: salt, iterations: iterations)
         let other = ScramCredential(mechanism, salt: salt, iterations: iterations, saltedPassword: salted)

@@ -5,13 +5,13 @@ import HoldfastNode
 package enum AcknowledgementLevel: Sendable {
     /// The producer does not wait. Kafka: `acks=0`.
     case none
-    /// The leader has flushed the records, if the topic allows that level; otherwise a majority has. Kafka: `acks=1`.
+    /// The leader has flushed the records. If the topic does not allow this level, `quorum` applies. Kafka: `acks=1`.
     case leader
     /// A majority has the records, and at least the topic's `min.insync.replicas` nodes. Kafka: `acks=all`.
     case quorum
 }
 
-/// Condition for acknowledging one write. `Write` collects it, and `WriteTracker` tells when it is met.
+/// Condition for acknowledging one write. `Write` builds the condition, and `WriteTracker` tells when it is met.
 package struct AcknowledgementCondition {
     package enum State {
         case waiting
@@ -37,7 +37,7 @@ package struct AcknowledgementCondition {
     package var awaitsFlush: Bool { copies > 0 || isLeaderEnough }
 
     /// Decides whether the write may be acknowledged. The entries up to `releasedIndex` are committed and applied, and
-    /// no spool holds them back.
+    /// no `AcknowledgementHold` delays their acknowledgement.
     func state(releasedIndex: UInt64, _ replica: Replica) -> State {
         if lastIndex <= releasedIndex {
             return copies == 0 || replica.leader?.hasCopies(copies, of: lastIndex) == true ? .met : .waiting

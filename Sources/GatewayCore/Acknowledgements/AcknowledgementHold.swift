@@ -1,18 +1,18 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// Acknowledgements that wait although their entries are applied. A spool with `--through` holds them until the cluster
-/// has the records. They are released in the order in which they were added.
+/// Delays acknowledgements although their entries are applied. A spool (a store-and-forward node) with `--through`
+/// holds them until its cluster has the records. They are released in the order in which they were added.
 package final class AcknowledgementHold {
     /// Whether new acknowledgements wait. While it is false, none are held.
     package private(set) var isOn = true
     private var held = Deque<(index: UInt64, since: Instant, send: () -> Void)>()
-    /// For each partition, the last log entry with records whose Kafka producer waits for their delivery.
+    /// For each partition, the index of the last log entry whose Kafka producer waits for delivery to the cluster.
     package var awaited: [PartitionKey: UInt64] = [:]
 
     package init() {}
 
-    /// Time since which the oldest acknowledgement waits; nil if none waits.
+    /// Time at which the oldest held acknowledgement began to wait; nil if none is held.
     package var oldestSince: Instant? { held.first?.since }
 
     func add(_ index: UInt64, now: Instant, _ send: @escaping () -> Void) {

@@ -2,7 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 
-/// Everything on a node that waits for its acknowledgement, in all protocols. No gateway decides that by itself.
+/// Tracks everything on a node that waits to be acknowledged, so that all protocols follow the same rules.
 ///
 /// | waits | in | until |
 /// |---|---|---|
@@ -22,7 +22,8 @@ package final class Acknowledgements {
 
     init(_ hub: GatewayHub) { self.hub = hub }
 
-    /// Calls `send` when everything that is applied now may be acknowledged. On a node of a cluster, that is at once.
+    /// Calls `send` once everything that is applied now may be acknowledged. Unless this node is a spool that holds
+    /// acknowledgements (`AcknowledgementHold`), the call is immediate.
     package func whenReleased(_ send: @escaping () -> Void) { whenReleased(hub.replica.appliedIndex, send) }
 
     func whenReleased(_ index: UInt64, _ send: @escaping () -> Void) {
@@ -30,7 +31,8 @@ package final class Acknowledgements {
         hold.add(index, now: hub.now, send)
     }
 
-    /// Tells a spool that a producer waits for the delivery of the transaction `name`, which it is about to commit.
+    /// Notes that the transaction `name` is about to commit, so that a spool knows that a producer awaits its delivery.
+    /// Does nothing on other nodes.
     package func willCommit(transaction name: String) {
         guard let hold = hub.hold, let leader = hub.replica.leader else { return }
         for key in hub.broker.transaction(named: name)?.partitions ?? [] { hold.awaited[key] = leader.tailIndex }
@@ -63,7 +65,8 @@ package final class Acknowledgements {
 
     // MARK: Events
 
-    /// Only a leader knows which nodes have copies. So the writes that wait for copies fail when leadership ends.
+    /// If leadership has ended, fails the writes that wait for more copies: only a leader tracks which nodes have
+    /// copies.
     func onRoleChange() {
         guard !hub.replica.isLeader else { return }
         for tracker in awaitingFlush { tracker.failCommitted(needingMoreThan: 0, with: .notLeader) }
@@ -74,7 +77,7 @@ package final class Acknowledgements {
         batches.removeAll { $0.isComplete }
     }
 
-    /// Fails the writes whose deadline has passed, and those that wait for more copies than voters answer.
+    /// Fails the writes whose deadline has passed, and those that need more copies than there are reachable voters.
     func expireWrites(now: Instant) {
         for tracker in trackers { tracker.expire(now: now) }
         for tracker in awaitingFlush {

@@ -2,7 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 
-/// Commands that are proposed together and answered together, usually those of one request.
+/// Commands that are proposed together and completed together, usually those of one request.
 package final class CommandBatch: CommitWaiter {
     package enum Outcome {
         case applied(ApplyResult)

@@ -2,40 +2,43 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 
-/// Owner of writes that wait for their acknowledgement, usually a session. It stores each `AcknowledgementCondition`
-/// beside its response, so a write needs no allocation of its own.
+/// Owner of writes that wait for their acknowledgement, usually a session. The owner stores each
+/// `AcknowledgementCondition` beside its response, so a write needs no allocation of its own.
 package protocol WriteTrackerDelegate: AnyObject {
     var hasWaitingWrites: Bool { get }
     /// Whether a waiting write has `AcknowledgementCondition.awaitsFlush`.
     var hasWritesAwaitingFlush: Bool { get }
-    /// Deadline of the write that is answered next; nil if there is none.
+    /// Deadline of the write that is acknowledged next; nil if there is none.
     var nextWriteDeadline: Instant? { get }
 
-    /// Acknowledges now the writes whose condition is met.
+    /// Immediately acknowledges the writes whose condition is met.
     func sendReady()
     /// Called when conditions may be met, or writes have failed. The responses should be sent in this turn.
     func onWriteProgress()
     /// Ends the wait of each write for which `error` returns an error.
     func failWrites(_ error: (AcknowledgementCondition) -> OperationError?)
-    /// Called when the entry at `index` is applied without some of its batches. They must not be acknowledged.
+    /// Called when the entry at `index` is applied without some of its batches. The rejected batches must not be
+    /// acknowledged.
     func onRejected(_ items: [RejectedItem], at index: UInt64)
 }
 
 /// Follows the writes of one producer through the log, and tells when each may be acknowledged or has failed.
 package final class WriteTracker: CommitWaiter {
-    /// Whether the latest write belongs to a transaction. A spool cannot deliver the records of an open transaction,
-    /// so it holds back the acknowledgement of the transaction's end instead of theirs.
+    /// Whether the latest write belongs to a transaction. A spool cannot forward the records of an open transaction. So
+    /// it acknowledges such writes without delay, and holds only the acknowledgement of the transaction's end.
     package var isTransactional = false
 
     private(set) var delegate: (any WriteTrackerDelegate)?
-    /// Whether the tracker is in the lists of `Acknowledgements`.
+    /// Whether the tracker is in `Acknowledgements.trackers`.
     var isListed = false
+    /// Whether the tracker is in `Acknowledgements.awaitingFlush`.
     var isListedForFlush = false
 
     private unowned let hub: GatewayHub
     private let replica: Replica
-    /// Log index up to which the outcome of the writes is known and released. It can be below `replica.appliedIndex`:
-    /// the delegate must first learn whether batches were rejected when their entry was applied.
+    /// Log index up to which writes have a known outcome and may be acknowledged. It can be below
+    /// `replica.appliedIndex`, because the delegate must first learn whether any batches were rejected when their entry
+    /// was applied.
     private var releasedIndex: UInt64 = 0
     /// Last log index for which the leader calls `onCommitOutcome`, or has already called it; 0 if there is none.
     private var awaitedIndex: UInt64 = 0
@@ -45,7 +48,7 @@ package final class WriteTracker: CommitWaiter {
         replica = hub.replica
     }
 
-    /// The tracker retains `delegate` until `close`.
+    /// Sets the delegate. The tracker retains it until `close`.
     package func open(delegate: any WriteTrackerDelegate) { self.delegate = delegate }
 
     package func close() {
@@ -74,8 +77,8 @@ package final class WriteTracker: CommitWaiter {
         condition.state(releasedIndex: releasedIndex, replica)
     }
 
-    /// Whether the committed entry at `index` has the copies that `topic` asks for. A write to several topics may meet
-    /// the `min.insync.replicas` of only some.
+    /// Whether enough nodes have the committed entry at `index` for the `min.insync.replicas` of `topic`. A write to
+    /// several topics may satisfy only some of these topics.
     package func hasEnoughCopies(of index: UInt64, topic: UInt32) -> Bool {
         let minimum = replica.broker.settings(ofTopic: topic).minimumInsyncReplicas
         let copies = replica.membership.copiesBeyondMajority(minimum)

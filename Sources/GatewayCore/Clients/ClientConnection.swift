@@ -3,7 +3,7 @@ import HoldfastNode
 
 /// Network connection of one client: a real socket in `Server`, a simulated one in `Simulator` and in tests.
 package protocol ClientConnection: AnyObject {
-    /// Queues `pieces` to be sent without a gap, after everything that was queued before.
+    /// Queues `pieces` to be sent contiguously, after everything that was queued before.
     func send(_ pieces: [StoredBytes])
     /// Resumes or stops reading requests. While it is stopped, TCP tells the client to slow down.
     func setReading(_ enabled: Bool)

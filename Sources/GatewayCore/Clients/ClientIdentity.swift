@@ -13,7 +13,8 @@ package struct ClientListener: Hashable, Sendable {
         self.needsLogin = needsLogin
     }
 
-    /// Whether the listener uses neither TLS nor login. Only administrators should use it, behind a firewall.
+    /// Whether the listener uses neither TLS nor login. Such a listener should be firewalled and used only by
+    /// administrators.
     package var isPlain: Bool { !usesTLS && !needsLogin }
 }
 

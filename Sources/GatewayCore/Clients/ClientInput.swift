@@ -1,6 +1,7 @@
 import HoldfastBytes
 
-/// Receives the events of a client's socket. None may be reported from inside a call of its `ClientConnection`.
+/// Receives the events of a client's socket. The socket must not report an event while one of its own
+/// `ClientConnection` methods is running.
 package protocol ClientInput: AnyObject {
     func receive(_ bytes: ByteSlice)
     /// Called when the connection has sent everything that was queued.

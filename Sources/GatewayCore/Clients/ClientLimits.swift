@@ -3,20 +3,21 @@ import HoldfastBytes
 /// Recent activity of one client. Requests only set flags, and `ClientLimits` converts the flags to times.
 struct ClientActivity {
     var lastSeen: Instant
-    /// Whether a request or a response has passed since the last check.
+    /// Whether the client has sent a request or received a response since the last check.
     var isRecent = false
     /// Whether the client has ever sent a complete request.
     var hasSentRequest = false
-    /// Time since which the client has had more than `ClientLimits.guaranteedBytes` to read; nil if it has less.
+    /// Time since which the client's unread responses have exceeded `ClientLimits.guaranteedBytes`; nil if they do not.
     var behindSince: Instant?
 }
 
 /// Closes idle connections, and keeps the unread responses of all clients near `GatewaySettings.maximumUnreadBytes`.
 ///
-/// Above that limit, links with more than `guaranteedBytes` stop reading at once. Those that stay behind are closed,
-/// the largest first. Closing them at once would hit healthy consumers, too, when many get the same large batch.
+/// Above that limit, the node stops reading requests from clients with more than `guaranteedBytes` unread. Clients that
+/// do not catch up within `interval` are disconnected, largest backlog first. Disconnecting them at once would also hit
+/// healthy consumers when many fetch the same large batch.
 struct ClientLimits {
-    /// Size of the unread responses that every client may have, whatever the others hold.
+    /// Size of unread responses that each client may have even when the node is over its total limit, in bytes.
     static let guaranteedBytes = 64 << 10
     /// Interval between checks, and time that a client has to catch up.
     private static let interval = Duration.milliseconds(500)

@@ -17,7 +17,7 @@ package final class ClientLink {
     /// State of the login; nil if the client has logged in or need not log in.
     var login: Login?
     var usage = QuotaUsage()
-    /// Time until which a quota keeps the link from reading; `zero` if none does.
+    /// Time until which a quota keeps the link from reading; `zero` if the link is not throttled.
     var mutedUntil = Instant.zero
     package private(set) var isClosed = false
     var activity: ClientActivity
@@ -25,15 +25,17 @@ package final class ClientLink {
     /// Size of the responses that the session and the connection hold, in bytes, when they were last counted.
     private(set) var unreadBytes = 0
 
-    /// Whether the link stops reading while the log is congested. A session that holds back its own writes clears this.
+    /// Whether the link stops reading while the log is congested. Sessions with their own backpressure set this to
+    /// false.
     package var pausesWhenCongested = true
     /// Whether the idle timeout is off, because the protocol has its own way to find dead clients.
     package var mayBeSilent = false
-    /// Whether the session has more to send when the connection has sent everything. `onSent` is then called.
+    /// Whether the session wants an `onSent` call once the connection's queue is empty, because it has more to send.
     package var awaitsDrain = false
     /// Stored credential with which the client has logged in; nil if it has used no password.
     var credential: (ScramMechanism, ScramCredential)?
-    /// Whether the client has asked to change users. If that ends its own login, it gets a moment for the answer.
+    /// Whether the client has requested changes to users. If a change revokes the client's own login, the connection
+    /// stays open briefly, so that the response can still be sent.
     package var hasChangedUsers = false
 
     private var connection: (any ClientConnection)?
@@ -42,7 +44,7 @@ package final class ClientLink {
     private var isClosing = false
     private var isDirty = false
     package private(set) var isPaused = false
-    /// Frames that wait until a leader is known, or until earlier requests of this client are answered.
+    /// Frames that wait until a leader is known, or until earlier requests of this client have completed.
     private var held: [ByteSlice] = []
     /// Size of the frame that waits for work on another thread, in bytes; 0 if none does.
     private var offloadedBytes = 0 { didSet { hub.offloadedBytes += offloadedBytes - oldValue } }
@@ -144,7 +146,7 @@ package final class ClientLink {
     }
 
     /// Holds a frame while another thread runs `work`, for example to decompress it. Then `keep` gets the result, and
-    /// the session receives the same frame again, before any other.
+    /// the session receives the same frame again, before any later frame.
     package func hold<Value: Sendable>(
         _ frame: ByteSlice, during work: @escaping @Sendable () -> Value, _ keep: @escaping (Value) -> Void
     ) {
@@ -199,7 +201,7 @@ package final class ClientLink {
 
     // MARK: Flow control
 
-    /// Updates `unreadBytes`. Returns whether the link holds so much that it must not read.
+    /// Updates `unreadBytes`. Returns whether the backlog is so large that the link must stop reading.
     @discardableResult private func recount() -> Bool {
         guard let backlog = session?.backlog, let queued = connection?.queuedBytes else { return false }
         count(unread: backlog.bytes + queued)
@@ -214,7 +216,7 @@ package final class ClientLink {
         if bytes <= ClientLimits.guaranteedBytes { activity.behindSince = nil }
     }
 
-    /// Updates `activity`. A client that reads slowly, or that waits for this node, is not silent.
+    /// Updates `activity`. A client that reads slowly, or that waits for this node, does not count as idle.
     func observe(now: Instant) {
         let before = unreadBytes
         recount()
@@ -241,7 +243,7 @@ package final class ClientLink {
 
     private func resumeIfDrained() {
         if isFull || !held.isEmpty { return }
-        // The hub lets this link read again when the congestion ends, because the link itself does not notice that.
+        // Register with the hub, which resumes the link when the congestion ends.
         if waitsForLog { return hub.waiting.addCongested(self) }
         resume()
     }

@@ -2,7 +2,7 @@ import HoldfastPorts
 
 /// Facts about one connection that only operators need.
 package struct ClientSummary {
-    /// Milliseconds since 1970.
+    /// Time at which the connection was opened, in milliseconds since 1970.
     package let openedAt: Int64
     /// Node that has the client's socket.
     package internal(set) var node: NodeID
@@ -16,7 +16,7 @@ package struct ClientSummary {
         self.node = node
     }
 
-    /// Keeps the first 200 bytes.
+    /// Sets the client's name, truncated to 200 bytes.
     package mutating func setName(_ bytes: [UInt8]?) {
         name = bytes.map { String(decoding: $0.prefix(200), as: UTF8.self) }
     }

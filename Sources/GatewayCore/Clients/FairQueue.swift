@@ -33,9 +33,9 @@ package final class FairQueue {
 
     private var hosts = RoundRobin<RoundRobin<Deque<Job>>>()
     private(set) var count = 0
-    /// Value of `count` from which the jobs of disconnected clients are dropped early, to free memory.
+    /// Queue length at which `sweep` next removes the jobs of disconnected clients, to free memory.
     private var sweepCount = 64
-    /// Number of jobs that may still begin before one ends.
+    /// Number of further jobs that may run concurrently now.
     private var freeSlots: Int
     private var isRunning = false
 

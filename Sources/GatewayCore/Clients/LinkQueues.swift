@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Links that wait for something, by the reason. Each list keeps the order in which the links were added.
+/// Lists of waiting links, one list for each reason to wait. Each list is in insertion order.
 final class LinkQueues {
     /// Links with responses to send at the end of this turn of the event loop.
     private var dirty: [ClientLink] = []
@@ -23,7 +23,7 @@ final class LinkQueues {
         if !congested.contains(where: { $0 === link }) { congested.append(link) }
     }
 
-    /// A closed link may stay in `dirty`, because flushing it has no effect.
+    /// Removes a closed link from the lists. It may stay in `dirty`, because flushing a closed link has no effect.
     func remove(_ link: ClientLink) {
         congested.removeAll { $0 === link }
         held.removeAll { $0 === link }
@@ -32,7 +32,7 @@ final class LinkQueues {
 
     func removeAll() { (dirty, congested, held, muted) = ([], [], [], []) }
 
-    // Each function below takes its links out of the list first, because a link may add itself again.
+    // Flushes all links in `dirty`. The list is emptied first, because a link may add itself again.
 
     func flushDirty() { for link in Self.take(&dirty) { link.flush() } }
     func releaseHeld() { for link in Self.take(&held) { link.release() } }

@@ -12,7 +12,7 @@ struct ForwardedRequest {
         self.frame = frame
     }
 
-    /// `listeners` are those of the client's protocol. The request names one of them.
+    /// Decodes a forwarded request. Throws if its listener is not among `listeners`, those of the client's protocol.
     init(_ bytes: ByteSlice, listeners: [ClientListener]) throws(DecodeError) {
         var reader = ByteReader(bytes)
         let principal = try reader.text(Int(try reader.uint32()))
@@ -53,7 +53,7 @@ private final class ForwardedConnection: ClientConnection {
         end { answer(writer.finish()) }
     }
 
-    /// An empty reply makes the other node close the client's connection.
+    /// Sends an empty reply, which makes the forwarding node close the client's connection.
     func close(reason: String) {
         guard let answer else { return }
         end { answer(.empty) }
@@ -71,7 +71,7 @@ private final class ForwardedConnection: ClientConnection {
 }
 
 extension GatewayHub {
-    /// Answers a request that another node has forwarded, in a session for this request alone.
+    /// Serves a request that another node has forwarded, in a temporary session for this request alone.
     func answerForwarded(_ request: ByteSlice, by gateway: any Gateway, _ answer: @escaping (ByteSlice) -> Void) {
         let forwarded: ForwardedRequest
         do throws(DecodeError) {

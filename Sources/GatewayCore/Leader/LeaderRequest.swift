@@ -13,7 +13,7 @@ package protocol LeaderRequest: AnyObject {
     /// Executes the request. Called only after a majority has confirmed that this node leads.
     func run()
     func refuse(_ reason: LeaderUnavailableReason)
-    /// Answers the client with the leader's response. If it is empty, the client's connection must be closed instead.
+    /// Passes the leader's response on to the client. If the response is empty, closes the client's connection instead.
     func answer(relayed reply: ByteSlice)
 }
 
@@ -21,7 +21,7 @@ package protocol LeaderRequest: AnyObject {
 package enum LeaderUnavailableReason {
     /// No leader takes requests now. The request was not executed.
     case noLeader
-    /// The request was forwarded, and no answer came. The leader may have executed it.
+    /// The request was forwarded, and no response arrived. The leader may have executed it.
     case unanswered
 }
 
@@ -51,7 +51,7 @@ extension GatewayHub {
     }
 
     /// Executes the request after a majority has confirmed that this node leads. Otherwise a deposed leader could
-    /// answer from an old state, for example that a topic does not exist, although its successor has created it.
+    /// respond from stale state, for example that a topic does not exist, although its successor has created it.
     private func confirm(_ request: any LeaderRequest) {
         awaitingBarrier.append(request)
         replica.readBarrier { [unowned self] isCurrent in

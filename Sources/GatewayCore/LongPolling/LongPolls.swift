@@ -3,18 +3,21 @@ import HoldfastBytes
 
 /// Read request that waits for records.
 package protocol LongPollRequest: AnyObject {
-    /// Called after a watched partition has changed. To answer, the request calls `endWait` first.
+    /// Called after a watched partition has changed. The request must call `endWait` before it responds.
     func onChange(endWait: () -> Void)
-    /// Called when the wait has ended, by its deadline or by a change of leader. The request must answer now.
+    /// Called when the wait has ended, by its deadline or by a change of leader. The request must respond now.
     func onExpired(_ watch: PartitionWatch)
 }
 
 /// The node's waiting read requests, by partition and by deadline. A request costs nothing until one of its partitions
-/// changes or its deadline comes. The order of the sets never decides the order of responses, so simulations repeat.
+/// changes or its deadline comes. Responses never depend on the iteration order of a `Set`, so simulations are
+/// deterministic.
 package final class LongPolls {
-    /// Time without a request after which a change of its partitions removes a watch.
+    /// Time after which a watch without a request counts as unused. The next change to its partitions removes the
+    /// watch.
     private static let unusedLifetime = Duration.seconds(1)
-    /// Maximum number of partitions of a watch that is kept between two requests. No other limit counts that memory.
+    /// Maximum number of partitions in a watch that is kept between requests. Nothing else limits the memory of
+    /// watches.
     private static let maximumKeptPartitions = 2048
     /// Maximum time that one turn of the event loop spends on waiting requests. One record can wake thousands of them.
     private static let turnLimit = Duration.milliseconds(10)
@@ -24,7 +27,7 @@ package final class LongPolls {
     package private(set) var byPartition: [PartitionKey: Set<PartitionWatch>] = [:]
     private var deadlines = PollDeadlines()
     private var arrivals: UInt64 = 0
-    /// Requests that need a new search, in order. An element is stale if its watch has another `arrival` by now.
+    /// Woken requests that must look for records again, in order. An element is stale if the watch's `arrival` differs.
     private var woken = Deque<(watch: PartitionWatch, arrival: UInt64)>()
     private var lastTick = Instant.zero
 
@@ -52,7 +55,7 @@ package final class LongPolls {
         deadlines.insert(watch)
     }
 
-    /// Drops the waiting requests of a connection without an answer.
+    /// Drops the waiting requests of a connection without responding to them.
     package func cancel(_ owner: WatchSet) {
         for watch in Self.inOrder(owner.watches.filter { $0.request != nil }) { endWait(on: watch) }
         if let spare = owner.spare { remove(spare) }
@@ -85,8 +88,10 @@ package final class LongPolls {
 
     func tick() { lastTick = hub.now }
 
-    /// Searches again for the woken requests, and ends the waits that were due at the last tick. Of those due since, it
-    /// ends only one. A busy node thus spreads idle consumers over its turns, and no producer waits for many of them.
+    /// Retries the woken requests, and expires the waits that were due at the last tick.
+    ///
+    /// Waits that have become due since that tick expire one per turn of the event loop. This spreads the responses to
+    /// idle consumers over many turns, so that they do not delay producers.
     func endTurn() {
         if let watch = due(at: hub.now) { expire(watch) }
         guard !woken.isEmpty || due(at: lastTick) != nil else { return }
@@ -131,7 +136,8 @@ package final class LongPolls {
         request?.onExpired(watch)
     }
 
-    /// The watch becomes its owner's spare one, or is removed.
+    /// Ends the wait on `watch`. The watch is kept for its connection's next request, unless it has too many
+    /// partitions.
     private func endWait(on watch: PartitionWatch) {
         deadlines.remove(watch)
         watch.isWoken = false

@@ -1,15 +1,15 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// Everything in a read request that decides whether it finds records, and what a response without records says.
+/// The fields of a read request that determine whether it finds records, and what its empty response contains.
 package struct PollQuery: Equatable {
     package struct Position: Equatable {
-        /// Topic number in the high half, partition in the low half.
+        /// Packed partition key: the topic's internal id in the high 32 bits, the partition index in the low 32 bits.
         let partition: UInt64
         let offset: Int64
         let leaderEpoch: Int32
 
-        /// `leaderEpoch` is the term in which the client expects the leader to be; -1 if it expects none.
+        /// `leaderEpoch` is the leader epoch (Raft term) that the client expects; -1 if the client has sent none.
         package init(_ key: PartitionKey, offset: Int64, leaderEpoch: Int32 = -1) {
             partition = UInt64(key.topic) << 32 | UInt64(key.partition)
             self.offset = offset
@@ -26,7 +26,7 @@ package struct PollQuery: Equatable {
     /// Positions sorted by partition, because some clients change the order with every request.
     let positions: [Position]
 
-    /// `version` is the protocol's number for the layout of the response.
+    /// `version` is the protocol version of the request, which determines the layout of the response.
     package init(_ positions: consuming [Position], isReadCommitted: Bool = false, version: Int16 = 0) {
         positions.sort { $0.partition < $1.partition }
         self.positions = positions
@@ -41,16 +41,17 @@ package struct PollQuery: Equatable {
 
 /// Watches of one client connection. Pass it to `LongPolls.cancel` when the connection ends.
 package final class WatchSet {
-    /// One watch for each waiting request, and `spare`.
+    /// All watches of the connection: one for each waiting request, and `spare`.
     var watches: Set<PartitionWatch> = []
-    /// Watch of the last request that has waited, until another request takes it.
+    /// Watch of the last request that waited, kept for reuse; nil once another request has taken it.
     package internal(set) var spare: PartitionWatch?
 
     package init() {}
 }
 
-/// A consumer's entry in the index of `LongPolls`. It outlives a request, because the next one usually has the same
-/// partitions. If nothing has changed by then, that request needs no search and gets the same response.
+/// Subscription of a consumer to changes of its partitions, in `LongPolls`. The watch outlives a request, because the
+/// next request usually has the same partitions. If nothing has changed by then, that request reuses the last empty
+/// response without a lookup.
 package final class PartitionWatch: Hashable {
     /// Maximum size of `emptyResponse`, in bytes.
     package static let maximumResponseBytes = 128 << 10
@@ -63,7 +64,7 @@ package final class PartitionWatch: Hashable {
     package var emptyResponse: ByteSlice?
 
     let owner: WatchSet
-    /// Numbers of the watched topics.
+    /// Internal ids of the watched topics.
     let topics: Set<UInt32>
     /// Time when the last wait ended.
     var endedAt = Instant.zero
@@ -73,7 +74,7 @@ package final class PartitionWatch: Hashable {
     var deadline = Instant.zero
     /// Order of arrival among the node's waiting requests.
     var arrival: UInt64 = 0
-    /// Index in `PollDeadlines`.
+    /// Position of the watch in the heap of `PollDeadlines`.
     var heapIndex = 0
     /// Whether the request is queued for a new search, because one of its partitions has changed.
     var isWoken = false

@@ -1,4 +1,4 @@
-/// Binary heap of watches by deadline. Unlike in `Heap`, each element knows its index, so it can leave early.
+/// Binary heap of watches by deadline. Unlike in `Heap`, each element knows its index, so any element can be removed.
 struct PollDeadlines {
     private(set) var heap: [PartitionWatch] = []
 

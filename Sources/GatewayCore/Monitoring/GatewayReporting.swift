@@ -70,10 +70,10 @@ package struct Traffic: Sendable {
     }
 }
 
-/// `id` is the topic's id as clients print it. `isInternal` is true if only the nodes write to the topic.
+/// Details of a topic. `id` is the topic's id as clients print it. `isInternal` is true if only the nodes write to it.
 package typealias TopicDetails = (id: String, isInternal: Bool)
 
-/// `fallback` is the value that applies if the topic sets none.
+/// One setting of a topic. `fallback` is the value that applies if the topic does not override the setting.
 package typealias TopicSettingReport = (name: String, value: String, fallback: String, help: String)
 
 /// Nodes that have copies of a partition, with the ids that clients see. `leader` is nil if it is unknown.

@@ -1,7 +1,7 @@
 import HoldfastBroker
 
-/// Kafka reads the values of settings with Java's parsers (`ConfigDef.parseType`). The log stores them in a normalized
-/// form, which every build can read.
+/// Kafka reads the values of settings with Java's parsers (`ConfigDef.parseType`). The log stores the values in a
+/// normalized form, which every build can read.
 extension ConfigType {
     /// Normalized form of a value. A text that Java cannot parse stays as it is.
     package func normalized(_ value: String) -> String {
@@ -13,7 +13,7 @@ extension ConfigType {
         case .list:
             return text.split(separator: ",", omittingEmptySubsequences: false).map(Self.trimmed).joined(separator: ",")
         case .double:
-            // Java allows a letter for the type after the number.
+            // Java allows a type suffix after the number, as in "0.5d".
             let number = Double(text) ?? (text.last.map("dDfF".contains) == true ? Double(text.dropLast()) : nil)
             guard let number, (0...1).contains(number) else { return value }
             guard let (digits, zeros) = Self.digits(of: number) else { return number == 1 ? "1.0" : "0.0" }
@@ -21,7 +21,7 @@ extension ConfigType {
         }
     }
 
-    /// A normalized value as Kafka reports it. Tools compare this text with the one that they have set.
+    /// Formats a normalized value as Java prints it. Tools compare this text with the text that they have set.
     package func javaText(_ value: String) -> String {
         guard self == .double, let (digits, zeros) = Double(value).flatMap(Self.digits), zeros >= 3 else {
             return value
@@ -29,7 +29,8 @@ extension ConfigType {
         return "\(digits.prefix(1)).\(digits.count > 1 ? digits.dropFirst() : "0")E-\(zeros + 1)"
     }
 
-    /// Shortest decimal digits of a number between 0 and 1, and the count of zeros between the point and these digits.
+    /// Splits a number into its significant decimal digits and the count of zeros before them: 0.00123 gives ("123",
+    /// 2). Returns nil unless the number is strictly between 0 and 1.
     private static func digits(of number: Double) -> (digits: String, zeros: Int)? {
         guard number > 0, number < 1 else { return nil }
         // Swift writes such a number as "0.00123" or as "1.23e-05".

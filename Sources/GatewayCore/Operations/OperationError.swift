@@ -7,7 +7,7 @@ package enum OperationError: Error, Equatable, Sendable {
     case refused(BrokerError)
     /// The request names a topic that this node does not know.
     case unknownTopic
-    /// A protocol keeps the topic's name for itself. `reason` is a text for the client.
+    /// A protocol reserves the topic's name. `reason` is a text for the client.
     case reservedTopic(reason: String)
     case emptyGroupName
     /// This node does not lead, or has lost leadership. In the second case, the next leader may still apply the change.
@@ -16,9 +16,9 @@ package enum OperationError: Error, Equatable, Sendable {
     case timedOut
     /// The disk is nearly full, so no records are accepted.
     case writesBlocked
-    /// Fewer voters answer than the topic's `min.insync.replicas` asks for. Nothing was appended.
+    /// Fewer voters are reachable than the topic's `min.insync.replicas` requires. Nothing was appended.
     case notEnoughReplicas
-    /// The records are committed, but have fewer copies than the topic's `min.insync.replicas` asks for.
+    /// The records are committed, but have fewer copies than the topic's `min.insync.replicas` requires.
     case notEnoughReplicasAfterAppend
     /// The log or its index cannot be read now.
     case unreadable

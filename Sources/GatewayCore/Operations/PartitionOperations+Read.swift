@@ -12,8 +12,8 @@ package struct FetchedRecords {
 }
 
 extension PartitionOperations {
-    /// Reads about `maximumBytes` of committed batches from this node's own log, but at least one batch. If there is
-    /// none yet, waits for one until `deadline` or a change of leader. `completion` is not called if `watches` is
+    /// Reads about `maximumBytes` of committed batches from this node's own log, but at least one batch. If no batch is
+    /// available yet, waits until `deadline` or a change of leader. `completion` is not called if `watches` is
     /// cancelled during the wait.
     package func read(
         _ key: PartitionKey, from offset: Int64, maximumBytes: Int, waitingUntil deadline: Instant,
@@ -46,7 +46,8 @@ private final class SingleRead: LongPollRequest {
         self.completion = completion
     }
 
-    /// An offset beyond the end is no error, because this node may not have applied the newest records yet.
+    /// Whether there are no records at `offset` yet. An offset beyond the end is not an error, because this node may
+    /// not have applied the newest records.
     var isAtEnd: Bool { replica.broker.partition(key).map { offset >= $0.endOffset } ?? false }
 
     func onChange(endWait: () -> Void) {

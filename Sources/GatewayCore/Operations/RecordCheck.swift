@@ -31,8 +31,9 @@ extension RecordRules {
             needsKeys: settings.compacts, timestamps: checksTime ? settings.timestampLimits : nil)
     }
 
-    /// By default, only the largest timestamp of a batch has a limit, and the header has that timestamp. So the records
-    /// are read only if the header is evidently wrong, or to find the record that breaks the limit.
+    /// Whether the timestamps of single records must be checked. By default only a batch's largest timestamp is
+    /// limited, and the batch header has that timestamp. Records are then read only if the header is inconsistent or
+    /// breaks the limit.
     private static func mustCheckTimestamps(
         of batches: ByteSlice, _ settings: TopicSettings, _ hub: GatewayHub
     ) -> Bool {
@@ -65,11 +66,11 @@ package struct RecordCheck: Sendable {
     package let items: [Item]
     /// Errors by `Item.position`.
     private var errors: [Int: BrokerError] = [:]
-    /// Whether the clocks of a majority were known when the timestamps were checked.
+    /// Whether the timestamps were checked against the clocks of a majority, and not only the leader's clock.
     private let isTimeConfirmed: Bool
 
-    /// `now` is this node's time, and `plausible` has the times that no majority of the clocks contradicts.
-    /// Both are in milliseconds since 1970.
+    /// Checks the records. `now` is this node's time. `plausible` is the range of current times that agrees with the
+    /// clocks of a majority; nil if those clocks are unknown. Both are in milliseconds since 1970.
     private init(_ items: [Item], _ batches: [ByteSlice], now: Int64, plausible: ClosedRange<Int64>?) {
         self.items = items
         isTimeConfirmed = plausible != nil
@@ -92,14 +93,14 @@ package struct RecordCheck: Sendable {
     /// Error for the partition at `position`; nil if its records have passed the check.
     package func error(at position: Int) -> OperationError? {
         guard let error = errors[position] else { return nil }
-        // The leader's clock alone must not refuse a record. After `notLeader`, the client sends it again.
+        // Do not refuse a record by the leader's clock alone. `notLeader` makes the client retry.
         if case .timestampOutOfRange = error, !isTimeConfirmed { return .notLeader }
         return .refused(error)
     }
 }
 
 extension RecordBatch {
-    /// Whether one of the batches names a codec. Reads only lengths and attributes, and stops at a malformed batch.
+    /// Whether any of the batches is compressed. Reads only lengths and attributes, and stops at a malformed batch.
     fileprivate static func hasCompressed(_ batches: ByteSlice) -> Bool {
         var start = 0
         while batches.count - start >= RecordBatchHeader.size {

@@ -3,10 +3,9 @@ import HoldfastBytes
 import HoldfastCompression
 import HoldfastRecords
 
-/// Checks the records of one request. Records for a compacted topic must have keys, records for a queue must
-/// be valid messages, and timestamps must be within the topic's limits.
-/// Only small, uncompressed requests may be inspected on the event loop. All clients share one thread for the others,
-/// so the amount per request is limited.
+/// Checks the records of one request. Records for a compacted topic must have keys, records for a queue must be valid
+/// messages, and timestamps must be within the topic's limits. Only small, uncompressed requests may be inspected on
+/// the event loop. All other requests share one worker thread, so the decompressed size per request is limited.
 struct RecordInspector {
     /// Maximum decompressed size of a batch, in bytes.
     private static let maximumBatchBytes = 16 << 20
@@ -23,7 +22,8 @@ struct RecordInspector {
 
     init(now: ClosedRange<Int64>) { self.now = now }
 
-    /// Error if records are unreadable or invalid. Batches above `rules.maximumBytes` are left to `admit`.
+    /// Returns the first error in `batches`; nil if there is none. Stops at a batch above `rules.maximumBytes`, which
+    /// `Leader.admit` refuses later.
     mutating func error(in batches: ByteSlice, _ rules: RecordRules) -> BrokerError? {
         var rest = batches
         do {

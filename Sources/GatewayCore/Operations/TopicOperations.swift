@@ -22,7 +22,7 @@ package struct TopicOperations {
 
     // MARK: One topic
 
-    /// In `configs`, a nil value stands for the default. `completion` gets nil on success, here and below.
+    /// Creates a topic. In `configs`, a nil value stands for the default. `completion` gets nil on success.
     package func create(
         _ name: String, partitions: Int, configs: [ConfigChange] = [], completion: @escaping (OperationError?) -> Void
     ) {
@@ -35,7 +35,7 @@ package struct TopicOperations {
         hub.execute({ () throws(OperationError) in try planPartitions(of: name, total: total) }, completion: completion)
     }
 
-    /// In `changes`, a nil value restores the default.
+    /// Changes a topic's settings. In `changes`, a nil value restores the default. `completion` gets nil on success.
     package func configure(_ name: String, _ changes: [ConfigChange], completion: @escaping (OperationError?) -> Void) {
         hub.execute({ () throws(OperationError) in try planConfigs(of: name, changes) }, completion: completion)
     }
@@ -66,7 +66,8 @@ package struct TopicOperations {
         return .topics(.addPartitions(topic: topic.number, total: UInt32(clamping: total)))
     }
 
-    /// With `replacesAll`, the settings that `changes` does not name return to their defaults.
+    /// Builds the command that changes a topic's settings. With `replacesAll`, the settings that `changes` does not
+    /// name return to their defaults.
     package func planConfigs(
         of name: String, _ changes: [ConfigChange], replacesAll: Bool = false
     ) throws(OperationError) -> Command {

@@ -6,7 +6,7 @@ import HoldfastRecords
 /// Result of an append to one partition.
 package struct AppendedRecords: Equatable, Sendable {
     package let baseOffset: Int64
-    /// Milliseconds since 1970; -1 unless the topic uses LogAppendTime.
+    /// Append time in milliseconds since 1970; -1 unless the topic uses LogAppendTime.
     package let logAppendTime: Int64
     package let logStartOffset: Int64
     /// Whether an idempotent producer has sent these records before. They are then not stored again.
@@ -46,7 +46,8 @@ package struct Write {
         return condition
     }
 
-    /// `rejection` is the result of a `RecordCheck`. For `earlier` and `mayJoin`, see `Admission.admit`.
+    /// Appends the batches of one partition, and extends the condition for the acknowledgement. `rejection` is the
+    /// error from a `RecordCheck`, if any. For `earlier` and `mayJoin`, see `Admission.admit`.
     package mutating func append(
         _ batches: ByteSlice, to key: PartitionKey, rejection: OperationError? = nil,
         earlier: EarlierBatches = .unknown, mayJoin: Bool = false
@@ -59,7 +60,7 @@ package struct Write {
         }
         if required.isLeaderEnough { required.isLeaderEnough = Self.isLeaderEnough(for: batches, settings) }
         if let rejection { return .failure(rejection) }
-        // A duplicate is already applied, but it may still lack copies, or wait in a spool.
+        // The original of a duplicate is already applied, but may still lack copies or be held by a spool.
         let duplicatesWait = copies > 0 || hub.holdsAcknowledgements
         defer { if !isTransactional, required.lastIndex > 0 { hub.hold?.awaited[key] = required.lastIndex } }
         guard let leader = replica.leader else { return .failure(.notLeader) }

@@ -1,21 +1,22 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// The quotas that limit the client of one connection, looked up again when the client's id or the quotas change.
+/// Quotas that apply to one connection. They are looked up again when the client id or the quota settings change.
 struct QuotaUsage {
     fileprivate var clientID: ByteSlice?
     fileprivate var changedAt: UInt64 = 0
     fileprivate var produce: QuotaBucket?
     fileprivate var fetch: QuotaBucket?
     fileprivate var request: QuotaBucket?
-    /// Start of the work on the current request that is not yet charged to the quota on request time, as a reading of
+    /// Time up to which the current request's processing is charged to the request time quota, by
     /// `GatewayHub.stopwatch`. Nil between requests, and if no such quota applies.
     fileprivate var chargedUntil: Instant?
 }
 
-/// Throttling as in KIP-219: a response tells the client how long to wait; meanwhile the node does not read from it.
+/// Throttling as in KIP-219: a response tells the client how long to wait; meanwhile the link does not read.
 extension ClientLink {
-    /// Call this before a request is handled. `clientID` is the name that the client gives itself in the request.
+    /// Looks up the client's quotas and starts timing a request. Call this before the request is handled. `clientID` is
+    /// the name that the client gives itself in the request.
     package func beginQuotas(clientID: ByteSlice?) {
         let table = hub.broker.quotas
         guard table.changedAt > 0, !isForwarded else { return }
@@ -31,7 +32,8 @@ extension ClientLink {
         usage.chargedUntil = usage.request == nil ? nil : hub.stopwatch?()
     }
 
-    /// Call this when the event loop has finished its work on the request. The response may come later.
+    /// Charges the request's processing time. Call this when the event loop has finished its work on the request, even
+    /// if the response follows later.
     package func endQuotas() {
         _ = chargeTime()
         usage.chargedUntil = nil

@@ -1,7 +1,8 @@
 import HoldfastBytes
 
-/// Limits the bytes or the request time that clients use per second. Capacity that was not used in the last ten seconds
-/// may be used in a burst. The wait after it is as in Kafka: the amount used, divided by the rate, minus ten seconds.
+/// Token bucket that limits the bytes or the request time that clients use per second. Unused capacity of the last ten
+/// seconds is available as a burst. As in Kafka, the throttle time is the amount used, divided by the rate, minus ten
+/// seconds.
 final class QuotaBucket {
     private static let window = Duration.seconds(10).fractional(.nanoseconds)
     private static let second = Duration.seconds(1).fractional(.nanoseconds)

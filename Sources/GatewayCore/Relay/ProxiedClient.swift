@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastNode
 
-/// Client of this node whose session runs on the leader: on this node, or behind a `RelayStream`.
+/// Client of this node whose session runs on the leader. If another node leads, a `RelayStream` carries the bytes.
 final class ProxiedClient: ClientInput, RelayEndpoint {
     private enum State {
         case waiting
@@ -30,7 +30,7 @@ final class ProxiedClient: ClientInput, RelayEndpoint {
     private var isReading = true
     /// Time when the wait for a leader ends.
     let deadline: Instant
-    /// Time since which the other side of the stream is not the leader; nil while it is.
+    /// Time since which the stream's peer is no longer the leader; nil while the peer leads.
     private var replacedSince: Instant?
 
     init(
@@ -117,8 +117,7 @@ final class ProxiedClient: ClientInput, RelayEndpoint {
         let reason = "the client has closed"
         switch state {
         case .relayed(let stream):
-            // Drop the leader's bytes from now on, and give it credit: it may have to finish sending before it reads
-            // again.
+            // Discard the leader's bytes from now on, but grant credit: the leader may not read until it has sent all.
             stream.release(keeping: 0)
             return stream.close(reason: reason, deadline: relay.hub.now + Relay.lingerTime)
         case .opening(let stream): stream.abort(reason: reason)
@@ -131,7 +130,7 @@ final class ProxiedClient: ClientInput, RelayEndpoint {
     // MARK: RelayEndpoint
 
     func onBytes(_ bytes: ByteSlice) {
-        // A slice would keep the link's whole receive buffer in memory while the client does not read.
+        // Copy the bytes: a slice would keep the link's whole receive buffer in memory while the client does not read.
         connection?.send([.memory(bytes.detached())])
         drained()
     }

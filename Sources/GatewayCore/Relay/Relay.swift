@@ -3,9 +3,9 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
 
-/// Serves clients whose protocol has no redirects. Their sessions run on the leader, and the other nodes pass their
-/// bytes on over the links between the nodes. A relayed connection ends with its link, with the leader's term, and when
-/// one of its messages is out of order.
+/// Serves clients whose protocol cannot redirect them to the leader, such as AMQP. Their sessions run on the leader,
+/// and the other nodes relay their bytes over the peer links. A relayed connection ends if the peer link breaks, the
+/// leader's term ends, or a relay message arrives out of order.
 final class Relay: RelayReceiver {
     /// Time that a paused session has to read the last bytes of a client that has closed its connection.
     static let lingerTime = Duration.seconds(30)
@@ -22,9 +22,9 @@ final class Relay: RelayReceiver {
     private var mayFindLeader = false
     private var due = Deque<RelayedConnection>()
     private var bytesInTurn = 0
-    /// Connections whose client has closed, with the time until which their sessions may read the rest.
+    /// Connections that the client has closed, each with the deadline for its session to read the remaining input.
     private var lingering: [(connection: RelayedConnection, deadline: Instant)] = []
-    /// Term in which this node has accepted streams; nil if they are closed.
+    /// Term in which this node, as leader, accepted its streams; nil once those streams are closed.
     private var servedTerm: UInt64?
 
     init(_ hub: GatewayHub) { self.hub = hub }
@@ -42,12 +42,13 @@ final class Relay: RelayReceiver {
 
     func route(_ client: ProxiedClient) {
         let replica = hub.replica
-        // Below this level, the leader may be a build without a relay. The session on this node refuses the client.
+        // Before the cluster level (format version) for queues, the leader may lack a relay. Open a local session,
+        // which refuses the client.
         if acceptsClients || replica.level < .queues { return client.openLocally() }
         guard let leader = replica.leaderID, !replica.isLeader, hub.node.connectedPeers.contains(leader) else {
             return keepWaiting(client)
         }
-        // The stream number contains the node id, because both nodes may open streams while leadership changes.
+        // The stream id contains the node id, because both nodes may open streams while leadership changes.
         openedStreams &+= 1
         client.openStream(over: link(to: leader), number: UInt64(replica.node.rawValue) << 32 | UInt64(openedStreams))
     }
@@ -142,7 +143,8 @@ final class Relay: RelayReceiver {
         mayFindLeader = true
     }
 
-    /// Call this once at the end of a turn, after the gateways have sent their last responses for an ended term.
+    /// Closes the streams of an ended term, and routes the waiting clients. Call this once at the end of an event loop
+    /// turn, after the gateways have sent their last responses.
     func endTurn() {
         bytesInTurn = 0
         closeStreamsOfEndedTerm()
@@ -166,8 +168,8 @@ final class Relay: RelayReceiver {
 }
 
 extension GatewayHub {
-    /// Serves a client whose protocol has no redirects: with a link here if this node leads, else through the relay.
-    /// Without a leader the client waits 5 s. `user` is the subject of its certificate; nil if it has shown none.
+    /// Serves a client whose session must run on the leader: locally if this node leads, otherwise through the relay.
+    /// Without a leader, the client waits up to 5 s. `user` is the subject of the client's certificate, if it has one.
     package func openOnLeader(
         _ connection: any ClientConnection, by listener: ClientListener, of gateway: any Gateway, user: String? = nil
     ) -> any ClientInput {

@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
 
-/// All relayed connections on the link to one other node. They take turns, and share `budget`.
+/// All relayed connections on the link to one other node. They send in round-robin order and share `budget`.
 final class RelayLink {
     /// Maximum number of bytes in flight in one direction, over all streams. This limits the delay of Raft's messages.
     static let budget = 2 << 20
@@ -12,7 +12,7 @@ final class RelayLink {
     let peer: NodeID
     private unowned let node: Node
     var streams: [UInt64: RelayStream] = [:]
-    /// Streams that have both bytes and credit, in the order of their turns.
+    /// Streams that have both queued bytes and credit, in round-robin order.
     private var ready = Deque<RelayStream>()
     /// Bytes that were sent, and whose arrival the peer has not reported yet.
     private var bytesInFlight = 0
@@ -24,7 +24,7 @@ final class RelayLink {
         self.node = node
     }
 
-    /// Streams for which `isWanted` is true, in the order of their numbers.
+    /// Streams for which `isWanted` is true, sorted by stream id.
     func streams(where isWanted: (RelayStream) -> Bool) -> [RelayStream] {
         streams.values.filter(isWanted).sorted { $0.number < $1.number }
     }
@@ -66,7 +66,7 @@ final class RelayLink {
         proceed()
     }
 
-    /// Forgets all streams, without telling their ends or the peer.
+    /// Drops all streams, without notifying their endpoints or the peer.
     func abandon() {
         for stream in streams(where: { _ in true }) { stream.forget() }
         ready = []

@@ -12,7 +12,7 @@ protocol RelayEndpoint: AnyObject {
     func onClosed(isAbort: Bool, reason: String)
     /// Called when this side has closed the stream, and has nothing more to send. No other call follows.
     func onFinished()
-    /// Whether the end waits for a deadline, and so needs `tick`.
+    /// Whether the endpoint waits for a deadline, and so needs calls of `tick`.
     var needsTick: Bool { get }
     /// Called about 20 times a second.
     func tick(now: Instant)
@@ -25,7 +25,7 @@ final class RelayStream {
     static let outOfOrder = "messages between the nodes have arrived out of order"
 
     let number: UInt64
-    /// Term in which the stream was opened. It ends with that term.
+    /// Term in which the stream was opened. The stream ends with that term.
     let term: UInt64
     /// Link that carries the stream; nil when the stream has ended.
     private(set) var link: RelayLink?
@@ -37,8 +37,9 @@ final class RelayStream {
     private var isQueued = false
     /// Bytes that were received and not yet given back as credit.
     private var uncreditedBytes = 0
-    /// Positions of the next message that this side sends, and of the next one that it expects.
+    /// Sequence position of the next message that this side sends.
     private var sendPosition = RelayPosition.first
+    /// Sequence position of the next message that this side expects.
     private var expectedPosition = RelayPosition.first
     /// Reason and time limit of a close that waits for `output`; nil while the stream is open.
     private var closing: (reason: String, deadline: Instant)?
@@ -100,7 +101,7 @@ final class RelayStream {
         return (pieces, count)
     }
 
-    /// Returns whether the stream needs another turn.
+    /// Finishes the stream's turn to send. Returns whether it has more bytes and credit, and so needs another turn.
     func endTurn() -> Bool {
         isQueued = queuedBytes > 0 && credit > 0
         guard queuedBytes == 0 else { return isQueued }
@@ -110,8 +111,8 @@ final class RelayStream {
 
     // MARK: Receiving
 
-    /// Checks the position of a received message. Returns false, and ends the stream, if it is out of order. Otherwise
-    /// a commit could overtake its publishes, and the client would believe that they are stored.
+    /// Checks the position of a received message. Returns false, and ends the stream, if it is out of order. Without
+    /// this check, a `tx.commit` could overtake its publishes, and the client would believe that they are stored.
     @discardableResult func admit(_ position: RelayPosition) -> Bool {
         guard position == expectedPosition || position == .unknown else {
             fail(Self.outOfOrder)
@@ -127,8 +128,8 @@ final class RelayStream {
         end?.onBytes(bytes)
     }
 
-    /// Gives the other side credit for all received bytes except `retainedBufferBytes`. Small amounts wait, to save
-    /// messages.
+    /// Gives the other side credit for all received bytes except `retainedBufferBytes`. Small amounts are accumulated
+    /// first, to save messages.
     func release(keeping retainedBufferBytes: Int) {
         let count = uncreditedBytes - retainedBufferBytes
         guard count >= Self.window / 4 else { return }

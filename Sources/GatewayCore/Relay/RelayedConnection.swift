@@ -1,8 +1,8 @@
 import HoldfastBytes
 import HoldfastNode
 
-/// Replaces the socket, on the leader, for a client of another node. Like a socket, it never calls its link from inside
-/// one of the link's own calls: such work waits for `serve`.
+/// Stands in for the socket, on the leader, of a client that is connected to another node. Like a real socket, it never
+/// calls back into its `ClientLink` during a call from that link. Such callbacks are deferred to `serve`.
 final class RelayedConnection: ClientConnection, RelayEndpoint {
     /// Time that a closing connection has to send its last bytes, as on a socket.
     private static let closeTimeout = Duration.seconds(5)
@@ -13,7 +13,8 @@ final class RelayedConnection: ClientConnection, RelayEndpoint {
     /// Link to the client's session, owned by the hub; nil when it has ended.
     weak var link: ClientLink?
     private var isReading = true
-    /// Bytes that arrived while the link did not read. They are copied, or they would keep whole buffers in memory.
+    /// Bytes that arrived while the link did not read. They are copied, because slices would keep whole buffers in
+    /// memory.
     private var input: [UInt8] = []
     /// Whether the client sends nothing more. The link ends when it has read `input`.
     private var hasInputEnded = false
@@ -96,7 +97,7 @@ final class RelayedConnection: ClientConnection, RelayEndpoint {
         relay.markDue(self)
     }
 
-    /// Tells the link what has happened since the last call. Returns the number of bytes that it has read.
+    /// Delivers the deferred events and input to the link. Returns the number of input bytes delivered.
     func serve() -> Int {
         isDue = false
         if hasDrained, !isOver { link?.drained() }
