@@ -8,7 +8,7 @@ public struct ClientSettings: Sendable {
     public var login: LoginSettings?
     /// Maximum time to open a connection, including the TLS handshake and the login.
     public var connectTimeoutMilliseconds = 3_000
-    /// Maximum wait for the answer to a request. After that the client closes the connection and retries.
+    /// Maximum wait for the response to a request. After that the client closes the connection and retries.
     public var requestTimeoutMilliseconds = 10_000
     /// Time after which a call that keeps failing throws `HoldfastError.timedOut`.
     public var operationTimeoutMilliseconds = 30_000

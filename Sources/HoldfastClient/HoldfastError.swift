@@ -1,9 +1,9 @@
 public enum HoldfastError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// A broker refused the request, and a retry would not help. `code` and `name` are those of Kafka's error.
+    /// A broker refused the request, and a retry would not help. `code` and `name` identify the Kafka error.
     case refused(code: Int16, name: String, detail: String)
     /// The operation did not succeed in time. `reason` is the last error.
     case timedOut(operation: String, reason: String)
-    /// No connection within `ClientSettings.reachTimeoutMilliseconds`. The text lists the tried addresses and errors.
+    /// No broker was reached within `ClientSettings.reachTimeoutMilliseconds`. The text lists addresses and errors.
     case unreachable(String)
     /// The broker did not prove its identity, by its certificate or in a SCRAM login.
     case untrusted(String)

@@ -17,7 +17,7 @@ package final class Spool {
 
     /// Prepares the data directory if it is new, recovers the node and opens its ports. Blocking.
     package init(_ node: Configuration, _ settings: SpoolSettings) throws {
-        // The files for TLS are read now, so that a wrong path stops the start.
+        // Read the TLS files now, so that a wrong path fails at startup.
         _ = try LeaderConnection(bootstrap: settings.cluster, settings: settings.client)
         try SpoolFile.prepare(node.data, segmentBytes: settings.segmentBytes)
         var node = node
@@ -52,8 +52,8 @@ package final class Spool {
     }
 }
 
-/// Counts the forwarders' open transactions in the cluster. One that is left open blocks consumers until it times out,
-/// so a spool that is stopped finishes them first.
+/// Counts the forwarders' open transactions in the cluster. A stopping spool waits for them, because an abandoned
+/// transaction blocks consumers until it times out.
 package final class OpenTransactions: Sendable {
     private let state = Mutex((count: 0, isStopping: false))
 

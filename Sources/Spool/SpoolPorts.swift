@@ -2,24 +2,25 @@ import HoldfastBytes
 import HoldfastClient
 import HoldfastSystemIO
 
-/// Clock, connections and event loop of one forwarder. `SystemHost` has the real ones, and the simulator has its own.
-/// Calls block.
+/// Gives one forwarder its clock, its connections and access to the event loop. `SystemHost` is the real
+/// implementation; the simulator has another. Calls block.
 package protocol ForwarderHost: AnyObject {
     var now: Instant { get }
     func random() -> UInt64
     func pause(for duration: Duration)
-    /// Kafka connections to the cluster and to the spool's own node. They are not open yet.
+    /// Creates a Kafka connection to the cluster, without opening it.
     func clusterConnection() throws -> LeaderConnection
+    /// Creates a Kafka connection to the spool's own node, without opening it.
     func localConnection() throws -> LeaderConnection
     /// Opens a connection to an AMQP port of the cluster.
     func connect(to address: BrokerAddress) throws -> any ByteStream
     /// Runs `body` on the event loop, and does not wait.
     func post(_ body: @escaping @Sendable (Backlog) -> Void)
-    /// Runs `body` on the event loop, and waits until it has called its second argument. Throws if the spool has ended.
+    /// Runs `body` on the event loop, and waits until it calls its completion handler. Throws if the spool has stopped.
     func call(_ body: @escaping @Sendable (Backlog, @escaping () -> Void) -> Void) throws
 }
 
-/// An open connection. Its calls throw after the time limit for requests. Releasing it closes the connection.
+/// An open connection. Its calls throw after the request timeout. It closes when the object is deallocated.
 package protocol ByteStream: AnyObject {
     func send(_ pieces: [ByteSlice]) throws
     /// Waits for bytes; empty if the other side has closed the connection.

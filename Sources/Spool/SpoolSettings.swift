@@ -5,8 +5,8 @@ import HoldfastServer
 
 /// Settings of `holdfast spool`, besides those of its node.
 package struct SpoolSettings: Sendable {
-    /// Rack in the metadata of a spool, and in the fetches of its forwarders. It distinguishes them from nodes and
-    /// consumers.
+    /// Rack name that a spool puts in its metadata and in its forwarders' fetches. The name tells a spool from a
+    /// cluster node, and a forwarder from a consumer.
     static let rack = "holdfast-spool"
 
     /// Kafka addresses of some nodes of the cluster.
@@ -15,28 +15,28 @@ package struct SpoolSettings: Sendable {
     package var amqpCluster: [BrokerAddress] = []
     /// Virtual hosts that AMQP clients may open.
     package var virtualHosts: [ByteString] = []
-    /// TLS and login towards the cluster, for both protocols.
+    /// TLS and login settings for connections to the cluster, both Kafka and AMQP.
     package var client = ClientSettings()
     /// Maximum size of the log, in bytes.
     package var maximumBytes = 0
-    /// Whether acknowledgements wait until the cluster has the records, unless it is unavailable.
+    /// Whether the spool acknowledges records only after the cluster has them. During an outage it does not wait.
     package var isWriteThrough = false
     /// Time without progress after which the cluster counts as unavailable.
     package var outageMilliseconds = 0
-    /// Id of a cluster that may replace the one that the spool has delivered to.
+    /// Id of a new cluster that the operator allows in place of the cluster that the spool has delivered to so far.
     package var acceptedCluster: ClusterID?
 
     package init() {}
 
-    /// Size of one log file, in bytes. About four of them within `maximumBytes` hold no records. Very large spools have
-    /// larger files, because the size of each file is read four times a second.
+    /// Size of one log segment, in bytes. About four segments of `maximumBytes` are overhead that holds no records.
+    /// Very large spools use larger segments, because the size of every segment file is polled four times a second.
     package var segmentBytes: Int { min(maximumBytes / 16, max(maximumBytes / 512, 64 << 20), 1 << 30) }
 }
 
 /// Reason why a spool cannot start, or cannot deliver now. The text is for the operator.
 package struct SpoolError: Error, CustomStringConvertible {
     package let description: String
-    /// False if the cluster answers, but somebody must act before it takes records.
+    /// True if the cluster is unreachable or unavailable. False if it responds, but an operator must fix something.
     let isOutage: Bool
 
     init(_ description: String, isOutage: Bool = true) {
@@ -47,11 +47,12 @@ package struct SpoolError: Error, CustomStringConvertible {
     init(_ error: any Error) { self = error as? SpoolError ?? SpoolError("\(error)") }
 }
 
-/// Route from the spool to the cluster. Each has its own forwarder, so that a problem of one does not stop the others.
+/// A stream of records from the spool to the cluster. Each route has its own forwarder, so that a blocked route does
+/// not stop the other routes.
 package enum Route: Hashable, Sendable, CustomStringConvertible {
     /// All Kafka topics.
     case topics
-    /// The outbox of a virtual host.
+    /// The stored AMQP messages (the outbox) of one virtual host.
     case outbox(ByteString)
 
     package var description: String {

@@ -18,7 +18,7 @@ protocol Socket: AnyObject {
 
 extension BlockingClientSocket: Socket {}
 
-/// Gives a forwarder simulated time and connections. Each wait runs the simulation, and may end with a fault.
+/// Gives a forwarder simulated time and connections. Each wait runs the simulation, and may end in an injected crash.
 final class SimulatedHost: ForwarderHost, ClientNetwork {
     fileprivate let process: SpoolProcess
     fileprivate unowned let run: SpoolRun
@@ -37,8 +37,7 @@ final class SimulatedHost: ForwarderHost, ClientNetwork {
         _ = run.simulation.wait(microseconds: UInt64(duration.wholeMicroseconds)) { !process.isRunning }
     }
 
-    /// Runs until `isDone` is true. Returns false after a timeout. Throws if the spool has crashed, or after a
-    /// violation.
+    /// Runs the simulation until `isDone` is true. Returns false on timeout. Throws after a crash or a violation.
     fileprivate func wait(milliseconds: Int, until isDone: () -> Bool) throws(ConnectionError) -> Bool {
         let limit = UInt64(milliseconds).converted(from: .milliseconds, to: .microseconds)
         let isInTime = run.simulation.wait(microseconds: limit) { isDone() || !process.isRunning }
@@ -105,7 +104,7 @@ private final class SimulatedStream: ClientStream, ByteStream {
         for piece in pieces { socket.send(piece.detached()) }
     }
 
-    /// Next bytes; nil after a timeout. The connection may break before the response is sent, or just when it arrives.
+    /// Returns the next bytes; nil on timeout. May inject a broken connection, before or after the bytes arrive.
     private func chunk(milliseconds: Int) throws(ConnectionError) -> ByteSlice? {
         try maybeBreak()
         guard try host.wait(milliseconds: milliseconds, until: { !socket.received.isEmpty || socket.isClosed }) else {

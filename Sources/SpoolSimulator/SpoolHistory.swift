@@ -1,4 +1,4 @@
-/// Messages that producers have given to a spool, and the check of where they are in the end.
+/// Records the messages that producers send to a spool, and checks at the end that each reached its destination.
 struct SpoolHistory {
     /// A partition or a queue of the cluster.
     struct Destination: Hashable {
@@ -6,11 +6,11 @@ struct SpoolHistory {
         var partition: Int32 = 0
     }
 
-    /// Destination of each message, by its number; nil if the cluster will refuse it, or route it to no queue.
+    /// Destination of each message, by id; nil if the cluster will refuse the message or route it to no queue.
     private var destinations: [Destination?] = []
     private(set) var confirmed: [Int] = []
 
-    /// Returns the number of the new message.
+    /// Registers a new message, and returns its id.
     mutating func add(for destination: Destination?) -> Int {
         destinations.append(destination)
         return destinations.count - 1
@@ -18,7 +18,7 @@ struct SpoolHistory {
 
     mutating func confirm(_ number: Int) { confirmed.append(number) }
 
-    /// Returns the first violation; nil if there is none. `stored` has the numbers at each destination, in their order.
+    /// Returns the first violation; nil if there is none. `stored` has the message ids at each destination, in order.
     func violation(stored: [(destination: Destination, numbers: [Int])], deadLetters: [Int]) -> String? {
         for (destination, numbers) in stored {
             if let number = numbers.first(where: { destinations[$0] != destination }) {

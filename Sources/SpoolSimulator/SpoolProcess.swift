@@ -31,7 +31,7 @@ final class SpoolProcess: SpoolLoop {
     private var hooks: [() -> Void] = []
     private var isTurnDue = false
     private(set) var isRunning = true
-    /// Whether the cluster does not learn that the connections have ended, as after a loss of power.
+    /// True if the process ended without closing its connections, as after a power failure.
     private(set) var hasVanished = false
 
     /// Creates the process around the node of `machine`, which has just started.

@@ -25,10 +25,11 @@ final class SpoolProducers {
     private var responses = FrameAssembler(maximumFrame: 1 << 20, bufferSize: 2048)
     private var input = FrameSplitter(maximumFrame: 128 << 10)
     private var output = FrameWriter()
-    /// Numbers of the messages of each produce request, by correlation id.
+    /// Message ids of each produce request, by correlation id.
     private var requests: [[Int]] = []
-    /// Numbers of all published messages, and how many of them are confirmed.
+    /// Ids of all messages that were published by AMQP, in order.
     private var published: [Int] = []
+    /// Number of published messages that are confirmed.
     private var confirmed = 0
 
     init(_ process: SpoolProcess, in run: SpoolRun) {
@@ -77,7 +78,7 @@ final class SpoolProducers {
         kafka.send(frame.finish().dropFirst(4))
     }
 
-    /// Most messages reach the queue. Some are mandatory and reach none, and a few name a missing exchange.
+    /// Publishes one message. Most reach the queue; the rest are unroutable or name a missing exchange.
     private func publish() {
         let draw = run.random.below(20)
         let (exchange, isRouted): (ByteString, Bool) = (draw == 0 ? "missing" : "", draw > 5)

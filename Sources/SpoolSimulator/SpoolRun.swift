@@ -15,9 +15,10 @@ import HoldfastSpool
 /// The forwarders take turns, because they share the simulation's only thread.
 package final class SpoolRun: BlockingClient {
     private static let tickMicroseconds: UInt64 = 10_000
-    /// Time for which one forwarder begins rounds. An idle one waits about as long for work.
+    /// Time slice of each forwarder, in microseconds. An idle forwarder waits about as long for work.
     private static let turnMicroseconds: UInt64 = 200_000
-    /// Time in which the spool must become empty after the faults. The cluster notices a silent link after 10 s.
+    /// Time within which the spool must drain after the faults. It allows for the 10 s that the cluster needs to detect
+    /// a dead connection.
     private static let drainMicroseconds: UInt64 = 40_000_000
 
     let simulation: Simulation
@@ -30,7 +31,7 @@ package final class SpoolRun: BlockingClient {
     private var machine: SimulatedCluster?
     private var process: SpoolProcess?
     private var producers: SpoolProducers?
-    /// Numbers of faults that have hit the spool.
+    /// Counts of the crashes and broken connections that have hit the spool.
     private(set) var faults = (crashes: 0, breaks: 0)
 
     package init(seed: UInt64, trace: ((UInt64, String, String, String) -> Void)? = nil) {
@@ -131,7 +132,7 @@ package final class SpoolRun: BlockingClient {
         if isProducing, random.chance(perMille: 200) { producers?.send() }
         checking { try producers?.receive() }
         process.turn()
-        // This crash comes between any two disk operations, not only when a forwarder gets an answer.
+        // Also crash at random times, so that a crash can fall between any two disk operations.
         guard random.chance(perMille: chances.crash / 2) else { return }
         simulation.after(random.between(0...3_000)) { [weak self] in if self?.isProducing == true { self?.crash() } }
     }
@@ -174,7 +175,7 @@ package final class SpoolRun: BlockingClient {
         }
     }
 
-    /// Numbers of the committed messages in a partition or a queue.
+    /// Returns the ids of the committed messages in a partition or a queue.
     private func read(_ destination: SpoolHistory.Destination, _ connection: LeaderConnection) throws -> [Int] {
         try connection.open()
         var (numbers, offset) = ([Int](), Int64(0))

@@ -1,7 +1,7 @@
 import HoldfastCSystem
 
-/// Random number that the kernel chooses at each boot. If it has changed since a write without a sync, the machine was
-/// restarted, and the write may be lost. Containers have the number of their host, and also share its page cache.
+/// Random id that the kernel chooses at each boot. If it has changed since an unsynced write, the machine has rebooted
+/// and the write may be lost. Containers share both the id and the page cache with their host.
 enum BootIdentity {
     /// Id of the current boot; never 0. If the kernel gives none, each start of the process counts as a new boot.
     static let current: UInt64 = {

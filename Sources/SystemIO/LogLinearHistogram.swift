@@ -60,7 +60,7 @@ package struct HistogramSnapshot: Sendable, Equatable {
         return buckets.prefix(end).reduce(0, +)
     }
 
-    /// Counts of the values that were recorded after `earlier`, a snapshot of the same histogram. `maximum` stays.
+    /// Returns the counts recorded since `earlier`, an older snapshot of this histogram. `maximum` is not reset.
     package func since(_ earlier: HistogramSnapshot) -> HistogramSnapshot {
         var rest = self
         for (index, count) in earlier.buckets.enumerated() { rest.buckets[index] -= count }

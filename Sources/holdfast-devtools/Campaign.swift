@@ -84,7 +84,7 @@ struct Campaign: Sendable {
             let flag = withSpool ? " --spool" : withQueues ? " --queues" : ""
             try output.write("replay: cluster/simulate --seed \(failure.seed)\(flag)\n")
         }
-        // Runs with a spool lack most other clients, and so the faults that are aimed at these.
+        // Skip the coverage check for spool runs: they lack most other clients, so the faults for those never occur.
         let missing = withSpool ? [] : report.missing(afterRuns: Self.seedsForCoverage)
         if !missing.isEmpty {
             let names = missing.map(\.rawValue).joined(separator: ", ")

@@ -29,8 +29,8 @@ struct CampaignReport {
         if result.violation == nil { recoveries.append(result.recovery) } else { failures.append(result) }
     }
 
-    /// Faults that should have taken effect, but have not. A fault is expected after `minimum` runs without queues. A
-    /// fault of queues is expected after a tenth as many runs with queues.
+    /// Returns the faults that never took effect, if there were enough runs to expect them. Ordinary faults need
+    /// `minimum` runs without queues; queue faults need a tenth as many runs with queues.
     func missing(afterRuns minimum: Int) -> [FaultClass] {
         coverage.missing.filter {
             FaultClass.queueEvents.contains($0) ? queueRuns >= minimum / 10 : runs - queueRuns >= minimum

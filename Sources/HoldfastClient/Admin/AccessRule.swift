@@ -6,7 +6,7 @@ public struct AccessRule: Hashable, Sendable {
         case topic, group, cluster
         case transactionalID = "transactional-id"
 
-        /// Kafka's code of the resource type.
+        /// Kafka's numeric code for the resource type.
         var number: Int8 {
             switch self {
             case .topic: 2
@@ -24,7 +24,7 @@ public struct AccessRule: Hashable, Sendable {
         case alterConfigs = "alter-configs"
         case idempotentWrite = "idempotent-write"
 
-        /// Kafka's code of the operation. The codes follow the order of the cases and begin at 2.
+        /// Kafka's numeric code for the operation. The codes follow the order of the cases and begin at 2.
         var number: Int8 { Int8((Self.allCases.firstIndex(of: self) ?? 0) + 2) }
     }
 
@@ -72,7 +72,7 @@ extension AccessRule {
             principal: acl.principal, host: acl.host, operation: acl.operation, permissionType: acl.permissionType)
     }
 
-    /// Nil if `Resource` or `Operation` has no case for Kafka's code.
+    /// Converts an ACL from a response. Returns nil if this client does not know its resource type or operation.
     fileprivate init?(_ resource: DescribeAclsResponse.Resource, _ acl: DescribeAclsResponse.Acl) {
         guard let type = Resource.allCases.first(where: { $0.number == resource.resourceType }),
             let operation = Operation.allCases.first(where: { $0.number == acl.operation })
@@ -111,8 +111,8 @@ extension HoldfastAdmin {
         }
     }
 
-    /// Removes the rule that equals `rule`. Returns whether it existed. If the answer to an earlier attempt was lost,
-    /// returns true in any case, because that attempt may have removed the rule.
+    /// Removes the rule that equals `rule`, and returns whether it existed. Also returns true if the response to an
+    /// earlier attempt was lost, because that attempt may have removed the rule.
     public func removeAccessRule(_ rule: AccessRule) throws(HoldfastError) -> Bool {
         var mayHaveExecuted = false
         return try cluster.retrying("removing an access rule") { attempt throws(RequestError) in

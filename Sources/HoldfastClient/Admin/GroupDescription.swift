@@ -26,10 +26,10 @@ public struct GroupDescription: Equatable, Sendable {
         public let partition: TopicPartition
         /// Committed offset: the offset of the next record to read. Nil if the group has committed none.
         public let committed: Int64?
-        /// Offset after the last committed record of the partition.
+        /// End offset of the partition (its high watermark).
         public let end: Int64
 
-        /// Number of offsets from `committed` to `end`. Nil if the group has committed none.
+        /// Consumer lag: `end` minus `committed`. Nil if the group has committed no offset.
         public var lag: Int64? { committed.map { max(end - $0, 0) } }
     }
 

@@ -19,7 +19,7 @@ extension HoldfastAdmin {
         }
     }
 
-    /// Changes the named settings of a topic and keeps the others. If one change is refused, none is made.
+    /// Changes the named settings of a topic; other settings keep their values. Either all changes succeed or none.
     /// - Parameter changes: names and values of Kafka's topic settings. A nil value restores the default.
     public func setTopicConfigs(
         _ name: String, _ changes: [(name: String, value: String?)]
@@ -29,7 +29,7 @@ extension HoldfastAdmin {
                 .init(name: $0.name, operation: $0.value == nil ? 1 : 0, value: $0.value)
             })
         ])
-        // This value is not read: if an earlier attempt succeeded, sending the same request again changes nothing.
+        // This flag is never read: the request is idempotent, so a retry after a lost response is harmless.
         var mayHaveExecuted = false
         try cluster.retrying("changing the settings of topic '\(name)'") { attempt throws(RequestError) in
             let answer = try self.sendToController(

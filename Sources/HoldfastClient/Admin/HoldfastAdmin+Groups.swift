@@ -62,7 +62,7 @@ extension HoldfastAdmin {
         return progress
     }
 
-    /// Committed offset of each partition that has one. This is the offset of the next record to read.
+    /// Returns the group's committed offsets, by partition. A committed offset is that of the next record to read.
     public func committedOffsets(of name: String) throws(HoldfastError) -> [TopicPartition: Int64] {
         try withController("reading the offsets of group '\(name)'") { () throws(RequestError) in
             let answer = try self.cluster.exchange(
@@ -94,7 +94,7 @@ extension HoldfastAdmin {
             for topic in answer.topics {
                 for partition in topic.partitions where partition.errorCode.isError {
                     let code = partition.errorCode
-                    // The coordinator answers this code if the group has members: then only members may commit offsets.
+                    // The coordinator returns this code if the group has members, because only members may then commit.
                     if code == .unknownMemberId { throw Self.hasMembers(name) }
                     throw ClusterClient.failure(code, "\(topic.name)-\(partition.partitionIndex)")
                 }
@@ -103,7 +103,7 @@ extension HoldfastAdmin {
     }
 
     /// Deletes a group and its committed offsets. Throws `refused` (NON_EMPTY_GROUP) if the group has members. If the
-    /// answer to an earlier attempt was lost, a missing group counts as success: that attempt may have deleted it.
+    /// response to an earlier attempt was lost, a missing group counts as success: that attempt may have deleted it.
     public func deleteGroup(_ name: String) throws(HoldfastError) {
         var mayHaveExecuted = false
         try withController("deleting group '\(name)'") { () throws(RequestError) in

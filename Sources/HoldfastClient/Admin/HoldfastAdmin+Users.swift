@@ -3,9 +3,9 @@ import HoldfastDigests
 import HoldfastKafkaWire
 import HoldfastSystemIO
 
-/// Users that log in with a password, by SCRAM or PLAIN.
+/// Manages the users that log in with a password (SCRAM or PLAIN).
 extension HoldfastAdmin {
-    /// Iterations of the password hash. Brokers accept 4096 to 16384.
+    /// Number of PBKDF2 iterations for the password hash. Brokers accept 4096 to 16384.
     private static let iterations: UInt32 = 8192
     /// SCRAM-SHA-256 and SCRAM-SHA-512, with Kafka's codes (KIP-554).
     private static let mechanisms: [(number: Int8, digest: Digest)] = [(1, .sha256), (2, .sha512)]
@@ -40,7 +40,7 @@ extension HoldfastAdmin {
 
     /// Deletes a user. Open connections stay open. Throws `refused` (RESOURCE_NOT_FOUND) if there is no such user.
     public func deleteUser(_ user: String) throws(HoldfastError) {
-        // If another tool has set the password for one SCRAM mechanism only, deleting it for the other one would fail.
+        // Delete only the SCRAM mechanisms that the user has: deleting a missing one would fail the request.
         let known = try describeUsers().first { $0.user == user }?.credentialInfos.map(\.mechanism)
         let deletions = (known ?? Self.mechanisms.map(\.number)).map {
             AlterUserScramCredentialsRequest.Deletion(name: user, mechanism: $0)

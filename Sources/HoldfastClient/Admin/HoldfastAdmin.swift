@@ -6,10 +6,10 @@ import HoldfastKafkaWire
 /// Use an instance from one thread at a time.
 public final class HoldfastAdmin {
     let cluster: ClusterClient
-    /// After this many failed look-ups, a topic counts as missing. The first one may have asked a former controller.
+    /// Number of failed lookups after which a topic counts as missing. The first lookup may reach a former controller.
     private static let unknownTopicAttempts = 3
 
-    /// Reads the files that `settings.tls` names, but does not connect yet.
+    /// Creates an admin client. Reads the files named in `settings.tls`, but does not connect yet.
     public convenience init(
         bootstrap: [BrokerAddress], settings: ClientSettings = ClientSettings()
     ) throws(HoldfastError) {
@@ -24,8 +24,8 @@ public final class HoldfastAdmin {
 
     // MARK: Topics
 
-    /// Creates a topic. Throws `refused` (TOPIC_ALREADY_EXISTS) if there is one with this name, unless the answer to an
-    /// earlier attempt was lost: that attempt may have created it.
+    /// Creates a topic. Throws `refused` (TOPIC_ALREADY_EXISTS) if the topic exists, unless the response to an earlier
+    /// attempt was lost: that attempt may have created the topic.
     /// - Parameters:
     ///   - partitions: number of partitions; nil takes the cluster's default.
     ///   - configs: names and values of Kafka's topic settings, such as `retention.ms`.
@@ -48,7 +48,7 @@ public final class HoldfastAdmin {
     }
 
     /// Deletes a topic and its records. Throws `refused` (UNKNOWN_TOPIC_OR_PARTITION) if there is no such topic, unless
-    /// the answer to an earlier attempt was lost: that attempt may have deleted it.
+    /// the response to an earlier attempt was lost: that attempt may have deleted it.
     public func deleteTopic(_ name: String) throws(HoldfastError) {
         let request = DeleteTopicsRequest(topics: [.init(name: name)], timeoutMs: requestTimeout)
         var mayHaveExecuted = false
@@ -85,7 +85,7 @@ public final class HoldfastAdmin {
         }
     }
 
-    /// Range of offsets that each partition stores. The position in the array is the number of the partition.
+    /// Returns the range of stored offsets for each partition of the topic, in partition order.
     public func offsets(of topic: String) throws(HoldfastError) -> [OffsetRange] {
         let partitions = try describeTopic(topic).partitions
         var ranges: [OffsetRange] = []
@@ -132,14 +132,13 @@ public final class HoldfastAdmin {
         }
     }
 
-    /// Asks a broker for the controller if none is known, and again after a failed attempt: it may have changed.
+    /// Looks up the controller if it is unknown, or if an attempt has failed and the controller may have changed.
     private func findController(_ attempt: Int) throws(RequestError) {
         guard attempt > 0 || cluster.metadata.controller == nil else { return }
         try cluster.refresh(topics: [], rotating: attempt > 0)
     }
 
-    /// Sends a request to the controller. If the answer is lost, sets `mayHaveExecuted`: the request may have been
-    /// executed.
+    /// Sends a request to the controller. Sets `mayHaveExecuted` if the response is lost.
     func sendToController<Request: KafkaRequestBody, Response: KafkaResponseBody>(
         _ request: Request, _ type: Response.Type, _ attempt: Int, _ mayHaveExecuted: inout Bool
     ) throws(RequestError) -> Response {

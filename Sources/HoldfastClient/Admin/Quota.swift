@@ -5,13 +5,13 @@ import HoldfastKafkaWire
 public struct QuotaOwner: Hashable, Sendable {
     public enum Name: Hashable, Sendable {
         case named(String)
-        /// Every name that has no quota of its own (Kafka's default quota). Each name gets the full amount for itself.
+        /// Kafka's default quota: it applies to every name without a quota of its own, to each name separately.
         case anyOther
     }
 
-    /// Nil if the quota applies to all users.
+    /// User that the quota applies to; nil for all users.
     public let user: Name?
-    /// Nil if the quota applies to all client ids.
+    /// Client id that the quota applies to; nil for all client ids.
     public let client: Name?
 
     public init(user: Name? = nil, client: Name? = nil) {
@@ -23,8 +23,8 @@ public struct QuotaOwner: Hashable, Sendable {
 /// A limit for the clients of `owner`. It applies to each node separately.
 public struct Quota: Equatable, Sendable {
     public let owner: QuotaOwner
-    /// Kafka's name: "producer_byte_rate" or "consumer_byte_rate" (bytes per second), or "request_percentage"
-    /// (percentage of a node's time that requests may take).
+    /// Kafka's name for the quota: "producer_byte_rate" or "consumer_byte_rate" (bytes per second), or
+    /// "request_percentage" (percentage of a node's time that requests may take).
     public let name: String
     public let value: Double
 }
@@ -45,7 +45,7 @@ extension HoldfastAdmin {
         }
     }
 
-    /// Changes the named quotas of one owner and keeps the others. If one change is refused, none is made.
+    /// Changes the named quotas of one owner; other quotas keep their values. Either all changes succeed or none.
     /// - Parameter changes: names and values, see `Quota.name`. A nil value removes the quota.
     public func setQuotas(
         of owner: QuotaOwner, _ changes: [(name: String, value: Double?)]
@@ -55,7 +55,7 @@ extension HoldfastAdmin {
                 .init(key: $0.name, valueBits: ($0.value ?? 0).bitPattern, remove: $0.value == nil)
             })
         ])
-        // This value is not read: if an earlier attempt succeeded, sending the same request again changes nothing.
+        // This flag is never read: the request is idempotent, so a retry after a lost response is harmless.
         var mayHaveExecuted = false
         try cluster.retrying("setting quotas") { attempt throws(RequestError) in
             let answer = try self.sendToController(request, AlterClientQuotasResponse.self, attempt, &mayHaveExecuted)

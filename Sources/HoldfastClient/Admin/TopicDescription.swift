@@ -5,7 +5,7 @@ public struct TopicDescription: Equatable, Sendable {
         public let number: Int32
         /// Broker id of the leader; nil while there is none.
         public let leader: Int32?
-        /// Number that grows with every change of leader; -1 if unknown.
+        /// Leader epoch, which grows with every change of leader; -1 if unknown.
         public let leaderEpoch: Int32
         /// Ids of the brokers that hold a copy of the partition.
         public let replicas: [Int32]
@@ -35,7 +35,7 @@ public struct TopicConfig: Equatable, Sendable {
     public let name: String
     /// Nil if the setting has no value, or if the value is secret.
     public let value: String?
-    /// False if the value was set for this topic.
+    /// True if the topic uses the default value; false if a value was set for this topic.
     public let isDefault: Bool
 }
 
@@ -55,7 +55,7 @@ public struct ClusterDescription: Equatable, Sendable {
     }
 
     public let clusterID: String
-    /// Broker id of the controller, which is the leader in Holdfast. Nil while there is none.
+    /// Broker id of the controller, which in Holdfast is the Raft leader. Nil during an election.
     public let controller: Int32?
     /// Brokers of the cluster, sorted by id.
     public let brokers: [Broker]

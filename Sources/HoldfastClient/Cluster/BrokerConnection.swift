@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastKafkaWire
 
-/// A connection to one broker. `enqueue` collects requests, `flush` sends them, `receive` returns the answers in order.
+/// A connection to one broker. `enqueue` buffers requests, `flush` sends them, `receive` returns responses in order.
 final class BrokerConnection {
     struct Pending {
         let correlationId: Int32
@@ -21,7 +21,8 @@ final class BrokerConnection {
     private var output = ByteWriter(capacity: 0)
     private var nextCorrelationId: Int32 = 0
     private var pending = Deque<Pending>()
-    /// Whether the broker has answered a normal request. If so, a later close is not caused by a missing login.
+    /// True once the broker has responded to a request after the handshake. If the broker closes the connection after
+    /// that, a missing login is not the cause.
     var hasServed = false
 
     /// Connects, asks for the broker's API versions (KIP-511) and logs in, all within `timeoutMilliseconds`.
@@ -48,7 +49,7 @@ final class BrokerConnection {
         }
     }
 
-    /// Adds the likely cause to the error of a connection that fails before the broker has answered anything.
+    /// Adds the likely cause to the error of a connection that failed before the broker's first response.
     private func addingLikelyCause(_ lost: ConnectionError) -> ConnectionError {
         switch lost.kind {
         case .broken: ConnectionError(lost.reason + "; it may be no Kafka port")
@@ -66,7 +67,7 @@ final class BrokerConnection {
     }
 
     private func negotiateVersions(until deadline: Instant) throws(RequestError) {
-        // Every broker answers version 0 of ApiVersions.
+        // Every broker supports version 0 of ApiVersions.
         versions[ApiKey.apiVersions.rawValue] = 0
         let answer = try exchange(
             ApiVersionsRequest(), ApiVersionsResponse.self, timeoutMilliseconds: milliseconds(until: deadline))
@@ -81,7 +82,7 @@ final class BrokerConnection {
         }
     }
 
-    /// Milliseconds until `deadline`; at least 1, so that an answer that has already arrived is still read.
+    /// Milliseconds until `deadline`; at least 1, so that a response that has already arrived is still read.
     func milliseconds(until deadline: Instant) -> Int {
         let now = network.now
         return deadline > now ? Int((deadline - now).wholeMilliseconds) + 1 : 1
@@ -91,7 +92,7 @@ final class BrokerConnection {
     func newNonce() -> String { String(network.random(), radix: 36) + String(network.random(), radix: 36) }
 
     var inFlight: Int { pending.count }
-    /// Time at which the oldest unanswered request was enqueued; nil if all are answered.
+    /// Time at which the oldest pending request was enqueued; nil if no request is pending.
     var oldestSentAt: Instant? { pending.first?.sentAt }
     var outputBytes: Int { output.count }
     var hasOutput: Bool { output.count > 0 }
@@ -119,7 +120,7 @@ final class BrokerConnection {
         }
     }
 
-    /// Answer to the oldest unanswered request; nil if it does not arrive in time.
+    /// Returns the response to the oldest pending request; nil if it does not arrive within the timeout.
     func receive<Response: KafkaResponseBody>(
         _ type: Response.Type, timeoutMilliseconds: Int
     ) throws(RequestError) -> Response? {
@@ -149,7 +150,7 @@ final class BrokerConnection {
         }
     }
 
-    /// Sends a request and waits for its answer. Call it only while no other request waits for an answer.
+    /// Sends a request and waits for its response. Call it only while no other request waits for a response.
     func exchange<Request: KafkaRequestBody, Response: KafkaResponseBody>(
         _ request: Request, _ type: Response.Type, timeoutMilliseconds: Int
     ) throws(RequestError) -> Response {
@@ -157,7 +158,7 @@ final class BrokerConnection {
         return try awaitResponse(type, timeoutMilliseconds: timeoutMilliseconds)
     }
 
-    /// Sends the collected requests, and returns the answer to the oldest unanswered one. Throws if it is late.
+    /// Sends the buffered requests, and returns the response to the oldest pending request. Throws on timeout.
     func awaitResponse<Response: KafkaResponseBody>(
         _ type: Response.Type, timeoutMilliseconds: Int
     ) throws(RequestError) -> Response {
@@ -178,12 +179,12 @@ final class BrokerConnection {
 enum RequestError: Error {
     /// No connection could be opened, so the request was not sent. A retry can succeed.
     case unreachable(String)
-    /// The connection failed before the answer arrived. The request may have been executed. A retry can succeed.
+    /// The connection failed before the response arrived. The request may have been executed. A retry can succeed.
     case lost(ConnectionError)
-    /// A broker answered with a temporary error, or the leader is unknown. A retry can succeed.
+    /// A broker returned a temporary error, or the leader is unknown. A retry can succeed.
     case retriable(String)
     /// The broker does not know the topic. A retry can succeed if the topic was created a moment ago.
     case unknownTopic(String)
-    /// A retry would not help.
+    /// The error is permanent, so a retry would not help.
     case failed(HoldfastError)
 }

@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Connections, clocks and random numbers of a client. `SystemNetwork` has the real ones; tests simulate them.
+/// Source of a client's connections, time and random numbers. `SystemNetwork` is the real one; tests use a simulation.
 package protocol ClientNetwork: AnyObject {
     /// Monotonic time: it never goes back.
     var now: Instant { get }

@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastKafkaWire
 
-/// Finds brokers and leaders, sends requests and retries them. Every call blocks. An instance belongs to one thread.
+/// Finds brokers and leaders, sends requests and retries them. Every call blocks. Not thread-safe.
 final class ClusterClient {
     enum Target {
         case any
@@ -14,8 +14,8 @@ final class ClusterClient {
     var metadata = ClusterMetadata()
     private let bootstrap: [BrokerAddress]
     private var connections: [BrokerAddress: BrokerConnection] = [:]
-    /// Index of the address that `anyConnection` tries first. Each `refresh` that asks another broker adds 1, so the
-    /// index is taken modulo the number of addresses.
+    /// Index of the broker address that `anyConnection` tries first, modulo the number of addresses. A `refresh` with
+    /// `rotating` increments it.
     private var preferred: Int
     /// Time at which the current call stops trying to connect; nil between calls.
     private var connectDeadline: Instant?
@@ -37,10 +37,10 @@ final class ClusterClient {
 
     // MARK: Metadata
 
-    /// Asks a broker for all brokers, the controller and the partitions of `topics`, and updates `metadata`.
+    /// Requests the brokers, the controller and the partitions of `topics`, and updates `metadata`.
     /// - Parameters:
-    ///   - topics: names of the topics; nil asks for all topics.
-    ///   - rotating: asks another broker than last time. The last one may be cut off from the rest of the cluster.
+    ///   - topics: names of the topics; nil requests all topics.
+    ///   - rotating: uses the next broker, because the previous one may be cut off from the rest of the cluster.
     ///   - target: broker to ask. The controller knows new and deleted topics at once, other brokers a little later.
     func refresh(
         topics: [String]?, createsTopics: Bool = false, rotating: Bool = false, from target: Target = .any
@@ -58,8 +58,8 @@ final class ClusterClient {
         }
     }
 
-    /// Sends a metadata request. If the broker closes the connection instead of answering, the error names the likely
-    /// cause: at the first request, a missing login; later, that the broker cannot reach the leader.
+    /// Sends a metadata request. If the broker closes the connection without a response, the error names the likely
+    /// cause. On a new connection that is a missing login; otherwise the broker probably cannot reach the leader.
     private func requestMetadata(_ request: MetadataRequest, _ target: Target) throws(RequestError) -> MetadataResponse
     {
         let connection = try connection(for: target)
@@ -104,7 +104,7 @@ final class ClusterClient {
         }
     }
 
-    /// Converts an error code to a temporary or a final failure. `what` is the subject, such as "topic 'orders'".
+    /// Converts an error code to a retriable or permanent error. `what` begins the message, e.g. "topic 'orders'".
     static func failure(_ code: KafkaErrorCode, _ what: String, _ message: String? = nil) -> RequestError {
         // Do not repeat the subject: many brokers' messages already begin with it.
         let detail = message.map { $0.hasPrefix(what) ? $0 : "\(what): \($0)" } ?? what
@@ -114,7 +114,7 @@ final class ClusterClient {
 
     // MARK: Requests
 
-    /// Sends a request and waits for its answer, without retries.
+    /// Sends a request and waits for its response, without retries.
     func exchange<Request: KafkaRequestBody, Response: KafkaResponseBody>(
         _ request: Request, _ type: Response.Type, _ target: Target
     ) throws(RequestError) -> Response {
@@ -130,13 +130,14 @@ final class ClusterClient {
             connection.hasServed = true
             return answer
         } catch {
-            // Close the connection: the next bytes on it could be the late answer to this request.
+            // Close the connection: the next bytes on it could be the late response to this request.
             connections[connection.address] = nil
             throw error
         }
     }
 
-    /// Calls `attempt` until it succeeds, throws `failed` or runs out of time. It gets the number of earlier attempts.
+    /// Calls `attempt` until it succeeds, throws `failed`, or the operation times out. The argument of `attempt` is the
+    /// number of earlier attempts.
     func retrying<Result>(
         _ operation: String, _ attempt: (Int) throws(RequestError) -> Result
     ) throws(HoldfastError) -> Result {
@@ -165,7 +166,7 @@ final class ClusterClient {
                 guard case .unreachable(let reason) = failure else {
                     throw .timedOut(operation: operation, reason: failure.reason)
                 }
-                // An attempt that ran into the deadline reports only a timeout. The previous error says more.
+                // If the deadline interrupted this attempt, its error is only a timeout. Report the previous error.
                 let wasCutShort = network.now + .milliseconds(1) >= end
                 if wasCutShort, case .unreachable(let earlier) = previous { throw .unreachable(earlier) }
                 throw .unreachable(reason)
@@ -177,7 +178,7 @@ final class ClusterClient {
         }
     }
 
-    /// Pause before a retry. A part is random, so that clients do not retry all at the same time.
+    /// Exponential backoff before a retry, with random jitter so that clients do not all retry at the same time.
     func backoff(after attempts: Int) -> Duration {
         let limit = UInt64(max(settings.maximumBackoffMilliseconds, 1))
         let first = UInt64(max(settings.backoffMilliseconds, 1))
@@ -187,7 +188,7 @@ final class ClusterClient {
 
     // MARK: Connections
 
-    /// Opens a connection to the leader `node` that only the caller uses.
+    /// Opens a new connection to the leader `node`. The connection is not cached or shared with other callers.
     func connect(to node: Int32) throws(RequestError) -> BrokerConnection {
         let address = try address(ofLeader: node)
         return try explainingAddress(node) { () throws(RequestError) in try open(address, sharedBy: 1) }
@@ -216,8 +217,8 @@ final class ClusterClient {
         return try explainingAddress(node) { () throws(RequestError) in try connection(to: address, sharedBy: 1) }
     }
 
-    /// Address of the leader `node`. Brokers tell a client only about ports of the kind (TLS, login) that it uses
-    /// itself. If the leader has no such port, the error names the setting that opens one.
+    /// Address of the leader `node`. Metadata lists only listeners with the same security (TLS, login) as the client's.
+    /// If the leader has no such listener, the error names the setting that adds one.
     private func address(ofLeader node: Int32) throws(RequestError) -> BrokerAddress {
         if let address = metadata.brokers[node] { return address }
         let problem =
@@ -230,8 +231,8 @@ final class ClusterClient {
         throw .retriable("the leader, broker \(node), \(problem)")
     }
 
-    /// Opens a connection to the broker `node`. If that fails at an address that the cluster has announced, the error
-    /// says where the address comes from, because it may be wrong for clients.
+    /// Calls `connect` for the broker `node`. If an advertised address is unreachable, adds a hint to the error that
+    /// the broker's `kafka-advertise` setting may be wrong.
     private func explainingAddress(
         _ node: Int32, _ connect: () throws(RequestError) -> BrokerConnection
     ) throws(RequestError) -> BrokerConnection {

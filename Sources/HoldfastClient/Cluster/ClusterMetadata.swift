@@ -21,7 +21,7 @@ struct ClusterMetadata {
     private(set) var controller: Int32?
     private(set) var brokers: [Int32: BrokerAddress] = [:]
     private(set) var topics: [String: Topic] = [:]
-    /// Names of the topics in the newest response, sorted. `topics` also has those of earlier responses.
+    /// Sorted names of the topics in the latest metadata response. `topics` also keeps topics from earlier responses.
     private(set) var lastNames: [String] = []
 
     mutating func update(_ response: MetadataResponse) {
@@ -38,8 +38,8 @@ struct ClusterMetadata {
         }
     }
 
-    /// Converts a topic of a metadata response. Keeps the known leader of a partition if its epoch is newer than in the
-    /// response: a broker that is cut off from the others may still name the former leader.
+    /// Converts a topic from a metadata response. Keeps a partition's known leader if the response has an older leader
+    /// epoch, because an isolated broker may still report the former leader.
     private func merged(_ topic: MetadataResponse.Topic, with known: Topic?) -> Topic {
         var result = Topic(id: topic.topicId, isInternal: topic.isInternal, partitions: [])
         let sorted = topic.partitions.sorted { $0.partitionIndex < $1.partitionIndex }
@@ -64,7 +64,8 @@ struct ClusterMetadata {
         brokers[node] = BrokerAddress(host: host, port: port)
     }
 
-    /// Stores the leader that a response names (KIP-951). False if that leader is not newer, or its address is unknown.
+    /// Stores the leader hint from a response (KIP-951). Returns false and ignores the hint if its epoch is not newer,
+    /// or if the leader's address is unknown.
     mutating func learn(leader: KafkaLeader, of topic: String, _ partition: Int32) -> Bool {
         guard leader.leaderId >= 0, brokers[leader.leaderId] != nil, var known = topics[topic],
             known.partitions.indices.contains(Int(partition)),

@@ -1,9 +1,9 @@
 import HoldfastKafkaWire
 
-/// One connection to the leader of a Holdfast cluster, without retries. The caller knows that all answers between two
-/// calls of `open` come from the same node. Every call blocks. After an error, call `open` again.
+/// One connection to the leader of a Holdfast cluster. It never retries or reconnects by itself, so all responses come
+/// from the same node until the next `open`. Every call blocks. After an error, call `open` again.
 package final class LeaderConnection {
-    /// Reason why a request got no answer. It may have been executed.
+    /// Reason why a request got no response. The request may still have been executed.
     package struct LeaderConnectionError: Error, CustomStringConvertible {
         package let description: String
     }
@@ -13,7 +13,7 @@ package final class LeaderConnection {
     /// Throttle time that the cluster has announced because of a quota. Responses may take that much longer.
     package var throttleMilliseconds = 0
 
-    /// Reads the files that `settings.tls` names, but does not connect yet. A nil `network` uses real sockets.
+    /// Creates the client without connecting. Reads the files named in `settings.tls`. A nil `network` uses sockets.
     package init(
         bootstrap: [BrokerAddress], settings: ClientSettings, network: (any ClientNetwork)? = nil
     ) throws(HoldfastError) {
@@ -32,7 +32,7 @@ package final class LeaderConnection {
         }
     }
 
-    /// Sends a request and waits for its answer. No other request may be waiting for an answer.
+    /// Sends a request and waits for its response. No other request may be waiting for a response.
     package func exchange<Response: KafkaResponseBody>(
         _ request: some KafkaRequestBody, _ type: Response.Type
     ) throws(LeaderConnectionError) -> Response {
@@ -40,7 +40,7 @@ package final class LeaderConnection {
         return try receive(type)
     }
 
-    /// Sends a request without waiting for its answer. Small requests are collected until the next `receive`.
+    /// Sends a request without waiting for its response. Small requests are collected until the next `receive`.
     package func send(_ request: some KafkaRequestBody) throws(LeaderConnectionError) {
         try using { connection throws(RequestError) in
             try connection.enqueue(request)
@@ -48,7 +48,7 @@ package final class LeaderConnection {
         }
     }
 
-    /// Waits for the answer to the oldest unanswered request.
+    /// Waits for the response to the oldest unanswered request.
     package func receive<Response: KafkaResponseBody>(_ type: Response.Type) throws(LeaderConnectionError) -> Response {
         try using { connection throws(RequestError) in
             let limit = cluster.settings.requestTimeoutMilliseconds + throttleMilliseconds

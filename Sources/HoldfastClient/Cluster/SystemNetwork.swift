@@ -49,7 +49,7 @@ extension ConnectionError {
         self.init(error.description, kind)
     }
 
-    /// Error for an answer in another protocol than Kafka's. Its first four bytes show which one.
+    /// Creates the error for a response that is not in Kafka's protocol. The first four bytes identify the protocol.
     fileprivate init(_ error: FrameError, from target: String) {
         switch error {
         // The four characters "HTTP" or "AMQP", read as a length.

@@ -10,19 +10,19 @@ public enum StartPosition: Equatable, Sendable {
 }
 
 public struct ConsumerSettings: Sendable {
-    /// Reaction if the position is outside the stored offsets, for example after old records were deleted. `fail` makes
-    /// `poll` throw; `earliest` and `latest` continue at the first stored record or at the end.
+    /// Policy for a position outside the stored offsets, for example after old records were deleted. `fail` makes
+    /// `poll` throw; `earliest` continues at the first stored record, and `latest` at the end.
     public enum OutOfRange: Sendable { case fail, earliest, latest }
 
     public var client = ClientSettings()
-    /// Maximum time that a broker waits for `minimumBytes` before it answers.
+    /// Maximum time that a broker waits for `minimumBytes` of records before it responds to a fetch.
     public var maximumWaitMilliseconds = 500
     public var minimumBytes = 1
-    /// Maximum size of one answer. A single batch that is larger is still sent whole.
+    /// Maximum size of one fetch response. A single batch that is larger is still sent whole.
     public var maximumBytes = 50 << 20
-    /// Maximum size of the records that one answer has for one partition.
+    /// Maximum size of one partition's records in a fetch response.
     public var maximumPartitionBytes = 4 << 20
-    /// Maximum decompressed size of a batch. One `poll` stops decoding when its records have this size in total.
+    /// Maximum decompressed size of one batch. `poll` also stops decoding once its batches add up to this size.
     public var maximumDecompressedBytes = 128 << 20
     public var outOfRange = OutOfRange.fail
     public var checksChecksums = true

@@ -8,7 +8,7 @@ package struct FetchedBatches: Sendable {
     package let partition: Int32
     /// Offset of the first record to return. The first batch may begin with earlier records, which are skipped.
     var next: Int64
-    /// Batches that `open` has not yet taken.
+    /// Encoded batches that have not been decoded yet.
     var bytes: ByteSlice
 
     /// A decompressed batch, and its size in bytes.
@@ -17,7 +17,7 @@ package struct FetchedBatches: Sendable {
         let size: Int
     }
 
-    /// Takes and decompresses the next batch that has records for the application; nil after the last one.
+    /// Removes and decompresses the next batch with application records; nil if none is left.
     /// - Parameter limit: maximum size of a batch after decompression, in bytes.
     mutating func open(checksChecksums: Bool, limit: Int) throws(HoldfastError) -> DecompressedBatch? {
         while let (header, stored) = try nextStored(checksChecksums) {
@@ -29,7 +29,7 @@ package struct FetchedBatches: Sendable {
         return nil
     }
 
-    /// Takes the next batch; nil after the last one. Returns its header and its records, which may be compressed.
+    /// Removes the next batch and returns its header and its records, possibly compressed. Nil if no batch is left.
     private mutating func nextStored(
         _ checksChecksums: Bool
     ) throws(HoldfastError) -> (RecordBatchHeader, ByteSlice)? {

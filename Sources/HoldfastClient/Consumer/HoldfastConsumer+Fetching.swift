@@ -3,7 +3,7 @@ import HoldfastKafkaWire
 import HoldfastRecords
 
 extension HoldfastConsumer {
-    /// Sends a fetch request to every leader of assigned partitions that has no unanswered request.
+    /// Sends a fetch request for the assigned partitions to each of their leaders, unless a fetch is in flight there.
     func sendFetches(_ now: Instant) {
         var byLeader: [Int32: [Int]] = [:]
         for (position, partition) in assigned.enumerated() where now >= partition.retryAt {
@@ -89,7 +89,7 @@ extension HoldfastConsumer {
         metadataRetryAt = network.now + cluster.backoff(after: metadataFailures)
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     func receiveResponses() {
         for channel in channels where channel.connection.inFlight > 0 {
@@ -168,7 +168,8 @@ extension HoldfastConsumer {
         }
     }
 
-    /// Length of all complete batches, and the offset after them. The last batch may be cut off by the size limit.
+    /// Returns the total length of the complete batches in `bytes`, and the offset after their last record. Ignores a
+    /// final batch that the fetch size limit has truncated.
     private static func wholeBatches(
         in bytes: ByteSlice, from: Int64
     ) throws(RecordError) -> (length: Int, next: Int64) {

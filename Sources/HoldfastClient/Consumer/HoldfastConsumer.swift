@@ -12,7 +12,7 @@ public final class HoldfastConsumer {
         let number: Int32
         /// Offset of the next record to fetch.
         var position: Int64
-        /// Offset after the partition's last committed record, from the newest fetch response; -1 if there was none.
+        /// High watermark of the partition in the latest fetch response; -1 before the first response.
         var highWatermark: Int64 = -1
         /// After an error, the partition is not fetched before this time.
         var retryAt = Instant.zero
@@ -32,10 +32,10 @@ public final class HoldfastConsumer {
     var needsMetadata = false
     var metadataRetryAt = Instant.zero
     var metadataFailures = 0
-    /// Time of the first error since the last successful fetch, and text of the newest error.
+    /// Current run of fetch errors: the time of the first and the text of the latest. Nil after a successful fetch.
     var pendingError: (since: Instant, reason: String)?
 
-    /// Reads the files that `settings.client.tls` names, but does not connect yet.
+    /// Creates a consumer. Reads the files named in `settings.client.tls`, but does not connect yet.
     public convenience init(
         bootstrap: [BrokerAddress], settings: ConsumerSettings = ConsumerSettings()
     ) throws(HoldfastError) {
@@ -52,8 +52,8 @@ public final class HoldfastConsumer {
 
     // MARK: Assignment
 
-    /// Reads partitions of a topic from `start` on. Partitions that the consumer already reads jump to `start`.
-    /// - Parameter partitions: numbers of the partitions; nil takes all that exist now.
+    /// Assigns partitions of a topic, to be read from `start` on. Partitions that are already assigned seek to `start`.
+    /// - Parameter partitions: partitions to read; nil takes all that exist now.
     public func assign(
         topic: String, partitions: [Int32]? = nil, from start: StartPosition = .earliest
     ) throws(HoldfastError) {
@@ -76,7 +76,7 @@ public final class HoldfastConsumer {
             ?? assigned.first { $0.topic == topic && $0.number == partition }?.position
     }
 
-    /// Offset after the partition's last committed record, from the newest fetch response; nil if there was none.
+    /// High watermark of the partition in the latest fetch response; nil before the first response.
     public func highWatermark(topic: String, partition: Int32) -> Int64? {
         let mark = assigned.first { $0.topic == topic && $0.number == partition }?.highWatermark ?? -1
         return mark < 0 ? nil : mark

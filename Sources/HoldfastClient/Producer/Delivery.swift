@@ -4,7 +4,7 @@ public enum Acknowledgement: Sendable {
     case none
     /// The leader has the record. Holdfast waits for a majority unless the topic has `holdfast.acks.leader=allow`.
     case leader
-    /// A majority of the nodes has the record on disk; in memory is enough if the topic has `holdfast.flush=async`.
+    /// A majority of the nodes has the record on disk, or in memory if the topic has `holdfast.flush=async`.
     case quorum
 
     /// Kafka's value of `acks`.
@@ -29,7 +29,7 @@ public struct Delivery: Sendable {
         case failed(HoldfastError, mayBeStored: Bool)
     }
 
-    /// Number that `HoldfastProducer.send` returned for the record.
+    /// Id that `HoldfastProducer.send` returned for the record.
     public let ticket: UInt64
     public let topic: String
     public let partition: Int32

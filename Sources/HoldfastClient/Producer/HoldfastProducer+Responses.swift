@@ -9,7 +9,7 @@ extension HoldfastProducer {
         }
     }
 
-    /// Handles the next answer. Returns false if none arrives in time or the connection fails.
+    /// Handles the next response. Returns false if none arrives in time or the connection fails.
     @discardableResult
     func receiveResponse(_ channel: ProducerChannel, timeoutMilliseconds: Int) -> Bool {
         do throws(RequestError) {
@@ -61,7 +61,7 @@ extension HoldfastProducer {
         }
     }
 
-    /// Divides a batch that exceeds the broker's `max.message.bytes`. The halves may fit: the limit is for batches.
+    /// Halves a batch that exceeds the broker's `max.message.bytes`. The limit is per batch, so the halves may fit.
     private func split(_ batch: ProducerBatch) {
         let topic = partitions[batch.partition].topic
         topics[topic].batchBytes = min(topics[topic].batchBytes, batch.bytes.count / 2)
@@ -75,7 +75,7 @@ extension HoldfastProducer {
         }
     }
 
-    /// True if the broker refused `batch` only because an earlier one is missing, and so has not stored it.
+    /// True if an earlier batch of the partition is not stored yet, which explains an out-of-order error for `batch`.
     private func followsMissingBatch(_ batch: ProducerBatch) -> Bool {
         let partition = partitions[batch.partition]
         return partition.hasGap || !partition.isFirst(batch)
@@ -100,8 +100,8 @@ extension HoldfastProducer {
 
     // MARK: Identity
 
-    /// Gets a producer id if there is none, or if the sequence numbers have a gap. Waits until the outcome of every
-    /// batch is known: under a new id, the broker would store a batch a second time.
+    /// Requests a new producer id if there is none, or if the sequence numbers have a gap. Does nothing while any batch
+    /// has an unknown outcome, because the broker would store that batch again under a new id.
     func renewIdentity(_ now: Instant) {
         guard settings.keepsSequences, pendingRecords > 0, identity == nil || needsNewIdentity,
             now >= identityRetryAt, !hasIndeterminateBatch

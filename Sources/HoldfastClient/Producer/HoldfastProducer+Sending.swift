@@ -14,8 +14,8 @@ extension HoldfastProducer {
         for channel in channels.open where channel.connection.hasOutput { flush(channel) }
     }
 
-    /// Whether a partition may send a batch now. After a failure it sends one at a time: the broker refuses every batch
-    /// that follows a missing one.
+    /// Whether a partition may send a batch now. After a failure only one batch may be in flight, because the broker
+    /// refuses every batch that follows a missing sequence number.
     private func isReady(_ position: Int, _ now: Instant) -> Bool {
         let partition = partitions[position]
         guard now >= partition.retryAt else { return false }
@@ -110,7 +110,7 @@ extension HoldfastProducer {
         return true
     }
 
-    /// Drops a connection. Its unanswered batches are sent again; the broker recognises those that it has stored.
+    /// Drops a connection and queues its in-flight batches for a retry.
     func disconnect(_ channel: ProducerChannel, _ reason: String) {
         channels.remove(channel)
         lastError = reason
@@ -126,7 +126,7 @@ extension HoldfastProducer {
         }
     }
 
-    /// Reports a batch as failed. Its sequence numbers may then be missing, so the producer needs a new id.
+    /// Reports a batch as failed. If it had sequence numbers, they may leave a gap, so a new producer id is requested.
     func fail(_ batch: ProducerBatch, _ error: HoldfastError) {
         partitions[batch.partition].removeInFlight(of: batch)
         if batch.baseSequence != nil {
@@ -138,7 +138,7 @@ extension HoldfastProducer {
 
     // MARK: Time
 
-    /// Fails waiting batches that are older than the delivery timeout. Batches that were sent wait for their answer.
+    /// Fails waiting batches that are older than the delivery timeout. Batches in flight wait for their response.
     func expire(_ now: Instant) {
         let limit = Duration.milliseconds(max(settings.deliveryTimeoutMilliseconds, 0))
         for position in partitions.indices {
@@ -173,7 +173,7 @@ extension HoldfastProducer {
         metadataRetryAt = network.now + cluster.backoff(after: metadataFailures)
     }
 
-    /// Waits for an answer for at most `wait`, and less if a batch can become ready earlier.
+    /// Waits up to `wait` for a response. Returns earlier if a batch may become ready to send.
     func waitForResponse(_ wait: Duration) {
         let isBlockedByTime = partitions.contains { partition in
             (partition.open != nil || !partition.waiting.isEmpty) && partition.inFlight.count < settings.inFlightLimit

@@ -10,7 +10,7 @@ public final class HoldfastProducer {
     struct Topic {
         let name: String
         let nameBytes: ByteSlice
-        /// Indices in the producer's `partitions`, by partition number.
+        /// Index of each of the topic's partitions in `HoldfastProducer.partitions`.
         var partitions: [Int] = []
         /// Partition for records without a key. It changes when a batch of that partition is closed (KIP-480).
         var sticky = 0
@@ -30,13 +30,13 @@ public final class HoldfastProducer {
     var deliveries: [Delivery] = []
     /// Producer id and epoch. Nil until the first batch is sent, and always if `settings.keepsSequences` is false.
     var identity: ProducerIdentity?
-    /// True if a sequence number is missing, so that the broker refuses all later ones. See `renewIdentity`.
+    /// True if a gap in the sequence numbers makes the broker refuse all later batches. See `renewIdentity`.
     var needsNewIdentity = false
     var identityRetryAt = Instant.zero
     var needsMetadata = false
     var metadataRetryAt = Instant.zero
     var metadataFailures = 0
-    /// Reason of the last failed attempt. The error of a record that times out names it.
+    /// Reason for the last failed attempt. It is included in the error when a record times out.
     var lastError = "no answer" {
         didSet { settings.client.onRetry?(lastError) }
     }
@@ -50,7 +50,7 @@ public final class HoldfastProducer {
     /// Interval at which `send` also sends ready batches and handles responses.
     private static let pumpInterval = Duration.microseconds(500)
 
-    /// Reads the files that `settings.client.tls` names, but does not connect yet.
+    /// Creates a producer. Reads the files named in `settings.client.tls`, but does not connect yet.
     /// - Parameter onDelivery: called once for every accepted record, inside `send`, `poll`, `flush` or `close`.
     public convenience init(
         bootstrap: [BrokerAddress], settings: ProducerSettings = ProducerSettings(),
@@ -189,7 +189,7 @@ public final class HoldfastProducer {
     }
 
     private static func sizeBound(_ key: ByteSlice?, _ value: ByteSlice?, _ headers: [RecordHeader]) -> Int {
-        // Other fields take at most 31 bytes in a record, and 10 in each header.
+        // A record has at most 31 bytes of overhead, plus 10 for each header.
         var size = 31 + (key?.count ?? 0) + (value?.count ?? 0)
         for header in headers { size += 10 + header.name.utf8.count + (header.value?.count ?? 0) }
         return size
@@ -208,7 +208,7 @@ public final class HoldfastProducer {
 
     // MARK: Waiting
 
-    /// Sends and receives until one record is delivered or fails, none is left, or `timeoutMilliseconds` have passed.
+    /// Sends and receives until a record is delivered or fails, no record is pending, or the timeout expires.
     public func poll(timeoutMilliseconds: Int = 0) {
         let end = network.now + .milliseconds(max(timeoutMilliseconds, 0))
         let before = pendingRecords
@@ -240,7 +240,7 @@ public final class HoldfastProducer {
         channels = ProducerChannels()
     }
 
-    /// Handles answers, sends ready batches, and then waits for another answer for at most `wait`.
+    /// Handles responses, sends ready batches, and then waits up to `wait` for another response.
     private func pump(wait: Duration) {
         receiveResponses()
         let now = network.now
@@ -269,7 +269,7 @@ public final class HoldfastProducer {
         bufferedBytes -= batch.bytes.count
     }
 
-    /// Reports the records of a batch as delivered or failed. `outcome` gets the index of a record in the batch.
+    /// Reports the records of a batch as delivered or failed. `outcome` maps a record's index to its result.
     func finish(_ batch: ProducerBatch, _ outcome: (Int) -> Delivery.Outcome) {
         let partition = partitions[batch.partition]
         let topic = topics[partition.topic].name

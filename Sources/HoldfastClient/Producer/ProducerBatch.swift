@@ -6,11 +6,11 @@ final class ProducerBatch {
     /// Index in the producer's `partitions`.
     let partition: Int
     let bytes: ByteSlice
-    /// Tickets of the records, in order. A ticket is the number that `HoldfastProducer.send` returned for a record.
+    /// Ids that `HoldfastProducer.send` returned for the records, in order.
     let tickets: [UInt64]
     /// Time at which the first record was accepted.
     let createdAt: Instant
-    /// Sequence number of the first record. It is assigned at the first attempt, and every retry uses the same.
+    /// Sequence number of the first record; nil until the first attempt. Retries keep the number.
     var baseSequence: Int32?
     var attempts = 0
     /// True if the outcome of an attempt is unknown: the records may be stored.

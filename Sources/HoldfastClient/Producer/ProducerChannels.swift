@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// A connection to a leader, with the batches that were sent on it and are not yet answered.
+/// A connection to a leader, with its in-flight batches.
 final class ProducerChannel {
     let node: Int32
     let connection: BrokerConnection
@@ -14,7 +14,7 @@ final class ProducerChannel {
     }
 }
 
-/// Open connections to leaders, oldest first, and the failed attempts to reach other leaders.
+/// Open connections to leaders, oldest first, and the backoff state for leaders that could not be reached.
 struct ProducerChannels {
     private(set) var open: [ProducerChannel] = []
     private var failures: [Int32: (count: Int, retryAt: Instant)] = [:]

@@ -16,14 +16,14 @@ struct ProducerPartition {
     var open: Open?
     /// Closed batches that are not in flight, in the order in which they must be stored.
     var waiting = Deque<ProducerBatch>()
-    /// Sent batches without an answer, in the order of sending.
+    /// Sent batches without a response, in the order of sending.
     var inFlight = Deque<ProducerBatch>()
     var nextSequence: Int32 = 0
     /// After a failure, no batch is sent before this time.
     var retryAt = Instant.zero
     /// Number of failed attempts since the last success.
     var failures = 0
-    /// True if a failed batch has left a gap in the sequence numbers. The broker refuses all numbers after it.
+    /// True if a failed batch has left a gap in the sequence numbers. The broker refuses all batches after the gap.
     var hasGap = false
 
     init(topic: Int, number: Int32) {
@@ -40,7 +40,7 @@ struct ProducerPartition {
             createdAt: closing.createdAt))
     }
 
-    /// Removes a batch from `inFlight`, because it is answered or its connection has failed.
+    /// Removes a batch from `inFlight`, after its response has arrived or its connection has failed.
     mutating func removeInFlight(of batch: ProducerBatch) {
         if inFlight.first === batch {
             _ = inFlight.popFirst()
@@ -61,7 +61,7 @@ struct ProducerPartition {
         return !inFlight.contains(where: isEarlier) && !waiting.contains(where: isEarlier)
     }
 
-    /// Removes and returns the first waiting batch that may be stored already.
+    /// Removes and returns the first waiting batch whose earlier attempt had an unknown outcome; nil if there is none.
     mutating func takeIndeterminate() -> ProducerBatch? {
         guard waiting.contains(where: \.mayBeStored) else { return nil }
         var all = Array(waiting)
@@ -71,7 +71,7 @@ struct ProducerPartition {
         return taken
     }
 
-    /// Sequence number `count` records after the number `first`. After 2^31 - 1 the numbers begin again at 0.
+    /// Returns the sequence number that is `count` records after `first`. Sequence numbers wrap to 0 after 2^31 - 1.
     static func sequence(_ first: Int32, after count: Int) -> Int32 {
         Int32(truncatingIfNeeded: (Int(first) + count) & 0x7fff_ffff)
     }

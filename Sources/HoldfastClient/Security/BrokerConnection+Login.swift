@@ -3,7 +3,7 @@ import HoldfastDigests
 import HoldfastKafkaWire
 
 extension BrokerConnection {
-    /// Logs in by SASL (KIP-43, KIP-152). Call it only while no other request waits for an answer.
+    /// Logs in by SASL (KIP-43, KIP-152). Call it only while no other request waits for a response.
     func logIn(_ login: LoginSettings, until deadline: Instant) throws(RequestError) {
         let choice = try exchange(
             SaslHandshakeRequest(mechanism: login.mechanism.rawValue), SaslHandshakeResponse.self,
@@ -43,7 +43,7 @@ extension BrokerConnection {
         }
     }
 
-    /// Sends one message of the SASL mechanism and returns the broker's answer.
+    /// Sends one message of the SASL mechanism and returns the broker's response.
     private func authenticate(
         _ message: ByteSlice, _ login: LoginSettings, _ deadline: Instant
     ) throws(RequestError) -> ByteSlice {

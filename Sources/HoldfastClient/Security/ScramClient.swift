@@ -8,8 +8,8 @@ struct ScramClient {
         let reason: String
     }
 
-    /// Accepted numbers of hash iterations. With fewer, an eavesdropper could guess the password from a recorded login
-    /// (RFC 7677, section 4). More would keep the client busy for seconds.
+    /// Accepted range of hash iterations. With fewer, an eavesdropper could guess the password from a recorded login
+    /// (RFC 7677, section 4). More iterations would keep the client busy for seconds.
     static let iterations: ClosedRange<UInt32> = 4096...1_000_000
 
     private let digest: Digest
@@ -19,7 +19,7 @@ struct ScramClient {
     /// Expected signature of the broker, which proves that it knows the user's keys; nil before `finalMessage`.
     private var signature: ByteSlice?
 
-    /// - Parameter nonce: random characters, without a comma.
+    /// Begins a login. `nonce` must be random characters without a comma.
     init(_ digest: Digest, user: String, password: String, nonce: String) {
         self.digest = digest
         self.password = password
@@ -33,7 +33,7 @@ struct ScramClient {
 
     var firstMessage: ByteSlice { ByteSlice(utf8: "n,," + opening) }
 
-    /// Answers the broker's challenge, which has the broker's nonce, the user's salt and the number of iterations.
+    /// Returns the client's proof. `challenge` has the broker's nonce, the user's salt and the number of iterations.
     mutating func finalMessage(for challenge: ByteSlice) throws(ScramError) -> ByteSlice {
         let text = challenge.text
         let fields = ScramMessage.attributes(text)

@@ -11,33 +11,34 @@ final class ClusterObserver {
         var highestSentTerm: UInt64 = 0
         var vote: (term: UInt64, candidate: Int)?
         var commit: UInt64 = 0
-        /// True from a start until the first check. Until then, the fields below describe the machine's last process.
+        /// True from a node's start until its first check. Meanwhile the fields below describe the previous process.
         var isRestarted = true
         /// Term that this machine leads; 0 if it does not lead.
         var leaderTerm: UInt64 = 0
         var lastIndex: UInt64 = 0
         var written: UInt64 = 0
         var flushed: UInt64 = 0
-        /// Indexes of the entries that this leader must not commit before a majority has them on disk. Its own entries
-        /// for topics with `holdfast.flush=async` are not included.
+        /// Indexes of the entries that this leader may commit only when a majority has them on disk. Excludes entries
+        /// that the leader itself appended for topics with `holdfast.flush=async`.
         var strict: [UInt64] = []
-        /// Last log index of a received snapshot that replaces this machine's log; nil for none. After a restart, the
-        /// log may end there, although later entries were durable.
+        /// Last index of a received snapshot that replaces this machine's log; nil if there is none. After a restart
+        /// the log may legally end at this index, even if later entries were durable.
         var snapshotIndex: UInt64?
-        /// Highest log indexes on disks that this machine has lost. Late replies from before the loss can make a leader
-        /// count these entries as if they still existed.
+        /// Highest flushed and written log indexes on disks that this machine has lost. Replies that were sent before
+        /// the loss can still make a leader count these entries as replicated.
         var lostDiskIndexes: (flushed: UInt64, written: UInt64) = (0, 0)
-        /// Highest log indexes before the machine lost its newest entries; 0 when a leader knows of the loss. Until
-        /// then, leaders may still count the lost copies, which is safe: see `RelaxedCommit.md`.
+        /// Highest flushed and written log indexes before the machine lost its newest entries. Reset to 0 once a leader
+        /// knows of the loss. Until then a leader may count the lost entries, which is safe: see `RelaxedCommit.md`.
         var lostIndexes: (flushed: UInt64, written: UInt64) = (0, 0)
         /// Log index of the last committed entry on this machine's disk. A loss of this entry must be reported (I15).
         var durableCommit: UInt64 = 0
-        /// Last log index and highest durable index, recorded when a recent entry was written. The entry's header also
-        /// stores the durable index, and so proves after damage which entries were durable.
+        /// Last log index and flushed index at the time of each recent append. Entry headers store the same flushed
+        /// index, so after disk damage an intact header proves which entries were durable.
         var flushMarks: [(last: UInt64, flushed: UInt64)] = []
 
-        /// Highest log index that a leader may count as stored on this machine: on its disk, or at least in its memory.
+        /// Highest log index that a leader may count as flushed on this machine.
         var onDisk: UInt64 { max(flushed, lostIndexes.flushed, lostDiskIndexes.flushed) }
+        /// Highest log index that a leader may count as written on this machine, flushed or not.
         var inMemory: UInt64 { max(written, lostIndexes.written, lostDiskIndexes.written) }
 
         mutating func update(_ view: ReplicaView, isLossUnknown: Bool) {
@@ -67,7 +68,8 @@ final class ClusterObserver {
         private mutating func recordFlushMark(_ view: ReplicaView) {
             let isCut = view.flushedIndex < flushed
             guard isCut || lastIndex != view.lastIndex else { return }
-            // Forgets truncated entries. `lastIndex` alone may not show a truncation: new entries can follow at once.
+            // Drop the marks of truncated entries. New entries may follow at once, so `lastIndex` can hide a
+            // truncation.
             if isCut { flushMarks.removeAll { $0.last > view.flushedIndex } }
             while let newest = flushMarks.last, newest.last >= view.lastIndex { flushMarks.removeLast() }
             flushMarks.append((view.lastIndex, view.flushedIndex))
@@ -79,9 +81,9 @@ final class ClusterObserver {
     private static let entriesInSector: UInt64 = 16
 
     private var observed: [ObservedState]
-    /// Number of the machine that leads each term.
+    /// Index of the leader's machine, by term.
     private var leaders: [UInt64: Int] = [:]
-    /// Chain checksum of each committed entry, by log index.
+    /// Chain checksum (a checksum of the entry and all entries before it) of each committed entry, by log index.
     private var committed: [UInt64] = [0]
     /// Term of the node that first reported each entry as committed, by log index.
     private var committedTerms: [UInt64] = [0]
@@ -93,7 +95,7 @@ final class ClusterObserver {
     private var written: [EntryID: UInt64] = [:]
     private var newLeader: Int?
     private(set) var elections = 0
-    /// Number of commits before a majority had the entry on disk, as topics with `holdfast.flush=async` allow.
+    /// Number of commits made before a majority had the entry on disk. `holdfast.flush=async` allows such commits.
     private(set) var unflushedCommits = 0
 
     init(machines: Int) { observed = Array(repeating: ObservedState(), count: machines) }
@@ -132,13 +134,14 @@ final class ClusterObserver {
         "ends at \(last), and was durable to \(before.flushed)"
     }
 
-    /// Called when a node starts after damage. Describes the missing entries that were durable. Nil if there are none,
-    /// or if the header of an intact entry proves the loss: the node must then notice it.
+    /// Describes durable entries that disk damage has removed without a trace. Call it when the node starts. Returns
+    /// nil if no durable entry is missing, or if an intact entry header proves the loss, so that the node must detect
+    /// it.
     func lostEntries(_ replica: some ObservedReplica) -> String? {
         let last = replica.view.lastIndex
         let before = observed[number(replica)]
         guard last < before.flushed else { return nil }
-        // Damage to one sector may hit the headers of the last durable entries, so only earlier ones can prove a loss.
+        // A damaged sector may hold the headers of the last durable entries, so use the mark of an earlier entry.
         let mark = before.flushMarks.last { $0.last + Self.entriesInSector <= before.flushed }?.flushed ?? 0
         return last < mark ? nil : "the log \(describeLoss(last, before))"
     }
@@ -169,7 +172,7 @@ final class ClusterObserver {
 
     private func number(_ replica: some ObservedReplica) -> Int { Int(replica.node.rawValue) - 1 }
 
-    /// Checks the term and vote in a message (I6). A message begins with kind (1 byte), group (4 bytes) and term.
+    /// Checks the term and vote in a sent Raft message (I6). Its layout begins: kind (1 byte), group (4 bytes), term.
     func frameSent(_ bytes: ByteSlice, from: Int, to: Int) -> String? {
         guard bytes.count >= 13, (Self.voteRequest...Self.lastRaftKind).contains(bytes[0]) else { return nil }
         let term = bytes.uint64(at: 5)
@@ -205,7 +208,7 @@ final class ClusterObserver {
         }
         guard newLeader == number else { return nil }
         newLeader = nil
-        // A leader needs only entries committed before its term. After a pause, later terms may have committed more.
+        // A leader needs only the entries committed before its term. A paused leader may lack those of later terms.
         let needed = UInt64(committedTerms.lastIndex { $0 < term } ?? 0)
         if last < needed {
             return "I4: leader \(replica.node) of term \(term) ends at \(last), but \(needed) is committed"

@@ -1,5 +1,5 @@
-/// Records the requests of consumer group members, and checks the answers. Call its methods in the order of events. A
-/// `String?` result is the violation, or nil.
+/// Records the requests of consumer group members, and checks the responses. Call the methods in the order of events.
+/// Methods that return a `String?` return the violation, or nil.
 package final class GroupHistory {
     /// Identity that a member sends with its requests.
     package struct MemberIdentity: Equatable {
@@ -19,11 +19,12 @@ package final class GroupHistory {
             self.generation = generation
         }
 
-        /// Name that identifies the member. For a static member, it stays the same when another process takes over.
+        /// Stable name of the member: the instance id of a static member, otherwise the member id.
         var owner: String { instance.map { "instance \($0)" } ?? member }
     }
 
-    /// Request to commit an offset. `sent` is its timestamp, and `floor` the highest offset known to be committed then.
+    /// One request to commit an offset. `sent` is the logical time of sending, and `floor` is the highest offset that
+    /// was known to be committed at that time.
     package struct CommitAttempt {
         let identity: MemberIdentity
         let partition: Int
@@ -61,19 +62,19 @@ package final class GroupHistory {
 
     /// Offset in a transaction that is not committed or aborted yet.
     private struct PendingOffset {
-        /// Timestamp of the request to commit this offset. It identifies the request.
+        /// Logical time at which the offset commit was sent. The time is unique, so it identifies the request.
         let sent: Int
         let accepted: Int
         var isEnding = false
-        /// Committed offset that the coordinator has returned to a client while the transaction was open; nil for none.
-        /// If the transaction is committed later, this was a violation: the coordinator must wait for its end.
+        /// Committed offset that the coordinator returned to a client while this transaction was open; nil if none.
+        /// That response is a violation if the transaction commits, because the coordinator must wait for the outcome.
         var received: Int64?
     }
 
     private struct Partition {
-        /// Highest committed offset that any client knows of; -1: none. Later answers must not be lower.
+        /// Highest committed offset that any client has seen; -1 if none. Later responses must not be lower.
         var floor: Int64 = -1
-        /// Number of requests that may have committed each offset.
+        /// For each offset, the number of requests that may have committed it.
         var possibleOffsets: [Int64: Int] = [:]
         /// Members have processed all records below this offset.
         var processed: Int64 = 0
@@ -83,7 +84,7 @@ package final class GroupHistory {
 
     private struct Generation {
         let number: Int32
-        /// Partitions for each member, as group leaders have sent them to the coordinator.
+        /// Assignments that the group leader has sent to the coordinator for this generation.
         var proposed: [Assignment] = []
         /// Partitions that each member has received from the coordinator.
         var received: [Assignment] = []
@@ -95,16 +96,17 @@ package final class GroupHistory {
         let member: String
         let requestedAt: Int
         let received: Int
-        /// True for the first join of the process. Only the answer to this join proves that the previous process was
-        /// replaced: later answers may come from a former coordinator.
+        /// True for the first join of the process. Only the response to that join proves that the previous process was
+        /// replaced, because later responses may come from a former coordinator.
         let isNew: Bool
     }
 
     private struct Group {
         var partitions: [Partition]
         var generations: [Generation] = []
-        /// Newest generation (classic protocol) and newest epoch (KIP-848) that any member has received.
+        /// Newest generation (classic protocol) that any member has received; -1 if none.
         var newestGeneration: Int32 = -1
+        /// Newest epoch (KIP-848) that any member has received; -1 if none.
         var newestEpoch: Int32 = -1
         /// Newest epoch that each member has received, by member id.
         var epochs: [String: Int32] = [:]
@@ -290,13 +292,13 @@ package final class GroupHistory {
         return nil
     }
 
-    /// Records that a client is about to commit a transaction with this offset.
+    /// Records that a client is about to commit the transaction that contains this offset.
     package func willCommit(_ attempt: CommitAttempt) {
         updatePending(attempt) { $0.isEnding = true }
         groups[attempt.identity.group].partitions[attempt.partition].possibleOffsets[attempt.offset, default: 0] += 1
     }
 
-    /// Records that an offset is committed: its request was acknowledged, or the transaction with it was committed.
+    /// Records that an offset is committed, either by an acknowledged request or by a committed transaction.
     package func ended(_ attempt: CommitAttempt) -> String? {
         if attempt.offset < attempt.floor {
             return "went back: \(attempt.description) was acknowledged, but \(attempt.floor) was committed before"
@@ -323,7 +325,7 @@ package final class GroupHistory {
         groups[group].partitions[partition].floor = max(groups[group].partitions[partition].floor, offset)
     }
 
-    /// Whether another member has committed an offset while the member of `commit` kept the partition.
+    /// Whether another member committed an offset between two commits of the same, uninterrupted ownership.
     private func isInterrupted(_ commit: Commit, _ before: [Commit]) -> Bool {
         guard let first = before.first(where: { $0.ownership == commit.ownership }) else { return false }
         return before.contains {
@@ -333,19 +335,19 @@ package final class GroupHistory {
 
     // MARK: Committed offsets
 
-    /// Lowest committed offset that a request sent now may return; -1: none.
+    /// Lowest committed offset that a request sent now may return; -1 if no offset is known to be committed.
     package func floor(_ group: Int, _ partition: Int) -> Int64 { groups[group].partitions[partition].floor }
 
-    /// Checks the committed offset in an answer; -1 if none. Call `floor` and `nextTimestamp` before the request, and
-    /// pass their results as `floor` and `requestedAt`.
+    /// Checks the committed offset in an OffsetFetch response (-1 means none). `floor` and `requestedAt` are the
+    /// results of `floor` and `nextTimestamp` just before the request was sent.
     package func fetched(_ group: Int, _ partition: Int, _ offset: Int64, floor: Int64, requestedAt: Int) -> String? {
         if offset < 0, floor >= 0 { return "lost: partition \(partition) was committed to \(floor), now to nothing" }
         if offset < floor { return "went back: partition \(partition) was committed to \(floor), now to \(offset)" }
         if offset >= 0, groups[group].partitions[partition].possibleOffsets[offset] ?? 0 <= 0 {
             return "phantom: \(offset) of partition \(partition) was never committed"
         }
-        // If a transaction could still change the offset, the coordinator should not have answered. `ended` reports
-        // this answer as a violation if the transaction is committed later.
+        // Remember the response in each open transaction. The coordinator should have waited for the transaction, so
+        // `ended` reports a violation if it commits.
         for (position, open) in groups[group].partitions[partition].open.enumerated()
         where open.accepted < requestedAt && !open.isEnding {
             groups[group].partitions[partition].open[position].received = offset

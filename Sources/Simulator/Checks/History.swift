@@ -1,7 +1,7 @@
-/// Records all values that producers send and consumers read, and checks them, like Jepsen's Kafka workload. All values
-/// are different. A `String?` result is the violation, or nil.
+/// Records all values that producers send and consumers read, and checks them, like Jepsen's Kafka workload. Every
+/// value is unique. Methods that return a `String?` return the violation, or nil.
 package final class History {
-    /// Value of a record: number of its producer, and number of the value among those of this producer.
+    /// Unique value of a record: the producer's index, and a counter of that producer's values.
     package struct Value: Hashable, CustomStringConvertible {
         let producer: Int
         let number: Int
@@ -31,7 +31,7 @@ package final class History {
 
         package var description: String { "stream \(topic) partition \(partition)" }
 
-        /// Checks the end offset in an answer: all records acknowledged before the request must lie below it.
+        /// Checks the end offset in a response: all records acknowledged before the request must lie below it.
         package func checkResponse(end: Int64, acknowledgedBefore acknowledged: Int64) -> String? {
             if end >= acknowledged { return nil }
             return "stale read: \(self) ends at \(end), but \(acknowledged) was acknowledged before the request"
@@ -66,7 +66,7 @@ package final class History {
         var acknowledgedEnd: Int64 = 0
     }
 
-    /// Known offsets, by topic number and partition number.
+    /// Known offsets, by topic index and partition.
     private var offsets: [[Offsets]] = []
     package private(set) var acknowledgedCount = 0
     /// Number of values that the leader alone has acknowledged, and that were lost later.

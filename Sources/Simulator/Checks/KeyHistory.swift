@@ -1,5 +1,5 @@
-/// Records what clients write to a compacted topic and read from it. Checks that the last record of each key stays, and
-/// that removed records never return. A `String?` result is the violation, or nil.
+/// Records what clients write to a compacted topic and read from it. Checks that the last record of each key is kept,
+/// and that removed records never reappear. Methods that return a `String?` return the violation, or nil.
 package final class KeyHistory {
     /// Record that a reader has received.
     package struct ObservedRecord: Equatable {
@@ -16,7 +16,8 @@ package final class KeyHistory {
         }
     }
 
-    /// One scan of a partition, or of its last part. All responses come from one broker process, as others may lag.
+    /// One read of a partition up to its end. All responses must come from one broker process, because another process
+    /// may have compacted less.
     package struct Scan {
         let partition: Int
         /// Last committed record of each key when the scan began.
@@ -28,7 +29,7 @@ package final class KeyHistory {
         package private(set) var end: Int64 = 0
         package var records: [ObservedRecord] = []
 
-        /// Sets the offsets to read, `first..<end`. `start`: first offset that the partition still has.
+        /// Sets the range of offsets to read, `first..<end`. `start` is the partition's log start offset.
         package mutating func begin(at first: Int64, start: Int64, end: Int64) {
             self.first = first
             self.start = start
@@ -43,17 +44,19 @@ package final class KeyHistory {
         let key: Int
         let isTombstone: Bool
         let transaction: Int?
-        /// Time of the acknowledgement, as the number of records that clients had sent by then; nil if there was none.
+        /// Logical time of the acknowledgement (the number of records sent until then); nil if not acknowledged.
         var acknowledgedAt: Int?
         var offset: Int64?
     }
 
     private struct Partition {
-        /// Number of the record at each offset (nil if unknown), and whether a reader has found that it was removed.
+        /// Id of the record at each offset; nil if unknown.
         var stored: [Int?] = []
+        /// For each offset, whether a reader has found its record removed.
         var isRemoved: [Bool] = []
-        /// Numbers of the records of each key, and the last offset where one was removed. No older record may be left.
+        /// Ids of the records that were sent, by key.
         var sent: [Int: [Int]] = [:]
+        /// Highest offset of a removed record, by key. All older records of that key must be removed too.
         var cleanedBefore: [Int: Int64] = [:]
         var deletedBefore: Int64 = 0
         /// Records before this offset may be deleted, because a client has requested it.
@@ -73,7 +76,7 @@ package final class KeyHistory {
 
     // MARK: Events
 
-    /// Records a record that is about to be sent, and returns its number.
+    /// Registers a record that is about to be sent, and returns its id.
     package func send(key: Int, to partition: Int, isTombstone: Bool, in transaction: Int? = nil) -> Int {
         sent.append(SentRecord(partition: partition, key: key, isTombstone: isTombstone, transaction: transaction))
         partitions[partition].sent[key, default: []].append(sent.count - 1)
@@ -147,7 +150,7 @@ package final class KeyHistory {
 
     // MARK: Scans
 
-    /// Records what a scan of the partition must find. Call this before the request for the partition's end offset.
+    /// Returns a scan with the records that the reader must find. Call it before requesting the partition's end offset.
     package func beginScan(_ partition: Int) -> Scan {
         let state = partitions[partition]
         let last = state.sent.keys.sorted().compactMap { key -> (key: Int, number: Int, offset: Int64)? in
@@ -206,7 +209,7 @@ package final class KeyHistory {
             guard offset >= max(scan.first, deleted), offset < scan.end else { continue }
             if let found = latest[key], found >= offset { continue }
             if sent[number].isTombstone, !keepsTombstones { continue }
-            // The record may be missing because a newer one has replaced it, even if the reader did not reach that one.
+            // Compaction may have removed the record if its key has a newer record, even beyond the end of the scan.
             let isReplaced = (partitions[scan.partition].sent[key] ?? []).contains { other in
                 !isAborted(other) && !precedes(other, number) && sent[other].offset.map { $0 > offset } ?? true
             }
@@ -216,7 +219,8 @@ package final class KeyHistory {
         return nil
     }
 
-    /// Records which records the reader did not find. Later readers must not find them, or older records of their keys.
+    /// Marks the offsets that the scan did not find as removed. Later scans must not find those records, or older
+    /// records with the same keys.
     private func recordRemovals(_ scan: Scan) {
         var state = partitions[scan.partition]
         var seen = scan.records[...]

@@ -21,7 +21,7 @@ protocol ObservedReplica {
 
     /// Chain checksum of all entries up to `index`; nil if the log does not have the entry at `index`.
     func chain(at index: UInt64) -> UInt64?
-    /// Whether the chain checksum at `index` may be on disk only. The checksums of later entries cover it.
+    /// Whether the chain checksum at `index` is no longer in memory. Later chain checksums still cover the entry.
     func isReleased(_ index: UInt64) -> Bool
     /// Whether the entry at `index` may be committed before it is on disk (`holdfast.flush=async`).
     func isRelaxed(_ index: UInt64) -> Bool

@@ -1,9 +1,9 @@
 import HoldfastBytes
 
-/// Records what clients publish to queues, receive and settle, and checks it. `Check/Simulator.md` explains the rules
-/// Q1 to Q9. Messages are numbered in the order of their publication. A `String?` result is the violation, or nil.
+/// Records what clients publish to queues, receive and settle, and checks the rules Q1 to Q9 of `Check/Simulator.md`.
+/// Message ids count up in the order of publishing. Methods that return a `String?` return the violation, or nil.
 final class QueueHistory {
-    /// A message in one of the queues that it was routed to, or the dead letter that came from there.
+    /// A message in one of the queues that it was routed to. With `isDead`, its dead letter from that queue.
     struct Copy: Hashable {
         let message: Int
         let queue: Int
@@ -21,7 +21,7 @@ final class QueueHistory {
 
     enum Disposition {
         case ack, reject
-        /// The message goes back into its queue. `fail` counts towards the delivery limit.
+        /// The message is requeued. Only `fail` counts towards the delivery limit.
         case requeue, fail
     }
 
@@ -45,8 +45,9 @@ final class QueueHistory {
     }
 
     private struct CopyState {
-        /// Logical times of the first delivery, and of the moment when the copy was known to have left its queue.
+        /// Logical time of the first delivery; nil before it.
         var seenAt: Int?
+        /// Logical time at which the copy was known to have left its queue; nil until then.
         var removedAt: Int?
         var hadFirstDelivery = false
         var isAcked = false
@@ -54,10 +55,11 @@ final class QueueHistory {
         var isRejected = false
         /// Offset at which a Kafka client has read the copy.
         var offset: Int64?
-        /// Channels that have received the copy, once for each delivery. `holders` have not returned it.
+        /// Channels that have received the copy, with one element for each delivery.
         var receivers: [Int] = []
+        /// Channels that have received the copy and have not requeued it.
         var holders: [Int] = []
-        /// Channels that have returned the copy as a failure, once for each time.
+        /// Channels that have requeued the copy as a failed delivery, with one element for each failure.
         var failures: [Int] = []
     }
 
@@ -78,7 +80,7 @@ final class QueueHistory {
     private var states: [Copy: CopyState] = [:]
     /// Last message that was delivered in order on each path.
     private var latest: [DeliveryPath: Int] = [:]
-    /// Last copy that each channel has returned, until its next delivery.
+    /// Last copy that each channel has requeued. The channel's next delivery removes the entry.
     private var returned: [Int: Copy] = [:]
     /// Confirmed copies in priority queues that no client has seen yet, with the logical time of the confirm.
     private var unseen: [(copy: Copy, since: Int)] = []
@@ -114,13 +116,13 @@ final class QueueHistory {
 
     static func priority(of message: Int) -> UInt8 { UInt8(message % 3) }
 
-    /// Returns the number of a new transaction.
+    /// Begins a transaction, and returns its id.
     func begin() -> Int {
         units.append(AtomicWrite(isTransaction: true, stage: .open))
         return units.count - 1
     }
 
-    /// Returns the number of a new message. `queues`: all that it may be routed to. `time` is in microseconds.
+    /// Registers a message, and returns its id. `queues` are the queues it may be routed to; `time` is in microseconds.
     func publish(
         on channel: Int, to queues: [Int], in transaction: Int? = nil, expirationMilliseconds: Int? = nil,
         at time: UInt64 = 0
@@ -133,7 +135,7 @@ final class QueueHistory {
         return messages.count - 1
     }
 
-    /// Records the answer to a mandatory publish. `isReturned`: whether `basic.return` has come before it.
+    /// Records the confirm or nack for a mandatory publish. `isReturned` is true if a `basic.return` came first.
     func onResponse(_ message: Int, isConfirmed: Bool, isReturned: Bool = false) -> String? {
         let routes = messages[message].queues
         if isConfirmed, isReturned != routes.isEmpty {
@@ -187,7 +189,8 @@ final class QueueHistory {
         return nil
     }
 
-    /// Records that the dead letter of `copy` has arrived. `reason` is that of `x-death`, `time` is in microseconds.
+    /// Records that the dead letter of `copy` has arrived. `reason` comes from its `x-death` header, and `time` is in
+    /// microseconds.
     func recordDeadLetter(_ copy: Copy, reason: String, at time: UInt64) -> String? {
         if let wrong = exists(copy) { return wrong }
         let (rules, message) = (queues[copy.queue], messages[copy.message])
@@ -234,7 +237,8 @@ final class QueueHistory {
         return nil
     }
 
-    /// Checks that a copy which a client has seen may exist. Its whole transaction must then have taken effect.
+    /// Checks that a copy that a client has seen was published to its queue and not refused. Marks the rest of the
+    /// copy's transaction as committed.
     private func exists(_ copy: Copy) -> String? {
         guard messages.indices.contains(copy.message), messages[copy.message].queues.contains(copy.queue) else {
             return "Q1: \(name(copy)) was never sent there"
@@ -251,7 +255,8 @@ final class QueueHistory {
         return unit.isSeen ? nil : committed(unit.acks)
     }
 
-    /// Checks a redelivery. Only events before the subscription count: a deposed leader's delivery may arrive late.
+    /// Checks the rules for redelivery. Uses only events from before the subscription, because a delivery from a
+    /// deposed leader may arrive late.
     private func checkRedelivery(_ copy: Copy, _ subscription: Subscription, isRedelivered: Bool) -> String? {
         let state = self[copy]
         if state.holders.contains(subscription.channel) {
@@ -296,7 +301,7 @@ final class QueueHistory {
 
     // MARK: Final audit
 
-    /// Checks that every stored message has left all its queues by a rule. Called when consumers have taken everything.
+    /// Checks that every stored message was acked, rejected or dead-lettered. Call it when the queues are drained.
     func audit() -> String? {
         for (number, message) in messages.enumerated() {
             let unit = units[message.unit]
@@ -319,7 +324,8 @@ final class QueueHistory {
         return "Q7: \(name(copy)) never arrives, although other parts of its publish or transaction are stored"
     }
 
-    /// Checks Q9: the log segments that a node's state needs are not much larger than what is `left` in them, in bytes.
+    /// Checks Q9: the log segments that a node keeps (`needed` bytes) are not much larger than the messages that remain
+    /// in them (`left` bytes).
     static func checkSpace(needed: Int, left: Int, livePercent: Int, segmentBytes: Int) -> String? {
         guard needed > left * 100 / livePercent + 2 * segmentBytes else { return nil }
         return "Q9: \(needed) bytes of the log are kept for \(left) bytes of messages"

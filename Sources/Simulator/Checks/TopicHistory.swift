@@ -3,11 +3,11 @@ struct TopicHistory {
     enum Stage: Comparable { case notCreated, created, deleted }
 
     private struct Topic {
-        /// Latest stage that an answer has confirmed.
+        /// Latest stage that a response has confirmed.
         var confirmed = Stage.notCreated
         /// Latest stage that a client has requested.
         var requested = Stage.notCreated
-        /// True if a request to create the topic got no clear answer. It may be executed after the topic's deletion.
+        /// True if a request to create the topic has an unknown outcome. That request may still run after the deletion.
         var mayBeRecreated = false
     }
 
@@ -32,10 +32,11 @@ struct TopicHistory {
         topics[topic].mayBeRecreated = true
     }
 
-    /// Latest confirmed stage of `topic`. Call it before a request, and pass the result to `told`.
+    /// Latest confirmed stage of `topic`. Call it before a request, and pass the result to `checkResponse`.
     func stage(of topic: Int) -> Stage { topic < topics.count ? topics[topic].confirmed : .notCreated }
 
-    /// Checks an answer about `topic`. `before`: its `stage` before the request. Returns the violation, or nil.
+    /// Checks a response that says whether `topic` exists. `before` is the topic's stage before the request. Returns
+    /// the violation, or nil.
     mutating func checkResponse(_ topic: Int, exists: Bool, before: Stage) -> String? {
         prepare(topic)
         let requested = topics[topic].requested

@@ -1,7 +1,7 @@
 /// Records what transactional producers write and what consumers read, and checks it. A *producer* is a transactional
-/// id, which several processes use one after another. A `String?` result is the violation, or nil.
+/// id, which several processes use in turn. Methods that return a `String?` return the violation, or nil.
 package final class TransactionHistory {
-    /// Value of a record: number of its transaction, and number of the record in the transaction.
+    /// Unique value of a record: the id of its transaction, and its index within the transaction.
     package struct Value: Hashable, CustomStringConvertible {
         let transaction: Int
         let number: Int
@@ -34,7 +34,7 @@ package final class TransactionHistory {
     private struct Transaction {
         let producer: Int
         let identity: Identity
-        /// Partition of each record, by the record's number.
+        /// Partition of each record, by the record's index in the transaction.
         var partitions: [Int] = []
         /// Time of the first request to commit, in microseconds; nil for none.
         var commitRequestedAt: UInt64?
@@ -136,8 +136,8 @@ package final class TransactionHistory {
         return nil
     }
 
-    /// For each transactional id, the offset that its consumer group must have committed; -1 if none. Each transaction
-    /// commits its own number as the offset, so this is the last transaction with records in `logs`.
+    /// Returns the offset that each producer's consumer group must have committed; -1 if none. Each transaction commits
+    /// its own id as the offset, so the result is the producer's last transaction in `logs`.
     package func offsets(_ logs: [[Value]]) -> [Int64] {
         var last = [Int64](repeating: -1, count: identities.count)
         for log in logs {

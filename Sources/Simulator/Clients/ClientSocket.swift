@@ -30,7 +30,7 @@ final class ClientSocket: ClientConnection {
     var lastRequestArrival: UInt64 = 0
     var lastResponseArrival: UInt64 = 0
 
-    /// Client's end of a connection, which splits the bytes into frames itself; nil for a `KafkaClient`.
+    /// Callbacks of a client that parses the byte stream itself; nil for a `KafkaClient`.
     var receiver: Receiver?
 
     struct Receiver {
@@ -41,7 +41,7 @@ final class ClientSocket: ClientConnection {
 
     struct PendingCall {
         let correlation: Int32
-        /// Receives the response frame without its length, or nil if there will be none.
+        /// Called with the response frame, without its length prefix, or with nil if the connection closes first.
         let answer: (ByteSlice?) -> Void
     }
 
@@ -76,7 +76,7 @@ final class ClientSocket: ClientConnection {
 
     func setReading(_ enabled: Bool) {
         isReading = enabled
-        // As with a real socket, the relay is never called from inside one of its own calls.
+        // Deliver the backlog in a later event: as with a real socket, the caller must not be re-entered.
         guard receiver != nil else { return readBacklog() }
         if enabled, !backlog.isEmpty { simulation.runOnBroker(of: self, after: 0) { self.readBacklog() } }
     }
@@ -135,7 +135,7 @@ final class ClientSocket: ClientConnection {
         }
     }
 
-    /// Closes the client's end. Calls without an answer get nil.
+    /// Closes the client's end, and completes all pending calls with nil.
     func closeClientEnd() {
         guard !isClosed else { return }
         isClosed = true

@@ -2,7 +2,7 @@ import HoldfastKafkaWire
 import HoldfastRecords
 import HoldfastSimulatedIO
 
-/// Consumer that reads one topic from its beginning, and sometimes moves on to the newest one.
+/// Consumer that reads one topic from its beginning, and sometimes switches to the newest topic.
 final class ConsumerClient: KafkaClient {
     private var topic: Int?
     private var positions: [Int64] = []
@@ -49,7 +49,7 @@ final class ConsumerClient: KafkaClient {
         }
     }
 
-    /// Asks for the ends of the partitions. The answers must cover everything that was acknowledged before the request.
+    /// Requests the partitions' end offsets, and checks that they cover all records acknowledged before the request.
     private func probe(_ number: Int, at leader: Int) {
         let partitions = positions.indices.map {
             ListOffsetsRequest.Partition(partitionIndex: Int32($0), timestamp: -1)

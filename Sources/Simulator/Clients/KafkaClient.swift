@@ -2,18 +2,18 @@ import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastSimulatedIO
 
-/// Base class of all simulated clients: keeps connections, finds the leader, and gives up requests that take too long.
+/// Base class of the simulated Kafka clients: keeps connections, finds the leader, and times out slow requests.
 class KafkaClient {
     let name: String
     private(set) unowned var simulation: Simulation
     var random: SimulationRandom
-    /// Number of the machine that leads, according to the last metadata; nil if unknown.
+    /// Index of the leader's machine, according to the last metadata; nil if unknown.
     private(set) var leader: Int?
     private var sockets: [ClientSocket?]
     private var nextCorrelation: Int32 = 1
     private var isFetchingMetadata = false
     private var leaderWaiters: [() -> Void] = []
-    /// Time after which the client gives up an unanswered request, in microseconds.
+    /// Request timeout, in microseconds.
     let timeout: UInt64
     var timeoutMs: Int32 { Int32(timeout.converted(from: .microseconds, to: .milliseconds)) }
 
@@ -88,7 +88,7 @@ class KafkaClient {
         requestMetadata()
     }
 
-    /// Repeats `request` to the leader until the answer is no retriable error, or `isWanted` returns false.
+    /// Sends `request` to the leader. Retries after retriable errors, as long as `isWanted` returns true.
     func callLeader<Response: KafkaResponseBody>(
         _ request: some KafkaRequestBody, version: Int16? = nil, as type: Response.Type,
         while isWanted: @escaping () -> Bool = { true }, code: @escaping (Response) -> KafkaErrorCode,

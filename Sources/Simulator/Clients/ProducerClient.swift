@@ -3,10 +3,12 @@ import HoldfastKafkaWire
 import HoldfastRecords
 import HoldfastSimulatedIO
 
-/// Producer of the workload. An *idempotent* one retries its numbered batches until they are acknowledged. A *plain*
-/// one also retries, and may store a batch twice. A *fire-and-forget* one uses `acks=0`. A *renumbering* one is
-/// idempotent, and sends some invalid batches. Like Kafka's Java client, it then bumps its epoch and renumbers all
-/// waiting batches, including those in flight.
+/// Kafka producer of the workload, in one of four styles:
+/// - *idempotent*: uses sequence numbers, and retries each batch until it is acknowledged.
+/// - *plain*: retries without sequence numbers, so a batch may be stored twice.
+/// - *fire-and-forget*: uses `acks=0`.
+/// - *renumbering*: is idempotent, but sends some invalid batches. After each one it bumps its epoch and renumbers
+///   all pending batches, as Kafka's Java client does.
 final class ProducerClient: KafkaClient {
     enum Style {
         case idempotent, renumbering, plain, fireAndForget
@@ -37,9 +39,9 @@ final class ProducerClient: KafkaClient {
     private let style: Style
     private var queues: [PartitionQueue] = []
     private var producerId: Int64?
-    /// Producer number in `History`; a new one for each process.
+    /// Index of this producer in `History`. Each restart of the process gets a new index.
     private var producer: Int
-    /// Number of the current process. Answers to earlier ones are ignored.
+    /// Counter of restarts. Responses to requests of an earlier process are ignored.
     private var incarnation = 0
     private var isPumping = false
     private var stalledUntil: UInt64 = 0
@@ -194,7 +196,7 @@ final class ProducerClient: KafkaClient {
             partitions: [.init(index: Int32(target.partition), records: encode(batch))])
         if style == .fireAndForget {
             sendOneWay(request, to: leader, version: 9)
-            // Without responses there are no errors, so this producer looks for the leader again now and then.
+            // With `acks=0` no error reveals a leader change, so refresh the metadata now and then.
             if random.chance(perMille: 50) { forgetLeader() }
             queues[position].batches.removeFirst()
             queues[position].inFlight -= 1
@@ -228,12 +230,13 @@ final class ProducerClient: KafkaClient {
         case .none, .duplicateSequenceNumber:
             acknowledged(batch, code == .none ? answer?.baseOffset : nil)
             queues[position].batches.removeAll { $0.values == batch.values }
-            // A partition that may have forgotten the producer accepts any number. The new numbers then have a gap.
+            // A partition that has forgotten the producer may accept a batch of the old epoch. That leaves a gap in the
+            // new epoch's sequence numbers, so renumber again.
             if batch.epoch != queues[position].epoch { renumber(position) }
         case .invalidRecord where batch.isInvalid && queues[position].batches.first?.values == batch.values:
             queues[position].batches.removeFirst()
             renumber(position)
-            // The application sends its next record at once, before the batches in flight are answered.
+            // The application sends its next record at once, before the responses for the batches in flight arrive.
             if !simulation.workload.isClosing, simulation.workload.current == target.topic { addBatch(to: target) }
             return pump()
         default: refused(position, batch, code)

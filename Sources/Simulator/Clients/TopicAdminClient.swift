@@ -2,7 +2,7 @@ import HoldfastKafkaWire
 import HoldfastRecords
 import HoldfastSimulatedIO
 
-/// Client that creates the topics of the workload. When a topic gets no more values, it checks and deletes the topic.
+/// Client that creates the workload's topics. When producers have finished with a topic, it audits and deletes it.
 final class TopicAdminClient: KafkaClient {
     /// Value of `retention.ms`: longer than a run, so that no record expires. Only a minority of the clocks jumps, and
     /// records expire by the clocks of a majority.
@@ -15,7 +15,7 @@ final class TopicAdminClient: KafkaClient {
     /// All values read from the topic under audit, by partition.
     private var contents: [[History.Value]] = []
     private var ends: [Int64] = []
-    /// Number of times that the audit has read again to find late records.
+    /// Number of times that the audit has reread the topic to find late records.
     private var attempts = 0
 
     func begin() {
@@ -76,7 +76,7 @@ final class TopicAdminClient: KafkaClient {
 
     // MARK: Auditing
 
-    /// Checks every 100 ms for a topic that gets no more values.
+    /// Checks every 100 ms for a topic that producers have finished with, and audits and deletes that topic.
     private func pollClosedTopics() {
         simulation.after(100_000) { [unowned self] in
             self.pollClosedTopics()
@@ -142,7 +142,7 @@ final class TopicAdminClient: KafkaClient {
         let isBehind = contents.enumerated().contains { number, log in
             simulation.history.end(of: .init(topic: topic.number, partition: number)) > log.count
         }
-        // Records that nobody waits for may have arrived during the audit, for example those sent with `acks=0`.
+        // Unacknowledged records, such as those sent with `acks=0`, may have been appended during the audit.
         if isBehind, attempts < 20 {
             attempts += 1
             return retryLater { [unowned self] in self.findEnds(topic, then: then) }

@@ -1,7 +1,7 @@
 import HoldfastKafkaWire
 import HoldfastSimulatedIO
 
-/// Client that keeps asking leaders which of the newest topics exist. All answers must be consistent with each other.
+/// Client that keeps asking leaders which of the newest topics exist, and checks that the responses are consistent.
 final class TopicWatcher: KafkaClient {
     private static let newest = 4
 

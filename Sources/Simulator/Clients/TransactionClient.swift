@@ -3,9 +3,9 @@ import HoldfastKafkaWire
 import HoldfastRecords
 import HoldfastSimulatedIO
 
-/// Process of a transactional producer. Each transaction has records in some partitions, and an offset of the
-/// producer's own group. If another process takes over the transactional id, this one continues until it is refused.
-/// Half of the processes use transaction version 2 (KIP-890), if the cluster has it.
+/// Process of a transactional producer. Each transaction writes records to some partitions, and commits an offset for
+/// the producer's own group. If another process takes over the transactional id, this process continues until it is
+/// fenced. Half of the processes use transaction version 2 (KIP-890), if the cluster supports it.
 final class TransactionClient: KafkaClient {
     let producer: Int
     /// Separate client for batches that the producer does not wait for.
@@ -43,12 +43,13 @@ final class TransactionClient: KafkaClient {
         })
     }
 
-    /// Version of a request that has another meaning in transaction version 2; nil for the usual one.
+    /// Returns `second` as the request version if the producer uses transaction version 2; otherwise nil (the default).
     private func version(_ second: Int16) -> Int16? { usesVersion2 ? second : nil }
 
     // MARK: Identity
 
-    /// Returns true if the transaction cannot continue: another process or the timeout has fenced this one.
+    /// Handles an error code. Returns true if the transaction cannot continue, because another process or a timeout has
+    /// fenced this producer.
     private func isFenced(_ code: KafkaErrorCode, _ what: String) -> Bool {
         switch code {
         case .none, .duplicateSequenceNumber: return false
@@ -206,9 +207,9 @@ final class TransactionClient: KafkaClient {
         })
     }
 
-    /// Sends a batch and aborts the transaction at the same time: the batch may arrive before or after the abort. If
-    /// the batch gets no clear answer, the producer continues with a new epoch (KIP-360). In transaction version 2, it
-    /// does not wait for the answer: the batch may arrive during the next transaction.
+    /// Sends a batch and aborts the transaction concurrently, so the batch may arrive before or after the abort. If the
+    /// batch's outcome is unknown, the producer continues with a new epoch (KIP-360). With transaction version 2 the
+    /// producer does not wait for the batch, which may then arrive during the next transaction.
     private func abandon() {
         guard let leader else { return end(commits: false) { [unowned self] in self.next() } }
         let partition = partitions[0]

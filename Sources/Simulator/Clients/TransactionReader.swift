@@ -115,7 +115,8 @@ final class TransactionReader: KafkaClient {
         compareOffsets(0)
     }
 
-    /// Checks that each transactional id, from number `producer` on, has the committed offset of its last transaction.
+    /// Checks that each producer's group has the offset of that producer's last committed transaction. Begins with the
+    /// index `producer`.
     private func compareOffsets(_ producer: Int) {
         let expected = simulation.transactionHistory.offsets(logs)
         guard producer < expected.count else {

@@ -1,6 +1,7 @@
 import HoldfastSimulatedIO
 
-/// Topic of the workload. Producers write to the newest one. The others are checked and deleted, so the log can shrink.
+/// Topic of the workload. Producers write to the newest topic. Older topics are audited and deleted, so that the log
+/// can shrink.
 struct WorkloadTopic {
     enum Phase: Comparable {
         case creating, open, closing, deleting, deleted
@@ -14,13 +15,13 @@ struct WorkloadTopic {
 /// Clients of a run, and the topics that they share.
 final class Workload {
     private(set) var topics: [WorkloadTopic] = []
-    /// Number of the topic that gets new values.
+    /// Index of the topic that producers write to; nil until the first topic exists.
     private(set) var current: Int?
     private(set) var producers: [ProducerClient] = []
     private var consumers: [ConsumerClient] = []
     private var topicWatcher: TopicWatcher?
     private var topicAdmin: TopicAdminClient?
-    /// All transactional producers so far, in order; also those that another process has replaced.
+    /// All transactional producer processes so far, in order, including those that have been replaced.
     private var transactionalProducers: [TransactionClient] = []
     private var transactionReader: TransactionReader?
     private var groups: [SimulatedGroup] = []
@@ -85,7 +86,7 @@ final class Workload {
         for _ in 0..<plan.transactionalProducers { addIncarnation(of: simulation.transactionHistory.addProducer()) }
     }
 
-    /// Starts another producer with the transactional id of `producer`. The producer that had this id is not notified.
+    /// Starts another process with the transactional id of `producer`. The previous process keeps running.
     func addIncarnation(of producer: Int) {
         guard let simulation, transactionalProducers.count < 200, !isClosing else { return }
         let client = TransactionClient(
@@ -151,7 +152,7 @@ final class Workload {
             && compaction?.isAudited ?? true && consumers.allSatisfy(\.isAtEnd)
     }
 
-    /// Reason why `isAudited` is false, if a group or a consumer causes it.
+    /// Describes the group or consumer that keeps `isAudited` false; nil if there is none.
     var instabilityReason: String? {
         if let group = groups.first(where: { !$0.isAudited }) {
             return

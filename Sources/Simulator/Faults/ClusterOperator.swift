@@ -3,13 +3,13 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
 
-/// Simulated operator who adds, promotes and removes members, and replaces lost disks: one job at a time, for one
-/// machine. Uses the same calls as the admin port, and repeats a change until it is confirmed.
+/// Simulated operator who adds, promotes and removes members, and replaces lost disks. The operator works on one
+/// machine at a time, uses the same calls as the admin port, and repeats each change until it is confirmed.
 final class ClusterOperator {
     enum Step: String {
         /// Replaces the disk by an empty one. The process must refuse to start with it.
         case loseDisk
-        /// Wrongly formats the empty disk like that of a founding member. The other nodes must not accept it.
+        /// Formats the empty disk as a founding member's by mistake. The other nodes must refuse the node.
         case pose
         case awaitRefusal
         case format
@@ -23,13 +23,13 @@ final class ClusterOperator {
     private var steps: [Step] = []
     private var target: Machine?
     private var fault = FaultClass.memberAdded
-    /// Numbers of the machines that still have the data directory of a removed member.
+    /// Indexes of the machines that still have the data directory of a removed member.
     private var removed: [Int] = []
-    /// Numbers of the machines that have ever been members.
+    /// Indexes of the machines that have ever been members.
     private var known: [Int]
     /// Number of entries that the learner lacked when its promotion was last refused.
     private(set) var missing: UInt64?
-    /// Number of the current request. Answers to earlier ones are ignored.
+    /// Id of the current request. Responses to earlier requests are ignored.
     private var requestNumber = 0
 
     init(simulation: Simulation) {
@@ -46,8 +46,9 @@ final class ClusterOperator {
     func isChanging(_ machine: Machine) -> Bool { !isIdle && target === machine }
     func hasRemoved(_ machine: Machine) -> Bool { removed.contains(machine.number) }
 
-    /// Whether the node may stop because it is no longer a member: its removal was requested or confirmed, or its disk
-    /// was wrongly formatted as a founder's. After a disk loss, a removal does not count: it is for the old disk.
+    /// Whether the node is allowed to stop as a non-member: its removal was requested or confirmed, or its disk was
+    /// wrongly formatted as a founder's. A removal after a disk loss does not count, because it applies to the old
+    /// disk.
     func mayLeave(_ machine: Machine) -> Bool {
         hasRemoved(machine) || machine.data == .falseFounder
             || (isChanging(machine) && steps.first == .remove && !isDiskLost)
@@ -121,7 +122,7 @@ final class ClusterOperator {
         return voters.count >= 2 && victims <= (voters.count - 1) / 2
     }
 
-    /// Whether all other voters have stored which data directory this machine uses, and so will notice a new one.
+    /// Whether all other voters have stored the id of this machine's data directory, and so would detect a new one.
     private func isKnownToAll(_ machine: Machine) -> Bool {
         simulation.machines.allSatisfy { other in
             guard other !== machine, membership.voters.contains(other.id.rawValue) else { return true }
@@ -141,7 +142,7 @@ final class ClusterOperator {
         case .format:
             removed.removeAll { $0 == machine.number }
             simulation.reformat(machine)
-        // A removed node with an old configuration may tell the empty one that it is no member. It then stops, too.
+        // The node may also stop because a removed node with an old configuration tells it that it is not a member.
         case .awaitRefusal: if !machine.health.hasRefused, !machine.isLeaving { return retryLater() }
         case .add: return requestChange(.addLearner(machine.id.rawValue))
         case .promote: return requestChange(.promote(machine.id.rawValue))
@@ -178,7 +179,7 @@ final class ClusterOperator {
         simulation.finishTurn(leader)
     }
 
-    /// Returns a number for a new request. If no answer comes in time, repeats the current step.
+    /// Returns the id for a new request, and starts a timer that repeats the current step if no response arrives.
     private func nextRequestNumber() -> Int {
         requestNumber += 1
         let number = requestNumber
@@ -195,8 +196,8 @@ final class ClusterOperator {
         simulation.logEvent("operator", "\(change)", "\(outcome)")
         switch outcome {
         case .committed: onCommitted(change)
-        // Either an earlier request has already made this change, or a former leader has answered. Reading the members
-        // shows which.
+        // Either an earlier request has already made this change, or the response comes from a former leader. Read the
+        // members to find out which.
         case .refused(.alreadyMember), .refused(.unknownMember):
             simulation.after(1_000) { [unowned self] in self.readMembers(change) }
         case .refused(.notCaughtUp(let matched, let last)):
@@ -207,7 +208,8 @@ final class ClusterOperator {
         }
     }
 
-    /// Requests a second change during the first. The leader must refuse it: two separate majorities could exist.
+    /// Requests a second membership change while the first is pending. The leader must refuse it, because two
+    /// concurrent changes could create disjoint majorities.
     private func requestConcurrentChange(_ leader: Machine) {
         let other = MemberID(1 + random.below(simulation.machines.count))
         let changes: [MembershipChange] = [.restate, .remove(other), .addLearner(other), .promote(other)]

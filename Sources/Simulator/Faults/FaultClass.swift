@@ -1,4 +1,4 @@
-/// Faults of a simulation, and effects that show what a run has tested. `Coverage` counts both.
+/// Faults that a simulation injects, and notable events that show what a run has tested. `Coverage` counts both.
 package enum FaultClass: String, CaseIterable, Sendable {
     // Links between nodes, and between clients and nodes.
     case isolateLeader = "isolate-leader"
@@ -39,7 +39,7 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case noSpace = "no-space"
     case stall
     case slowDisk = "slow-disk"
-    // Damaged files of stopped nodes, on a minority.
+    // Damage to the files of stopped nodes, on a minority of the machines.
     case damagedLog = "damaged-log"
     case damagedSegmentIndex = "damaged-segment-index"
     case damagedSnapshot = "damaged-snapshot"
@@ -63,7 +63,8 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case clientKilled = "client-killed"
     case clientStalled = "client-stalled"
     case overload
-    // More damage on a minority. `stateFetched`: a node with an unreadable snapshot has got one from another node.
+    // More disk damage on a minority of the machines. `stateFetched`: a node has replaced its unreadable snapshot with
+    // another node's.
     case bitRot = "bit-rot"
     case lostBlock = "lost-block"
     case stateFetched = "state-fetched"
@@ -94,20 +95,22 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case slowRevocation = "slow-revocation"
     case unstableOffsets = "unstable-offsets"
     case formerCoordinatorAsked = "former-coordinator-asked"
-    // With `holdfast.flush=async`: power failures just after commits, commits before a flush, repair of lost entries.
+    // With `holdfast.flush=async`: a power failure just after a commit, a commit before the flush, and a node that has
+    // refetched its lost entries.
     case forgetfulMinority = "forgetful-minority"
     case committedUnflushed = "committed-unflushed"
     case rejoined
-    // With `holdfast.acks.leader=allow`: records that the leader alone has acknowledged, and those of them lost later.
+    // With `holdfast.acks.leader=allow`: a record is acknowledged by the leader alone, and such a record is lost.
     case acknowledgedByLeader = "acknowledged-by-leader"
     case leaderAckLost = "leader-ack-lost"
     // A node's data is replaced by an older copy of its files, or by an older image of its whole disk.
     case oldCopy = "old-copy"
     case oldImage = "old-image"
-    // Queues: power fails just when a client relies on an answer; a deposed leader wakes up and still has clients.
+    // Queues: the power fails just as a client gets a confirm or a delivery.
     case crashAtAnswer = "crash-at-answer"
+    // Queues: a paused leader resumes after it was deposed, and gets a new client.
     case leaderFrozen = "leader-frozen"
-    // Queues: what their clients see.
+    // Queues: events that clients observe.
     case redelivered
     case publishRefused = "publish-refused"
     case publishReturned = "publish-returned"
@@ -118,8 +121,9 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case deadExpired = "dead-expired"
     case deadMaxlen = "dead-maxlen"
     case deadDeliveryLimit = "dead-delivery-limit"
-    // Queues: a hostile client has got a message from `dlq.<queue>`; the queue manager has left work for the next turn.
+    // Queues: a hostile client has received a dead letter that was diverted to `dlq.<queue>`.
     case deadDiverted = "dead-diverted"
+    // Queues: the work budget of a turn was used up, so work was left for the next turn.
     case budgetSpent = "budget-spent"
 }
 

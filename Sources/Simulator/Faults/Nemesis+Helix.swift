@@ -15,7 +15,8 @@ extension Nemesis {
         if random.chance(perMille: 500) { stop(machines, .killed, in: simulation) }
     }
 
-    /// Damages `machine`'s copy of an entry that is intact on all machines. Returns its log index; nil if none found.
+    /// Damages `machine`'s copy of an entry that is intact on all machines. Returns the entry's log index, or nil if no
+    /// such entry was found.
     private func corruptEntry(_ machine: Machine, through last: UInt64, logs: [LogStore]) -> UInt64? {
         let log = logs[machine.number]
         let first = logs.reduce(0) { max($0, $1.firstIndex) }

@@ -2,15 +2,16 @@ import HoldfastNode
 import HoldfastRaft
 import HoldfastSimulatedIO
 
-// Faults for topics with `holdfast.flush=async`. A minority of the machines (`victims`) loses power when it has written
-// new entries, but not flushed them. No acknowledged record may be lost.
+// Faults for topics with `holdfast.flush=async`. A minority of the machines (`victims`) loses power while it has
+// unflushed entries. No acknowledged record may be lost.
 
 extension Nemesis {
-    /// Runs this schedule. Node 1 is the victim; node 2 is the *survivor*, the only one that keeps some entries:
+    /// Makes the victims lose committed entries that only one other node, the *survivor*, has. For three nodes, with
+    /// victim 1 and survivor 2:
     /// 1. Nodes 1 and 2 are cut off from node 3, and commit entries.
     /// 2. Node 3 is reconnected. Node 1 loses power, and with it the latest of these entries.
     /// 3. Node 2 is cut off: either at once, or as soon as it leads, or when it leads after a restart. Nodes 1 and 3
-    /// must not elect a leader that lacks committed entries.
+    ///    must not elect a leader that lacks committed entries.
     func loseWritesWithSurvivor(in simulation: Simulation) {
         let others = simulation.machines.indices.filter { !victims.contains($0) }
         let survivor = random.pick(others)
@@ -34,9 +35,8 @@ extension Nemesis {
         }
     }
 
-    /// Restarts the survivor, the only machine that has some committed entries (see `loseWritesWithSurvivor`). For a
-    /// while, it can send heartbeats, but no records. Cuts it off when it leads and all victims claim to have caught
-    /// up.
+    /// Restarts the survivor (see `loseWritesWithSurvivor`), and for a while drops its records but not its heartbeats.
+    /// Isolates the survivor once it leads and all victims claim to have caught up.
     private func restart(_ survivor: Int, in simulation: Simulation) {
         let machine = simulation.machines[survivor]
         simulation.crash(machine, .killed)
@@ -47,7 +47,8 @@ extension Nemesis {
         }
     }
 
-    /// Schedule, for three nodes of which node 1 leads and node 2 is the victim:
+    /// Makes a follower lose entries that it acknowledged before the leader flushed them. For three nodes, with leader
+    /// 1 and victim 2:
     /// 1. The records of node 1 reach only node 2. The disk of node 1 is slower than that of node 2.
     /// 2. Node 2 acknowledges entries that it has not flushed, and loses power.
     /// 3. Node 2 restarts. From node 1, it gets back the committed entries, but not the other lost entries.
@@ -73,8 +74,7 @@ extension Nemesis {
         }
     }
 
-    /// Calls `body` 2 ms after a victim has two or more unflushed entries. Checks at most `attempts` times, every 0.5
-    /// ms.
+    /// Calls `body` 2 ms after a victim has two or more unflushed entries. Polls every 0.5 ms, up to `attempts` times.
     private func awaitUnflushed(attempts: Int, in simulation: Simulation, _ body: @escaping () -> Void) {
         guard isActive, attempts > 0 else { return }
         let views = victims.compactMap { simulation.machines[$0].node?.replica.view }
@@ -98,7 +98,8 @@ extension Nemesis {
         }
     }
 
-    /// For eight seconds, drops long frames (with records) from `machine` to `others`, except the first `longFrames`.
+    /// Drops long frames (those with records) from `machine` to `others` for eight seconds. The first `longFrames` such
+    /// frames on each link still pass.
     private func dropLongFrames(
         from machine: Int, to others: [Int], passing longFrames: Int = 0, in simulation: Simulation
     ) {

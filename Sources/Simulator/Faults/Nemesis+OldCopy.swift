@@ -19,7 +19,7 @@ extension Nemesis {
         let time = random.between(100_000...1_500_000)
         func begin() {
             guard isActive else { return }
-            // An image can be recognised only by nodes that have saved a later boot epoch of the victim.
+            // Only nodes that have saved a later boot epoch of the victim (see `BootEpochs`) can detect an old image.
             let isRecognisable = others.allSatisfy { other in
                 other.node?.replica.savedBootEpochs.newest(of: directory).map(bootEpochs.includes) == false
             }

@@ -3,15 +3,15 @@ import HoldfastSimulatedIO
 /// Points at which a client of a queue relies on a log entry that may be only a few milliseconds old.
 enum QueueCrashPoint: CaseIterable {
     case confirmed, acksCommitted
-    /// Several messages have arrived together for the first time, so the leader has probably raised its limit of
-    /// delivered messages.
+    /// A burst of new messages has arrived. So the leader has probably just raised `QueueState.deliveredLimit`, which
+    /// decides after a failover which messages are flagged as redelivered.
     case flooded
-    /// The parts of a publish or a transaction are on their way to the disks.
+    /// The entries of a publish or a transaction are being written to the disks.
     case storing
 }
 
 extension Nemesis {
-    /// Called by clients. If the fault `crashAtAnswer` waits for this point, all machines lose power.
+    /// Called when a client reaches `point`. Cuts the power of all machines if `crashAtAnswer` is armed for that point.
     func onCrashPoint(_ point: QueueCrashPoint, in simulation: Simulation) {
         guard armedCrashPoints.remove(point) != nil else { return }
         let span = 2 * simulation.plan.latency.upperBound + simulation.plan.diskLatency.upperBound
@@ -22,7 +22,7 @@ extension Nemesis {
         }
     }
 
-    /// Schedule for three nodes, of which node 1 leads:
+    /// Pauses the leader until it is deposed, and then gives it a new client. For three nodes, with leader 1:
     /// 1. Node 1 is cut off and paused. Node 2 is elected, and its clients take and ack messages.
     /// 2. Node 1 resumes, and believes that it still leads. It must not give these messages to a new client.
     func freezeLeader(in simulation: Simulation) {
@@ -31,7 +31,7 @@ extension Nemesis {
         recordFault(.leaderFrozen, in: simulation, "node \(leader.id)")
         isolate(leader.number, withClients: false, for: duration + 500_000, in: simulation)
         leader.pause(until: simulation.now + duration)
-        // Break its old connections. Their requests would become log entries that never commit, and block new clients.
+        // Break the leader's client connections: their requests would add uncommitted entries that block new clients.
         for socket in simulation.sockets where socket.machine == leader.number { socket.isBroken = true }
         scheduleHeal(after: duration, in: simulation) {
             guard leader.incarnation == incarnation else { return }

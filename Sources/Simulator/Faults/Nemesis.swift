@@ -8,7 +8,7 @@ import HoldfastSimulatedIO
 final class Nemesis {
     var random: SimulationRandom
     private let plan: SimulationPlan
-    /// Current faults: number of the fault, and closure that ends it. In ascending order of the numbers.
+    /// Active faults in ascending order of id, each with the closure that ends it.
     private var activeFaults: [(number: Int, end: () -> Void)] = []
     private var nextNumber = 0
     private(set) var isActive = true
@@ -35,7 +35,8 @@ final class Nemesis {
         self.plan = plan
     }
 
-    /// With `holdfast.flush=async`, power loss may remove acknowledged entries, so it hits only a minority (`victims`).
+    /// Whether a power failure may hit `machine`. With `holdfast.flush=async` it can lose acknowledged entries, so only
+    /// the `victims` qualify.
     private func mayLosePower(_ machine: Machine) -> Bool {
         !plan.hasRelaxed || victims.contains(machine.number)
     }
@@ -74,7 +75,7 @@ final class Nemesis {
         guard let position = activeFaults.firstIndex(where: { $0.number == number }) else { return }
         let active = activeFaults.remove(at: position)
         active.end()
-        // The next fault often comes while the cluster recovers from this one.
+        // Often inject the next fault at once, while the cluster is still recovering.
         if isActive, random.chance(perMille: 300) { inject(random.pick(plan.faults), in: simulation) }
     }
 
@@ -194,7 +195,7 @@ extension Nemesis {
         scheduleHeal(after: duration, in: simulation) { for other in others { simulation.clientBlocks[other] -= 1 } }
     }
 
-    /// Cuts off each new leader and reconnects the one before, as in Figure 8 of the Raft paper.
+    /// Isolates each new leader and reconnects the previous leader, as in Figure 8 of the Raft paper.
     private func isolateLeaders(_ rounds: Int, after last: (machine: Int, cut: Int)?, in simulation: Simulation) {
         guard isActive, rounds > 0 else { return }
         let delay = random.pick([0, random.below(3_000), random.below(20_000), random.below(200_000)])
@@ -339,7 +340,7 @@ extension Nemesis {
         let call = 1 + random.below(4)
         var calls = 0
         machine.disk.losesPower = { [unowned self] operation, path in
-            // The node has read its disk as soon as it is up.
+            // A node that is up has finished recovery, so it is too late for this fault.
             if machine.isUp { return false }
             calls += 1
             guard calls == call else { return false }
@@ -411,8 +412,8 @@ extension Nemesis {
         }
     }
 
-    /// Stops a node, damages one of its files, and starts it again. The vote file has two copies of the vote. It is not
-    /// damaged twice before the start: if only an old copy were left, the node could not notice that.
+    /// Stops a node, damages one of its files, and restarts it. Never damages the vote file twice between starts: the
+    /// file holds two copies of the vote, and the node could not detect that only the older copy is left.
     private func damage(_ fault: FaultClass, in simulation: Simulation) {
         let machine = simulation.machines[random.pick(victims)]
         guard !machine.health.isKeptDown, !machine.health.isNewlyDamaged || random.chance(perMille: 50),
@@ -450,7 +451,7 @@ extension Nemesis {
         scheduleHeal(after: restartDelay(), in: simulation) { if !machine.isUp { simulation.start(machine) } }
     }
 
-    /// Returns bytes that the file had before they were overwritten, or zeros for one of its sectors, with the offset.
+    /// Returns stale data for a file, and its offset: either bytes that were later overwritten, or one sector of zeros.
     private func stale(_ path: String, on disk: SimulatedDisk) -> (offset: Int, bytes: [UInt8]) {
         let size = disk.contents(path)?.count ?? 0
         let former = disk.replaced(path).filter { $0.offset + $0.bytes.count <= size }
@@ -459,7 +460,7 @@ extension Nemesis {
         return (offset, [UInt8](repeating: 0, count: min(512, size - offset)))
     }
 
-    /// Flips a bit in each completed log segment of a running node, if possible of the leader.
+    /// Flips a bit in each sealed log segment of a running victim, preferably the leader.
     private func flipBits(in simulation: Simulation) {
         let running = victims.map { simulation.machines[$0] }.filter { $0.isUp && !$0.isPaused }
         guard let machine = running.first(where: \.isLeader) ?? running.first else { return }
@@ -514,7 +515,7 @@ extension Nemesis {
 extension Nemesis {
     private func disturbClock(_ fault: FaultClass, in simulation: Simulation) {
         if fault == .clockJump {
-            // Clocks jump on a minority of the voters; on just one machine if the number of voters changes.
+            // Clocks jump on a minority of the voters. In runs with membership changes, that is limited to one machine.
             let most = plan.spares == 0 ? (plan.machines - 1) / 2 : 1
             if clockJumpMachines.count < most { clockJumpMachines.append(random.pick(simulation.machines)) }
             let machine = random.pick(clockJumpMachines)

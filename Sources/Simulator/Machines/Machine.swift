@@ -22,14 +22,14 @@ package final class Machine {
     /// Gateway for Kafka clients; nil if clients are not served.
     package private(set) var kafka: KafkaGateway?
     package private(set) var amqp: AMQPGateway?
-    /// Fault that has stopped the node; nil for none.
+    /// Error that has stopped the node; nil if there is none.
     package private(set) var fault: NodeError?
     /// Whether the node has learned that it was removed from the cluster.
     package private(set) var isRemoved = false
 
     // MARK: State of a `Simulation`
 
-    /// Number of the current process. Events for earlier ones are dropped.
+    /// Counter of process starts. Events for an earlier process are dropped.
     var incarnation = 0
     /// True while the process ends because the node was removed from the cluster.
     var isLeaving = false
@@ -58,7 +58,7 @@ package final class Machine {
     // MARK: Processes
 
     package var node: Node? { runtime?.node }
-    /// Nil if clients are not served.
+    /// Hub that connects the gateways to the node; nil if clients are not served.
     package var gateways: GatewayHub? { runtime?.hub }
     var isUp: Bool { runtime != nil }
     var isLeader: Bool { node?.replica.leader != nil }
@@ -110,10 +110,10 @@ package final class Machine {
         return (hub, kafka)
     }
 
-    /// Completes an event: the node proposes the records that it has collected, and the gateways send their responses.
+    /// Ends a turn of the event loop: the node proposes its collected records, and the gateways send their responses.
     @discardableResult package func endTurn() -> TurnWork { runtime?.endTurn() ?? TurnWork() }
 
-    /// Ends the process. With `losesPower`, writes without a sync may be lost; otherwise all writes stay.
+    /// Ends the process. With `losesPower`, unsynced writes may be lost; otherwise all writes are kept.
     @discardableResult func crash(losesPower: Bool) -> PowerLoss {
         queue.dropAll()
         queue.onWork = nil
@@ -160,9 +160,9 @@ package final class Machine {
 struct MachineHealth {
     /// Whether a fault was injected that may end the process.
     var mayFail = false
-    /// True if stored data was damaged. After the faults, the healthy machines must then serve without this one.
+    /// True if stored data was damaged. The liveness check then requires the other machines to serve without this one.
     var isDamaged = false
-    /// True if a log entry was damaged that is intact on all other machines (`FaultClass.helix`).
+    /// True if `FaultClass.helix` has damaged a log entry here. The entry is intact on all other machines.
     var hasBadEntry = false
     /// True if stored data was damaged since the last start. At the next start, durable entries may be missing.
     var isNewlyDamaged = false
@@ -170,7 +170,7 @@ struct MachineHealth {
     var countedLosses: UInt64 = 0
     /// True if the machine stays down until the end of the run, or until its disk is replaced.
     var isKeptDown = false
-    /// True if a process has refused to run without the data that was lost.
+    /// True if the node has refused to run because its data was lost.
     var hasRefused = false
 }
 
@@ -178,11 +178,11 @@ struct MachineHealth {
 enum MachineData {
     /// Never formatted.
     case none
-    /// Formatted for this node, with everything that it has written.
+    /// The directory is formatted for this node, and holds everything that the node has written.
     case own
     /// The disk was lost, and the new one is empty. The node cannot start, but is still a member of the cluster.
     case lost
-    /// The disk was lost. The new one is wrongly formatted like that of a founding member.
+    /// The disk was lost, and the new disk was formatted as a founding member's by mistake.
     case falseFounder
 }
 

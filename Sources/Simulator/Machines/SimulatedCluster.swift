@@ -14,7 +14,7 @@ package final class SimulatedCluster {
     /// Settings of the nodes that start from now on.
     package var settings: NodeSettings
     package private(set) var members: [Member] = []
-    /// Maximum number of steps that the queues of a node have taken in one turn of `step`.
+    /// Largest number of steps (units of queue work) that any node has done in one turn so far.
     package var maximumTurnSteps = 0
     private let entropy: SeededEntropy
     private let cluster = ClusterID(high: 1, low: 2)
@@ -52,8 +52,8 @@ package final class SimulatedCluster {
         return member
     }
 
-    /// Replaces the disk of a stopped node by an empty one. With `founders`, formats it like that of a founding member.
-    /// Otherwise formats it to join, and starts the node.
+    /// Gives a stopped node an empty disk. With `founders`, formats the disk as a founding member's. Otherwise formats
+    /// the disk for joining a cluster, and starts the node.
     package func replaceDisk(of member: Member, founders: Membership? = nil) throws(NodeError) {
         member.replaceDisk()
         try member.format(cluster, founders: founders ?? Membership(voters: []), settings.log)
@@ -68,7 +68,7 @@ package final class SimulatedCluster {
         network.attach(member)
     }
 
-    /// Ends the process. With `losesPower`, writes without a sync may be lost; otherwise all writes stay.
+    /// Ends the process. With `losesPower`, unsynced writes may be lost; otherwise all writes are kept.
     package func crash(_ member: Member, losesPower: Bool) {
         member.crash(losesPower: losesPower)
         network.detach(member.id)

@@ -24,7 +24,7 @@ final class MachineClock: Clock {
     /// Speed error since `driftStart`, in millionths; negative if the clock is slow.
     private(set) var drift: Int64 = 0
     private var driftStart: UInt64 = 0
-    /// Microseconds by which the clock was ahead of simulated time at `driftStart`; negative if it was behind.
+    /// Offset of this clock from simulated time at `driftStart`, in microseconds; negative if the clock was slow.
     private var offset: Int64 = 0
     var wallOffsetMilliseconds: Int64 = 0
 

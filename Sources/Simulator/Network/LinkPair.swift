@@ -4,7 +4,7 @@ import HoldfastBytes
 final class LinkPair {
     let low: Int
     let high: Int
-    /// Number of the current connection; nil if the link is down.
+    /// Id of the current connection; nil if the link is down.
     var connection: Int?
     var nextConnection = 1
     /// Number of faults that block each direction: first from `low` to `high`, then from `high` to `low`.

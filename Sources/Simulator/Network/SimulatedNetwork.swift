@@ -47,7 +47,7 @@ package final class SimulatedNetwork: FrameCarrier {
         frames.append((sender, receiver, frame))
     }
 
-    /// Replaces the frames that are in flight by those with the numbers in `order`. The oldest one has the number 0.
+    /// Reorders, drops or duplicates the frames in flight. `order` lists the indexes to keep; 0 is the oldest frame.
     package func rearrange(_ order: [Int]) { frames = order.map { frames[$0] } }
 
     package var framesInFlight: Int { frames.count }

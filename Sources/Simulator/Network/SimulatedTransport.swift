@@ -1,19 +1,18 @@
 import HoldfastBytes
 import HoldfastPorts
 
-/// Network that takes frames from `SimulatedTransport`.
+/// Network that carries the frames that a `SimulatedTransport` sends.
 protocol FrameCarrier: AnyObject {
-    /// Sends a frame over the connection with this number. The frame is lost if the connection has broken.
+    /// Sends a frame over the connection with this id. The frame is lost if the connection has broken.
     func send(_ frame: ByteSlice, from sender: NodeID, to receiver: NodeID, over connection: Int)
 }
 
 /// Connections of one node to the other nodes. Some may have broken without the node's knowledge.
 package final class SimulatedTransport: Transport {
     package var deliver: ((TransportEvent) -> Void)?
-    /// Number of the connection to each peer.
+    /// Id of the current connection to each peer.
     private(set) var connections: [NodeID: Int] = [:]
-    /// Size in bytes of the largest frame for which `hasCapacity` returns true. Tests lower it to simulate a full
-    /// queue.
+    /// Largest frame for which `hasCapacity` returns true, in bytes. Tests lower it to simulate a full send queue.
     package var maximumClientFrame = Int.max
     private let node: NodeID
     private unowned let network: any FrameCarrier

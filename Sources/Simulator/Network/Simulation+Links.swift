@@ -7,7 +7,7 @@ extension Simulation: FrameCarrier {
     func pair(_ one: Int, _ other: Int) -> Int {
         let low = min(one, other)
         let high = max(one, other)
-        // Position in `pairs`: first come all pairs of machine 0, then the other pairs of machine 1, and so on.
+        // Index in `pairs`, which is ordered (0,1), (0,2), ..., (1,2), (1,3), and so on.
         return low * machines.count - low * (low + 1) / 2 + (high - low - 1)
     }
 
@@ -38,17 +38,16 @@ extension Simulation: FrameCarrier {
         }
     }
 
-    /// Kinds of the first frames on a connection: a node sends its hello, reports its boot epochs, or refuses the peer.
+    /// Type codes of the handshake frames, with which a node introduces itself or refuses a peer.
     private static let helloKinds: ClosedRange<UInt8> = 37...40
 
-    /// Kind of the relay's frames. The relay never retransmits: it relies on TCP.
+    /// Type code of frames that relay client traffic to the leader. They are never retransmitted, so must not be lost.
     private static let relay: UInt8 = 42
 
-    /// Whether the frame arrives, unless its connection breaks.
+    /// Whether the frame is exempt from random loss. A broken connection can still lose it.
     private func isNeverLost(_ frame: ByteSlice) -> Bool { plan.hasReliableLinks || frame[0] == Self.relay }
 
-    /// Size in bytes of the longest frame that `LinkPair.longFrameFilters` does not drop: heartbeats pass, records do
-    /// not.
+    /// Longest frame that `LinkPair.longFrameFilters` lets pass, in bytes. Heartbeats fit, but records do not.
     private static let maximumShortFrame = 160
 
     private func passes(_ bytes: ByteSlice, _ link: LinkPair, _ direction: Int) -> Bool {
@@ -141,7 +140,7 @@ extension Simulation: FrameCarrier {
         }
     }
 
-    /// Blocks one direction of a link. The nodes only notice it if the connection breaks after a while, as with TCP.
+    /// Blocks one direction of a link. As with TCP, the nodes notice only if the connection times out.
     func block(from: Int, to: Int) {
         let number = pair(from, to)
         pairs[number].blocks[pairs[number].direction(from: from)] += 1

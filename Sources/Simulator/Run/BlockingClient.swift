@@ -8,7 +8,7 @@ package protocol BlockingClient: AnyObject {
     func prepare()
     /// Works while faults happen, until the time `end` in microseconds.
     func work(until end: UInt64)
-    /// Called when a healthy majority serves again. Completes the work, and checks it.
+    /// Completes the client's work and checks the result. Called after the faults, when a majority serves again.
     func finish()
 }
 
@@ -25,7 +25,7 @@ extension SimulationPlan {
 }
 
 extension Simulation {
-    /// Runs until `isDone` returns true. Returns false if a violation or the end of the time comes first.
+    /// Runs until `isDone` returns true. Returns false if a violation occurs or `microseconds` pass first.
     package func wait(microseconds: UInt64, until isDone: () -> Bool) -> Bool {
         run(until: now + microseconds, isDone)
     }
@@ -53,8 +53,7 @@ package final class BlockingClientSocket {
     /// Sends bytes. A Kafka port expects one request at a time, without its length prefix.
     package func send(_ bytes: ByteSlice) { if !isClosed { simulation?.transmitRequest(bytes, over: socket) } }
 
-    /// Closes the connection. The node still serves the requests in flight. With `isSilent`, it never notices the
-    /// close.
+    /// Closes the connection. The node still serves requests in flight. With `isSilent`, the node is not notified.
     package func close(isSilent: Bool) {
         if isClosed { return }
         if isSilent { socket.closeClientEnd() } else { simulation?.clientCloses(socket) }

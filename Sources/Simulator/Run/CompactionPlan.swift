@@ -12,8 +12,9 @@ package struct CompactionPlan: Sendable {
     package var tombstonesPerMille: Int
     package var transactionalPerMille: Int
     package var codec: CompressionCodec
-    /// Mean times in microseconds: between two batches of a writer, and between two scans of the topic.
+    /// Mean time between two batches of a writer, in microseconds.
     package var writeInterval: UInt64
+    /// Mean time between two scans of the topic, in microseconds.
     package var readInterval: UInt64
     /// Whether a client sometimes deletes the first records of a partition (DeleteRecords, KIP-107).
     package var deletesRecords: Bool
@@ -26,7 +27,7 @@ package struct CompactionPlan: Sendable {
 
     private static let longRetention = 8_640_000_000
 
-    /// Returns nil if this seed has no compacted topic.
+    /// Draws the plan for a seed. Returns nil if the seed's run has no compacted topic.
     package init?(seed: UInt64) {
         var random = SimulationRandom(seed: seed ^ 0x636f_6d70_6163_74)
         guard random.chance(perMille: 350) else { return nil }
@@ -52,7 +53,7 @@ package struct CompactionPlan: Sendable {
         [
             ("cleanup.policy", deletesRecords ? "compact,delete" : "compact"), ("retention.ms", "-1"),
             ("min.cleanable.dirty.ratio", dirtyRatio), ("min.compaction.lag.ms", "\(minimumLagMilliseconds)"),
-            // Lets a compaction include the newest records, too: a run is too short to wait longer.
+            // Makes even the newest records eligible for compaction, because a run is too short to wait for them.
             ("segment.ms", "1"),
             ("delete.retention.ms", "\(deleteRetentionMilliseconds)"),
         ]

@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Priority queue of events, by time in microseconds. Events of the same time stay in the order of their addition.
+/// Priority queue of events, ordered by time in microseconds. Events with the same time keep their insertion order.
 struct EventQueue {
     /// Element of the heap. It is small, so that swaps are cheap; the event itself is in `events[slot]`.
     private struct Entry: Comparable {

@@ -34,7 +34,7 @@ package struct GroupPlan: Sendable {
     /// Whether existing members keep the old protocol when new members use the other one.
     package var mixesProtocols: Bool
 
-    /// Returns nil if this seed has no groups.
+    /// Draws the plan for a seed. Returns nil if the seed's run has no consumer groups.
     package init?(seed: UInt64) {
         var random = SimulationRandom(seed: seed ^ 0x6772_6f75_7073)
         guard random.chance(perMille: 350) else { return nil }
@@ -47,7 +47,7 @@ package struct GroupPlan: Sendable {
         sessionMilliseconds = 600 + random.below(1400)
         rebalanceMilliseconds = 400 + random.below(2000)
         initialDelayMilliseconds = random.pick([0, 0, 100, 300])
-        // Heartbeats are frequent: the group removes members that learn too late of a rebalance.
+        // Heartbeats must be frequent, because the coordinator removes members that learn of a rebalance too late.
         heartbeatInterval = min(
             UInt64(sessionMilliseconds).converted(from: .milliseconds, to: .microseconds) / random.between(3...8),
             UInt64(rebalanceMilliseconds).converted(from: .milliseconds, to: .microseconds) / 3)
@@ -56,7 +56,7 @@ package struct GroupPlan: Sendable {
         processingTime = random.between(10_000...150_000)
         transactionalPerMille = random.pick([0, 0, 400])
         patternPerMille = random.pick([0, 0, 300])
-        // New parameters are drawn last, so that each seed keeps its values of the older ones.
+        // Draw new parameters last, so that existing seeds keep their values for the older parameters.
         slowRevocationPerMille = random.pick([0, 700])
         lingeringPerMille = random.pick([0, 300])
         hasStandaloneCommitters = random.chance(perMille: 700)

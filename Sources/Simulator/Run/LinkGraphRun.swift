@@ -55,7 +55,7 @@ package struct LinkGraphRun: Sendable {
         }
         _ = simulation.run(until: simulation.now + Self.observationTime) { false }
         let settled = simulation.now
-        // The cluster must also continue to serve: a badly connected node must not interrupt the others again.
+        // Check again later: a partly connected node must not keep disrupting the majority.
         if canServe, !serves(since: settled, within: Self.observationTime) {
             return simulation.violation ?? "a connected majority does not go on serving: \(description)"
         }

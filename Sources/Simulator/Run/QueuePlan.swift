@@ -25,7 +25,8 @@ struct QueueRules: Sendable {
     var hasSingleActiveConsumer = false
     /// False if messages may vanish: the queue is deleted now and then, and its consumers do not ack.
     var isLossless = true
-    /// An exclusive queue is not in the log. It delivers messages before their other copies are committed.
+    /// Whether the queue is exclusive. Such a queue is not in the log, so it can deliver a message before the copies in
+    /// other queues are committed.
     var isExclusive = false
 
     var arguments: FieldTable {
@@ -46,9 +47,9 @@ struct QueueRules: Sendable {
 
 /// Random parameters of a run's queues and their clients. Times without a unit in their name are in microseconds.
 struct QueuePlan: Sendable {
-    /// The queues, by their position in `queues`.
+    /// Names for the indexes of `queues`.
     enum Queue: Int {
-        /// Queues with competing consumers. Transactions move messages from the first to the second.
+        /// Queues with competing consumers. Transactions move messages from `work` to `more`.
         case work, more
         /// Queue with an exclusive consumer.
         case line
@@ -60,7 +61,7 @@ struct QueuePlan: Sendable {
 
     static let deadQueue = "dead"
     static let deadExchange: ByteString = "dead-letters"
-    /// Time to live that no message reaches in a run.
+    /// A time to live that is longer than any run.
     static let longLifetimeMilliseconds = 600_000
 
     private static let moreReceivers: [(QueueConsumer.Style, String)] = [
@@ -72,19 +73,21 @@ struct QueuePlan: Sendable {
     var queues: [QueueRules] = []
     var publishers: [QueuePublisher.Style] = [.confirming]
     var receivers: [(style: QueueConsumer.Style, queue: String)] = [(.worker, "work")]
-    /// Mean times: between two bursts of a publisher, and for which a channel stays open.
+    /// Mean time between two bursts of a publisher.
     var publishInterval: UInt64
+    /// Mean time for which a channel stays open.
     var channelLifetime: UInt64
     /// Maximum time in which a consumer processes a message.
     var processingTime: UInt64
     var maximumBodyBytes: Int
-    /// Share of deliveries that consumers return or reject.
+    /// Share of deliveries that consumers requeue or reject.
     var refusalPerMille: Int
     var hasKafkaReader: Bool
     var hasKafkaWriter: Bool
     var hasHostileClients = false
-    /// Values for `NodeSettings.stepsPerTurn` and `maximumRoutingSteps`. Small ones make the queue manager stop often.
+    /// Value for `NodeSettings.stepsPerTurn`. A small value makes the queue manager yield often.
     var stepsPerTurn = 0
+    /// Value for `NodeSettings.maximumRoutingSteps`.
     var routingSteps = 0
     /// Fault that is aimed at queues. It makes up a third of the run's faults.
     var fault: FaultClass?

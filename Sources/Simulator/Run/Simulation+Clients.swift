@@ -18,7 +18,7 @@ extension Simulation {
         queue.add(.request(connection: socket.number, bytes), at: arrival)
     }
 
-    /// Whether the connection still carries bytes. It stops permanently when a fault has dropped some.
+    /// Whether the connection still carries bytes. Once a fault has dropped any bytes, it stays broken.
     private func isConnected(_ socket: ClientSocket) -> Bool {
         if clientBlocks[socket.machine] > 0 { socket.isBroken = true }
         return !socket.isBroken
@@ -62,7 +62,7 @@ extension Simulation {
         let machine = machines[socket.machine]
         after(delay) { [unowned self] in
             guard machine.isUp, machine.incarnation == socket.incarnation, !socket.hasSessionEnded else { return }
-            // The end of a session makes a leader send messages, which a paused process cannot do.
+            // Wait while the process is paused: ending a session makes a leader send messages.
             if machine.isPaused, socket.receiver != nil { return self.runOnBroker(of: socket, after: 100_000, body) }
             body()
             self.finishTurn(machine)

@@ -6,7 +6,7 @@ import HoldfastSimulatedIO
 extension Simulation {
     /// Checks that no damage is left on any disk (I18), and that no node keeps a deleted file open (I19).
     func checkDisks() {
-        // Nodes look for damage in one log segment after another, so many segments take more time.
+        // Nodes scrub one log segment at a time, so allow more time if there are many segments.
         let segments = members.map { $0.disk.paths.count { $0.hasSuffix(".log") } }.max() ?? 0
         let scrubs = UInt64(2 * segments * plan.settings.scrubMilliseconds)
             .converted(from: .milliseconds, to: .microseconds)
@@ -25,7 +25,7 @@ extension Simulation {
         guard case .damaged(let problem) = LogVerifier().verify(machine.disk, directory: Node.groupDirectory) else {
             return nil
         }
-        // An unreadable block after the last entry is no loss: new entries will overwrite and so repair the block.
+        // An unreadable block after the last entry loses no data, and new entries will overwrite it.
         let isUnread = machine.disk.hasUnreadable && problem.what.hasSuffix("(errno 5)")
         if isUnread, machine.node?.replica.log.damagedRanges.isEmpty == true { return nil }
         return "I18: the disk of node \(machine.id) stays damaged: \(problem)"

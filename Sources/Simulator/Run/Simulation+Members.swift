@@ -23,7 +23,7 @@ extension Simulation {
         start(machine)
     }
 
-    /// Formats a new disk, and starts the node to join. With `asFounder`, wrongly formats it as a founding member.
+    /// Formats a new disk for joining, and starts the node. With `asFounder`, wrongly formats it as a founder's disk.
     func reformat(_ machine: Machine, asFounder: Bool = false) {
         crash(machine, .killed)
         let isFirst = machine.data == .none
@@ -62,8 +62,7 @@ extension Simulation {
         }
     }
 
-    /// Whether all removed nodes have stopped. A node may continue if it was removed before it learned that it was
-    /// added.
+    /// Whether all removed nodes have stopped. Excepts a node that was removed before it learned of its membership.
     var haveRemovedEnded: Bool {
         machines.allSatisfy { machine in
             !machine.isUp || machine.data != .own || !clusterOperator.hasRemoved(machine)

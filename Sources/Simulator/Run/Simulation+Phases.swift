@@ -32,7 +32,7 @@ extension Simulation {
     /// Time limit, in simulated microseconds, for each check after the faults, such as that a majority serves again.
     static let livenessBound: UInt64 = 20_000_000
 
-    /// Executes the whole run: faults under load, then a healthy majority alone, then all nodes that can run.
+    /// Executes the whole run in three phases: faults under load, a healthy majority alone, and all nodes that can run.
     package func run() -> SimulationResult {
         var recovery: UInt64 = 0
         boot()
@@ -68,7 +68,7 @@ extension Simulation {
             fail("only \(core.count) of \(voters.count) voters can run, although only a minority was damaged")
             return 0
         }
-        // Machines that may have lost entries stay down if the others are a majority, which must serve without them.
+        // Keep machines that may have lost entries down, if the other machines form a majority without them.
         let sure = core.filter { !nemesis.mayLackEntries($0) }
         let isFew = networkRandom.chance(perMille: 500)
         if sure.count >= majority {
@@ -86,8 +86,8 @@ extension Simulation {
         return now - start
     }
 
-    /// Waits for the end of the current membership change. If it takes long, clients write more slowly, so that the new
-    /// member can catch up. Returns false if this does not help.
+    /// Waits for the current membership change to finish. If it takes long, slows the writers so that the new member
+    /// can catch up. Returns false if the change still does not finish.
     private func endChanges() -> Bool {
         if clusterOperator.isIdle { return true }
         logEvent("phase", "members", "all nodes start")
@@ -107,7 +107,7 @@ extension Simulation {
         return false
     }
 
-    /// Last phase: starts all nodes, and compares the answers that clients got with the stored data.
+    /// Last phase: starts all nodes, and compares the responses that clients got with the stored data.
     func finish() {
         logEvent("phase", "convergence", "all nodes start")
         for machine in machines where !machine.isUp { start(machine) }
@@ -129,8 +129,8 @@ extension Simulation {
         if violation == nil { checkDisks() }
     }
 
-    /// Waits until all nodes have the same state. A node that is thousands of entries behind may need longer than
-    /// `livenessBound` if it gets one entry at a time, so the wait continues while the slowest node makes progress.
+    /// Waits until all nodes have the same state; returns false on timeout. The wait is extended while the slowest node
+    /// makes progress, because catching up one entry at a time may take longer than `livenessBound`.
     private func awaitConvergence() -> Bool {
         let members = members
         var applied: UInt64 = 0

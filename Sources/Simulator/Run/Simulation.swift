@@ -34,8 +34,9 @@ package final class Simulation {
     var nemesis: Nemesis
     private(set) var workload: Workload
     private(set) lazy var clusterOperator = ClusterOperator(simulation: self)
-    /// Delayed closures by token, and the tokens that are free again.
+    /// Closures that `after` has scheduled, by token; nil for an unused token.
     private var timers: [(() -> Void)?] = []
+    /// Tokens that can be reused.
     private var freeTimers: [Int] = []
     package private(set) var violation: String?
     package weak var blockingClient: (any BlockingClient)?
@@ -90,7 +91,7 @@ package final class Simulation {
         schedule(.timer(token), after: delay)
     }
 
-    /// Forgets the timers of a finished run. Some refer to this simulation, which would then never be freed.
+    /// Drops the timers of a finished run, because their closures can form reference cycles with this simulation.
     func dropTimers() { timers = timers.map { _ in nil } }
 
     /// Handles the next event. Returns false if there is none, or after a violation.
@@ -165,7 +166,7 @@ package final class Simulation {
         schedule(.tick(machine: machine.number, incarnation: machine.incarnation), after: interval)
     }
 
-    /// Call this after each event of a machine. Its node sends what it has collected, and the invariants are checked.
+    /// Ends a turn of the machine's event loop, and checks the invariants. Call it after each event on the machine.
     func finishTurn(_ machine: Machine) {
         let work = machine.endTurn()
         let budget = plan.settings.stepsPerTurn
@@ -215,8 +216,8 @@ package final class Simulation {
             for finding in findings { logEvent("node \(machine.id)", "found", "\(finding)") }
             install(node, on: machine)
             if machine.data == .lost { return fail("node \(machine.id) started although its data is lost") }
-            // After damage, a node may lack durable entries if it has noticed the loss (`lossCount` has risen). Its
-            // vote then counts for less until it has them again. See `RelaxedCommit.md`.
+            // After damage, missing durable entries are legal if the node has detected the loss (`lossCount` has
+            // risen). Its vote is then restricted until it has refetched them. See `RelaxedCommit.md`.
             let log = node.replica.log
             let hasCountedLoss = log.isRejoining && log.lossCount > machine.health.countedLosses
             machine.health.countedLosses = log.lossCount
@@ -296,7 +297,7 @@ package final class Simulation {
         if machine.data == .falseFounder, case .wrongDataDirectory = fault {
             return refused(machine, .lostDiskAsFounder)
         }
-        // A removed node may find that all members it knew have new data directories. It stops, as it should.
+        // A removed node may correctly stop because all the members it knew now have new data directories.
         if case .wrongDataDirectory = fault, clusterOperator.hasRemoved(machine) { return }
         if case .stateFetched = fault {
             coverage[.stateFetched] += 1
@@ -371,7 +372,8 @@ package final class Simulation {
 }
 
 extension NodeError {
-    /// Whether a failed disk call has caused this fault. An entry may also be unreadable because its data is `damaged`.
+    /// Whether a failed disk call must have caused this error. If the disk is `damaged`, an unreadable entry does not
+    /// count, because the damage can explain it.
     fileprivate func isDiskFailure(damaged: Bool) -> Bool {
         switch self {
         case .disk, .log(.disk): true

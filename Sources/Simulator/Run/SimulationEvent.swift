@@ -12,13 +12,13 @@ enum SimulationEvent {
     case link(end: Int, peer: Int, generation: Int, isUp: Bool)
     /// Two machines without a link try to connect.
     case connect(pair: Int)
-    /// A blocked link breaks, unless it is open again.
+    /// A link times out and breaks, if it is still blocked.
     case linkTimeout(pair: Int, generation: Int)
     case request(connection: Int, ByteSlice)
     case response(connection: Int, ByteSlice)
     /// A client notices that its connection is closed.
     case closed(connection: Int)
-    /// A delayed closure of `Simulation.after`; the number is its token.
+    /// Runs a closure that `Simulation.after` has scheduled. The value is the closure's token.
     case timer(Int)
     case start(machine: Int)
     /// The next fault is due.

@@ -34,13 +34,13 @@ package struct SimulationPlan: Sendable {
     package var maximumValueBytes: Int
     /// Mean time after which the producers change to a new topic.
     package var topicLifetime: UInt64
-    /// Topics whose number is a multiple of this have `holdfast.flush=async`; 0: none.
+    /// Every n-th topic has `holdfast.flush=async`; 0 means no topic.
     package var relaxedEvery = 0
-    /// Topics whose number is a multiple of this have `holdfast.acks.leader=allow`; 0: none.
+    /// Every n-th topic has `holdfast.acks.leader=allow`; 0 means no topic.
     package var leaderAcksEvery = 0
 
-    /// First seed that can have queues; from it on, the odd seeds do. Lower seeds run at a cluster level without
-    /// queues.
+    /// Lowest seed that can have queues: odd seeds from here on do. Runs with lower seeds use an older cluster level
+    /// (feature version), which has no queues.
     package static let firstSeedWithQueues: UInt64 = 1_000_000
 
     /// Creates the plan of a seed. With `withQueues`, the run has queues even if its seed does not ask for them.
@@ -87,14 +87,14 @@ package struct SimulationPlan: Sendable {
             if changesMembers || !FaultClass.membershipFaults.contains(fault) { faults.append(fault) }
         }
         drawSettings(&random)
-        // New parameters are drawn last, so that each seed keeps its values of the older ones.
+        // Draw new parameters last, so that existing seeds keep their values for the older parameters.
         for fault in FaultClass.added where random.chance(perMille: 300) { faults.append(fault) }
         if random.chance(perMille: 500) { transactionalProducers = 1 + random.below(2) }
         if random.chance(perMille: 300) { enableSpaceChecks() }
         groups = GroupPlan(seed: seed)
         if let groups {
             groups.configure(&kafka.groups)
-            // Longer than a run, so that no offset expires. Clock jumps do not matter: they hit only a minority.
+            // The retention outlasts a run, so no offset expires. Clock jumps do not matter: they hit only a minority.
             settings.tasks.offsetRetentionMilliseconds = 600_000
             settings.tasks.offsetCheckMilliseconds = 500
         }
@@ -107,7 +107,7 @@ package struct SimulationPlan: Sendable {
         if hasRelaxed, spares == 0, random.chance(perMille: 600) {
             faults += Array(repeating: .forgetfulMinority, count: faults.count)
             produceInterval /= 4
-            // Some cases of `forgetfulMinority` drop single messages, which cannot happen on links like TCP.
+            // Some cases of `forgetfulMinority` drop single messages, which is impossible on reliable links.
             if random.chance(perMille: 600) { hasReliableLinks = false }
             // With small messages, a fault can drop only some of the entries that the leader sends.
             if random.chance(perMille: 500) {
@@ -133,8 +133,8 @@ package struct SimulationPlan: Sendable {
         }
     }
 
-    /// Whether some topics have `holdfast.flush=async`. Not in runs with both power failures and membership changes:
-    /// the machines that lose power could become a majority of the members.
+    /// Whether some topics have `holdfast.flush=async`. False in runs with both power failures and membership changes,
+    /// because the machines that lose power could become a majority of the members.
     var hasRelaxed: Bool {
         relaxedEvery > 0 && (spares == 0 || !faults.contains(where: FaultClass.powerFaults.contains))
     }
@@ -176,7 +176,8 @@ package struct SimulationPlan: Sendable {
 }
 
 extension FaultClass {
-    /// Faults that are drawn first. The excluded ones are newer and drawn later, or are only effects of other faults.
+    /// Faults that a plan draws in its first round. Newer faults are drawn later, so that existing seeds keep their
+    /// runs. Events that are only effects of faults are never drawn.
     static let injected: [FaultClass] = allCases.filter {
         !consequences.contains($0) && !added.contains($0)
             && ![.lowSpace, .forgetfulMinority, .lostBlock, .truncatedFile, .helix, .oldCopy, .oldImage].contains($0)

@@ -3,9 +3,9 @@ import HoldfastBytes
 import HoldfastClient
 import HoldfastRecords
 
-/// Blocking AMQP 0-9-1 client with one channel. Releasing it closes the connection.
+/// Blocking AMQP 0-9-1 client with one channel. The connection closes when the object is deallocated.
 final class AMQPConnection {
-    /// The cluster has closed the channel, and has dropped its open transaction. `channel.open` opens it again.
+    /// The cluster has closed the channel and discarded its open transaction. `channel.open` reopens the channel.
     struct ChannelClosedError: Error {
         let code: UInt16
         let text: String
@@ -14,7 +14,8 @@ final class AMQPConnection {
     private static let frameBytes = 128 << 10
     /// Maximum size of a message's properties, in bytes. They must fit into one frame.
     static let maximumPropertyBytes = frameBytes - 20
-    /// Heartbeat interval. The cluster closes a silent connection after twice this time; then a new one can take over.
+    /// Heartbeat interval. The cluster closes a connection that is silent for two intervals, which lets the spool's
+    /// next connection take over.
     private static let heartbeatSeconds: UInt16 = 5
 
     private let host: any ForwarderHost
@@ -27,7 +28,7 @@ final class AMQPConnection {
     /// Reason why the cluster has blocked the connection; nil if it accepts messages.
     private var blockedReason: ByteString?
 
-    /// Connects, logs in and opens the channel. Throws if the address does not belong to the cluster with this id.
+    /// Connects, logs in and opens the channel. Throws if the node at `address` reports another id than `cluster`.
     init(
         to address: BrokerAddress, of cluster: String, _ host: any ForwarderHost, _ settings: ClientSettings,
         virtualHost: ByteString
@@ -62,20 +63,21 @@ final class AMQPConnection {
         output.content(properties: message.properties, body: message.body, channel: 1)
     }
 
-    /// Sends a method and returns the answer. Throws `ChannelClosedError` if the cluster refuses it or an earlier
-    /// publish.
+    /// Sends a method and returns the reply. Throws `ChannelClosedError` if the cluster refuses the method or an
+    /// earlier publish.
     @discardableResult func call(_ method: AMQPMethod, on channel: UInt16 = 1) throws -> AMQPMethod {
         output.method(method, channel: channel)
         return try receiveMethod()
     }
 
-    /// Drops the open transaction. Returns the error that a refusal of the cluster would have caused.
+    /// Closes the channel, which discards the open transaction. Returns an error for the caller to throw, so that the
+    /// case is handled like a refusal by the cluster.
     func closeChannel(because reason: String) throws -> ChannelClosedError {
         try call(.channelClose(CloseReply()))
         return ChannelClosedError(code: 0, text: reason)
     }
 
-    /// Messages that the cluster has returned since the last call, in their order.
+    /// Removes and returns the messages that have come back by `basic.return`, in order.
     func takeReturns() -> [QueueMessage] {
         defer { returns = [] }
         return returns

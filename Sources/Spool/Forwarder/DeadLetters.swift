@@ -2,8 +2,8 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastRecords
 
-/// Refused records, as batches for the spool's topic of dead letters. Each keeps its key, value, headers and time, and
-/// gets headers that name its destination and the reason for the refusal.
+/// Records that the cluster has refused, batched for the spool's dead-letter topic. Each record keeps its key, value,
+/// headers and timestamp, and gets extra headers with its destination and the reason for the refusal.
 struct DeadLetters: Sendable {
     private static let batchBytes = 1 << 20
 

@@ -5,16 +5,16 @@ import HoldfastRecords
 
 /// Forwards the records of one route to the cluster, in cycles, on its own thread.
 ///
-/// A cycle commits records and their progress in one transaction of the cluster. Then it deletes these records here.
-/// The next cycle begins only when that deletion is on disk. So only the newest progress record can name records that
-/// the spool still has.
+/// A cycle commits records and a progress record to the cluster in one transaction, and then deletes the records from
+/// the spool. The next cycle begins only when that deletion is on disk. So after a crash, only the newest progress
+/// record is needed to skip the records that were already delivered.
 package final class Forwarder {
     /// Bounds for `budget`, in bytes.
     private static let budgetRange = (16 << 10)...(32 << 20)
     /// Maximum budget at the start of a session. It is about the largest batch that producers make by default.
     private static let initialBudget = 1 << 20
-    /// Pause after a cycle of less than `lingerBytes`, unless acknowledgements wait. It reduces the number of
-    /// transactions.
+    /// Pause after a cycle of less than `lingerBytes`, to reduce the number of transactions. Not used in write-through
+    /// mode, where producers wait for the delivery.
     private static let lingerTime = Duration.milliseconds(20)
     private static let lingerBytes = 128 << 10
     /// Maximum number of records of a partition that are sent as single-record batches in one cycle.
@@ -22,7 +22,8 @@ package final class Forwarder {
     private static let postponeTime = Duration.milliseconds(500)
     private static let unrouted = "the mandatory message reaches no queue"
 
-    /// State after a refusal: the records before `end` are sent one by one, at most `window` in a cycle.
+    /// State of the search for a refused record. The records before offset `end` are sent as single-record batches, at
+    /// most `window` per cycle.
     private struct RecordIsolation {
         let end: Int64
         var window: Int
@@ -43,11 +44,11 @@ package final class Forwarder {
     /// Last reported reason for a postponed partition.
     private var delayReason: String?
     private var last: PartitionKey?
-    /// Size of a cycle, in bytes. It adapts to the link and to quotas, so that a transaction does not time out.
+    /// Target size of a cycle, in bytes. It adapts to the link and to quotas, so that transactions do not time out.
     private var budget = Forwarder.initialBudget
-    /// Whether batches larger than `budget` are split. A slow or failed cycle sets this, until cycles are large again.
+    /// Whether batches larger than `budget` are split. Set by a slow cycle, and cleared when `budget` has recovered.
     private var isSlow = false
-    /// Number of consecutive failed attempts; nil while the cluster answers.
+    /// Number of consecutive failed attempts; nil once a success has been reported.
     private var failures: Int? = 0
 
     package init(
@@ -86,7 +87,7 @@ package final class Forwarder {
     private func serve(_ sender: any Sender) throws {
         let work = try store.awaitWork(after: last)
         try sender.prepare(for: work)
-        // After a failure, only a complete cycle shows that its cause is gone.
+        // After a failure, report success only after a complete cycle, which shows that the cause is gone.
         if failures == 0 { recordSuccess() }
         let now = host.now
         let partitions = work.partitions.filter { postponed[$0.key]?.due ?? .zero <= now }
@@ -101,7 +102,7 @@ package final class Forwarder {
     private func recordSuccess() { if failures.take() != nil { store.report(nil) } }
 
     private func reportDelay(now: Instant) {
-        // Forget partitions that were not retried for long: they have been deleted or emptied here.
+        // Forget partitions that were not retried for a long time: they have been deleted or emptied in the spool.
         postponed = postponed.filter { $0.value.due + Self.postponeTime * 10 > now }
         let reason = postponed.values.map(\.reason).min()
         if reason != delayReason { store.report(delayReason: reason) }
@@ -115,8 +116,8 @@ package final class Forwarder {
         }
     }
 
-    /// Deletes the records that `progress` names: the spool may have crashed between the commit and the deletion.
-    /// Returns false, and deletes nothing, if the progress is not that of this spool's records.
+    /// Deletes the records that `progress` marks as delivered, in case the spool crashed between commit and deletion.
+    /// Returns false, and deletes nothing, if `progress` does not match this spool's records.
     private func skipDelivered(_ progress: Progress) throws -> Bool {
         guard let checkpoints = Checkpoint.decode(progress.checkpoints) else { return false }
         var results: [DeliveryResult] = []
@@ -140,8 +141,8 @@ package final class Forwarder {
         return true
     }
 
-    /// Dead letters for the mandatory messages of the last transaction that have reached no queue. If `isUnrouted` has
-    /// the wrong length, all mandatory messages are kept.
+    /// Returns dead letters for the mandatory messages of the last transaction that reached no queue. If `isUnrouted`
+    /// does not have one flag per message, all mandatory messages become dead letters.
     private func returns(of source: SpoolPartition, before end: Int64, by isUnrouted: [Bool]) throws -> DeadLetters {
         var (messages, offset) = ([Record](), source.start)
         while offset < end {
@@ -177,7 +178,7 @@ package final class Forwarder {
         return bytes
     }
 
-    /// Adjusts `budget`, so that a cycle takes 0.5 to 2 seconds. Failed cycles count, too: they may have timed out.
+    /// Adjusts `budget` so that a cycle takes 0.5 to 2 seconds. Failed cycles count too: they may have timed out.
     private func adapt(to bytes: Int, in duration: Duration) {
         let seconds = duration.fractional(.seconds)
         if seconds > 2 {

@@ -4,8 +4,8 @@ import HoldfastClient
 import HoldfastKafkaWire
 import Synchronization
 
-/// A forwarder's access to the spool's own node. It reads records as a Kafka consumer does, and makes changes by calls
-/// on the event loop. Every call blocks.
+/// A forwarder's access to the spool's own node. It reads records through the Kafka protocol, and makes changes by
+/// running closures on the node's event loop. Every call blocks.
 final class LocalStore {
     private final class Reply<Value: Sendable>: Sendable {
         let value = Mutex<Value?>(nil)
@@ -17,7 +17,7 @@ final class LocalStore {
 
     init(_ route: Route, _ host: any ForwarderHost) { (self.route, self.host) = (route, host) }
 
-    /// Runs `body` on the event loop, and waits until it has answered.
+    /// Runs `body` on the event loop, and blocks until `body` passes a result to its completion handler.
     func call<Value: Sendable>(
         _ body: @escaping @Sendable (Backlog, @escaping (Value) -> Void) -> Void
     ) throws -> Value {
@@ -44,8 +44,8 @@ final class LocalStore {
         if let problem: SpoolError = try call({ $0.settle(results, $1) }) { throw problem }
     }
 
-    /// Reads committed records of several partitions, each from `offset` on and about `bytes` at most. Together they
-    /// have about `total` bytes at most, so the later partitions may get none.
+    /// Reads committed records from several partitions: up to about `bytes` from each, starting at `offset`. The result
+    /// is limited to about `total` bytes, so later partitions may get no records.
     func read(_ ranges: [(source: SpoolPartition, offset: Int64, bytes: Int)], total: Int) throws -> [StoredBatches] {
         var request = FetchRequest(
             maxWaitMs: 0, minBytes: 0, maxBytes: Int32(total), isolationLevel: 1, rackId: SpoolSettings.rack)
@@ -67,7 +67,7 @@ final class LocalStore {
     private func fetch(_ request: FetchRequest) throws -> FetchResponse {
         if let connection {
             self.connection = nil
-            // The node closes a connection that was idle for long. That is no problem, so the fetch is repeated.
+            // The node may have closed an idle connection, so after an error retry once on a new connection.
             if case .success(let response) = Result(catching: { try connection.exchange(request, FetchResponse.self) })
             {
                 self.connection = connection

@@ -5,9 +5,11 @@ import HoldfastBytes
 import HoldfastClient
 import HoldfastRecords
 
-/// Delivers the outbox of one virtual host as an AMQP client, so that the cluster routes the messages. A `tx.commit` is
-/// one entry of the cluster's log. It has the messages, and their progress as a message in a queue of the spool's own.
-/// The cluster adds to that message which of the others have reached no queue (`Outbox.outcomeHeader`).
+/// Delivers the outbox (the stored AMQP messages) of one virtual host, as an AMQP client of the cluster.
+///
+/// Each AMQP transaction holds the messages and a progress message, which goes to a queue reserved for this spool. The
+/// cluster commits them as one log entry. It also notes in the progress message which of the messages reached no queue
+/// (`Outbox.outcomeHeader`).
 final class OutboxSender: Sender {
     /// Limit at which a transaction accepts no further chunk. The cluster allows 10,000 messages and 32 MiB.
     private static let limit = (messages: 3_000, bytes: 4 << 20)
@@ -20,9 +22,9 @@ final class OutboxSender: Sender {
     private let file: SpoolFile
     private var connection: AMQPConnection?
     private var name: ByteString = ""
-    /// Declarations that this session has carried out. Many clients repeat theirs before each message.
+    /// Declarations that this session has already sent. Repeats are common: many clients declare before each message.
     private var knownMethods: Set<ByteString> = []
-    /// Number of attempts to connect. Each begins with the next address.
+    /// Number of connection attempts so far. It selects the address, so that the attempts rotate through the nodes.
     private var attempts = 0
     /// Time of the next check of the connection. The check also serves as a heartbeat.
     private var nextCheck = Instant.zero
@@ -31,7 +33,8 @@ final class OutboxSender: Sender {
         (self.virtualHost, self.host, self.settings, self.file) = (virtualHost, host, settings, file)
     }
 
-    /// Opens a session. An exclusive queue fences the last session: the cluster grants it only after that has ended.
+    /// Opens a session, and returns the stored progress. An exclusive queue serves as a lock: the cluster grants it
+    /// only after the previous session has ended.
     func open(as name: String) throws -> Progress {
         (connection, self.name, knownMethods) = (nil, ByteString(name), [])
         guard !settings.amqpCluster.isEmpty else {
@@ -45,7 +48,7 @@ final class OutboxSender: Sender {
             try opened.call(.queueDeclare(name: ByteString(name + ".lock"), options: .exclusive))
             let arguments: FieldTable = ["x-max-length": .int32(1), "x-delivery-limit": .int32(-1)]
             try opened.call(.queueDeclare(name: self.name, options: .durable, arguments: arguments))
-            // The queue may have several records: it drops an old one shortly after it has received the next one.
+            // Use the last message: the queue drops an old progress message only shortly after the next one arrives.
             var progress = Progress()
             while case .getOk = try opened.call(.get(queue: self.name, noAck: false)) {
                 let (properties, body) = try opened.content()
@@ -84,8 +87,8 @@ final class OutboxSender: Sender {
                 let chunk = batch.chunks[count]
                 count += 1
                 let records = try records(of: chunk)
-                // The cluster routes messages at the commit, so a new declaration must wait until earlier ones are
-                // committed.
+                // The cluster routes messages at the commit. So earlier messages must be committed before a new
+                // declaration is sent, which could change their routes.
                 if records.count > 1, records.contains(where: isNewMethod) {
                     count -= 1
                     batch.chunks.replaceSubrange(count...count, with: try chunk.split(from: 0, limit: .max))
@@ -111,7 +114,7 @@ final class OutboxSender: Sender {
             var candidates = mandatory[...]
             for returned in connection.takeReturns() {
                 candidates = candidates.drop { $0.message != returned }
-                // The next session finds the message by the stored outcome.
+                // It is safe to throw here: the next session reads from the progress message what was unroutable.
                 guard let found = candidates.popFirst() else { throw SpoolError("a returned message is unknown") }
                 batch.returned.append(found.record)
             }
@@ -123,7 +126,7 @@ final class OutboxSender: Sender {
         batches[0] = batch
     }
 
-    /// Decodes a chunk. Only a Kafka client can have written a batch to the outbox that cannot be decoded.
+    /// Decodes a chunk. If that fails, which only a Kafka client's batch can cause, closes the channel and throws.
     private func records(of chunk: Chunk) throws -> [Record] {
         do { return try chunk.records() } catch { throw try current().closeChannel(because: "\(error)") }
     }
@@ -132,11 +135,11 @@ final class OutboxSender: Sender {
         record.kind == .method && !knownMethods.contains(ByteString(record.value ?? .empty))
     }
 
-    /// Publishes the record's message and returns it, or carries out its declaration.
+    /// Sends one outbox record to the cluster. Returns the message if the record is a publish; nil for a declaration.
     private func pass(_ record: Record, to connection: AMQPConnection) throws -> (QueueMessage, Outbox.Kind)? {
         let message = QueueMessage.read(record, of: Outbox.name(of: virtualHost).name).0
         let kind = record.kind
-        // Only a Kafka client can have written larger properties. The cluster would end each connection with them.
+        // Refuse oversized properties, which only a Kafka client can write: the cluster would close the connection.
         if let kind, kind != .method, message.properties.count <= AMQPConnection.maximumPropertyBytes {
             connection.publish(message, isMandatory: kind == .mandatory)
             return (message, kind)

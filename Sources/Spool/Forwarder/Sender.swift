@@ -2,7 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastRecords
 
-/// Chunks of one partition for one transaction, with the result of their delivery.
+/// Chunks (record batches) of one partition for one transaction, with the result of their delivery.
 struct DeliveryBatch {
     enum RefusalReason {
         /// The cluster refuses at least one record in the next `among` chunks after the accepted ones.
@@ -15,7 +15,8 @@ struct DeliveryBatch {
 
     let source: SpoolPartition
     var chunks: [Chunk]
-    /// Offset after all that was read for this batch. Markers and aborted records may follow the last chunk.
+    /// Offset after everything that was read. It can exceed the end of the last chunk, because transaction markers and
+    /// aborted records are skipped.
     let end: Int64
     /// True if the only chunk is a batch whose records do not decode. It is delivered or refused as a whole.
     var isIndivisible = false
@@ -32,10 +33,10 @@ struct Checkpoint {
     let partition: UInt32
     /// Offset after the last delivered record.
     let end: Int64
-    /// Checksum of the stored batch with that record. A copy of the spool that has diverged lacks this batch.
+    /// Checksum of the stored batch with the last delivered record. It detects a copy of the spool that has diverged.
     let checksum: UInt32
 
-    /// Text of a progress record: one line of five numbers for each batch with accepted chunks.
+    /// Encodes a progress record as text: one line with the checkpoint of each batch that has accepted chunks.
     static func encode(_ batches: [DeliveryBatch]) -> ByteSlice {
         let lines = batches.filter { $0.acceptedCount > 0 }.map { batch in
             let (source, last) = (batch.source, batch.chunks[batch.acceptedCount - 1])
@@ -45,7 +46,7 @@ struct Checkpoint {
         return ByteSlice(utf8: lines.joined())
     }
 
-    /// Parses a progress record. Returns nil if no spool has written this text.
+    /// Parses a progress record. Returns nil if the text is malformed.
     static func decode(_ progress: ByteSlice) -> [Checkpoint]? {
         var checkpoints: [Checkpoint] = []
         for line in progress.text.split(separator: "\n") {
@@ -64,17 +65,17 @@ struct Checkpoint {
 struct Progress {
     /// Text of the progress record (`Checkpoint.encode`); empty if there was no transaction.
     var checkpoints = ByteSlice.empty
-    /// For each AMQP message of the transaction, whether it has reached no queue. Empty if the cluster has not stored
-    /// that; nil for Kafka records.
+    /// For each AMQP message of the transaction, whether it was unroutable. Empty if the cluster has not stored these
+    /// flags; nil for Kafka records.
     var isUnrouted: [Bool]?
 }
 
 /// Session with the cluster, in one protocol. Every call blocks. After an error, only `open` may be called.
 protocol Sender: AnyObject {
-    /// Connects, and makes sure that no transaction of an earlier session with this name can still commit.
-    /// Returns the progress record of the last transaction that did.
+    /// Connects, and fences all earlier sessions with this name, so that their transactions can no longer commit.
+    /// Returns the progress record of the last committed transaction.
     func open(as name: String) throws -> Progress
-    /// Called before each cycle, and four times a second while there is nothing to deliver.
+    /// Does periodic work, such as checking the connection. Called before each cycle, and every 250 ms when idle.
     func prepare(for work: Work) throws
     /// Commits one transaction with some chunks of the batches and with their progress record. Stores the result in
     /// each batch. If this throws, the transaction may or may not be committed.

@@ -3,7 +3,7 @@ import HoldfastCompression
 import HoldfastKafkaWire
 import HoldfastRecords
 
-/// A record batch to deliver: a stored one, or one that was made of a single record of a stored one.
+/// A record batch to deliver: either a stored batch, or a new batch with a single record from a stored batch.
 package struct Chunk {
     let bytes: ByteSlice
     /// Offsets of the records in the spool.
@@ -11,7 +11,7 @@ package struct Chunk {
     /// Checksum of the stored batch.
     let checksum: UInt32
 
-    /// Decompresses and decodes the records. Throws if their producer has sent bytes that are no records.
+    /// Decompresses and decodes the records. Throws if the batch is malformed.
     package func records() throws -> [Record] {
         var header = try RecordBatch.framedHeader(bytes)
         header.baseOffset = offsets.lowerBound
@@ -42,11 +42,11 @@ extension RecordBatch {
     }
 }
 
-/// Committed batches in the answer to a fetch, without markers and without the batches of aborted transactions.
+/// Committed batches in the response to a fetch, without markers and without the batches of aborted transactions.
 package struct StoredBatches {
     /// Chunks in order. The first one may begin before the offset of the fetch.
     package private(set) var chunks: [Chunk] = []
-    /// Offset after the last batch in the answer, also if that batch is left out; nil if the answer has none.
+    /// Offset after the last batch in the response, even if that batch was skipped; nil if the response has no batches.
     package private(set) var end: Int64?
 
     init() {}

@@ -8,7 +8,8 @@ extension TopicSender {
     private static let checkInterval = Duration.seconds(1)
     private static let copyInterval = Duration.seconds(30)
 
-    /// Copies topics from the cluster: at once if clients ask for them, and all periodically, for the next outage.
+    /// Copies topic definitions from the cluster: at once those that clients wait for, and periodically all, so that
+    /// they exist during the next outage. When idle, also checks the connection.
     func prepare(for work: Work) throws {
         let now = host.now
         if !work.requestedTopics.isEmpty {
@@ -20,13 +21,13 @@ extension TopicSender {
         }
         guard work.partitions.isEmpty, now >= due.check else { return }
         due.check = now + Self.checkInterval
-        // Only a leader that a majority confirms answers this request.
+        // This request serves as a health check: the leader responds only after a majority has confirmed it.
         let request = OffsetFetchRequest(groups: [.init(groupId: name, topics: [])])
         let code = try cluster.exchange(request, OffsetFetchResponse.self).groups.first?.errorCode ?? .none
         if code != .groupAuthorizationFailed { try code.require("asking the leader") }
     }
 
-    /// Copies the topics `names` from the cluster; nil copies all.
+    /// Copies the topics `names` (nil: all) from the cluster, without records. Then resumes `requests` client requests.
     private func copy(_ names: [String]?, for requests: Int) throws {
         let topics = try describe(names).filter { !$0.errorCode.isError && !$0.isInternal }.map {
             (name: $0.name ?? "", partitions: $0.partitions.count)
@@ -40,8 +41,8 @@ extension TopicSender {
         return try cluster.exchange(request, MetadataResponse.self).topics
     }
 
-    /// Learns the topic's number of partitions, and creates it if it is missing. Returns the reason if the cluster
-    /// refuses the topic permanently.
+    /// Looks up the topic's partition count in the cluster, and creates the topic if it is missing. Returns nil on
+    /// success, or the reason if the cluster refuses the topic permanently.
     func findOrCreate(_ name: String, partitions: Int, _ settings: [ConfigEntry]) throws -> String? {
         guard let found = try describe([name]).first else { throw SpoolError("no answer for topic '\(name)'") }
         if [.topicAuthorizationFailed, .invalidTopicException].contains(found.errorCode) { return "\(found.errorCode)" }
@@ -69,8 +70,8 @@ extension TopicSender {
 
     /// Chooses the destination partition for each batch of this transaction. Marks the batches of refused topics.
     ///
-    /// If the cluster has fewer partitions, several partitions of the spool share one, and take turns. The spool adds
-    /// no partitions there: that would move the keys of all other producers.
+    /// If the cluster's topic has fewer partitions, several spool partitions share a destination and take turns. The
+    /// spool never adds partitions in the cluster, because that would change the key mapping for all other producers.
     func destinations(of batches: inout [DeliveryBatch]) throws -> [(batch: Int, destination: Destination)] {
         var destinations: [(batch: Int, destination: Destination)] = []
         for (position, batch) in batches.enumerated() where !batch.chunks.isEmpty {

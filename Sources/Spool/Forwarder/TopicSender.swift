@@ -4,8 +4,8 @@ import HoldfastClient
 import HoldfastKafkaWire
 import HoldfastRecords
 
-/// Delivers Kafka topics as a transactional producer (KIP-98). Batches are sent as they are stored, with a new producer
-/// id and sequence. The progress is a record in a compacted topic that has the name of the transactional id.
+/// Delivers Kafka topics as a transactional producer (KIP-98). Stored batches are sent unchanged, except for a new
+/// producer id and sequence number. The progress record goes to a compacted topic named after the transactional id.
 final class TopicSender: Sender {
     struct Destination: Hashable {
         let topic: String
@@ -15,7 +15,8 @@ final class TopicSender: Sender {
     /// Time after which the cluster aborts the transaction of a spool that has died. Consumers wait that long.
     private static let transactionMilliseconds: Int32 = 30_000
     static let requestMilliseconds: Int32 = 8_000
-    /// Maximum number of unanswered requests. A node stops reading if too many of its answers are unread.
+    /// Maximum number of requests in flight. The limit avoids a deadlock: a node stops reading requests if too many of
+    /// its responses are unread.
     private static let window = 2_000
     /// Errors which mean that a batch will never be accepted.
     private static let finalErrors: [KafkaErrorCode] = [
@@ -33,9 +34,9 @@ final class TopicSender: Sender {
     /// Size of the largest batch that fits into a request, in bytes.
     private var maximumBatchBytes = Int.max
     private var sequences: [Destination: Int32] = [:]
-    /// Number of partitions of the cluster's topics, as far as this session has asked.
+    /// Partition counts of the cluster's topics that this session has looked up, by topic name.
     var partitionCounts: [String: Int] = [:]
-    /// Topics that have fewer partitions in the cluster than here, and for which a warning was logged.
+    /// Topics with fewer partitions in the cluster than in the spool. A warning is logged once for each.
     var topicsWithFewerPartitions: Set<String> = []
     /// Times of the next check of the connection and of the next copy of all topics.
     var due: (check: Instant, copy: Instant) = (.zero, .zero)
@@ -72,7 +73,8 @@ final class TopicSender: Sender {
         return Progress(checkpoints: try lastProgress())
     }
 
-    /// Size in bytes above which the node closes the connection instead of answering; nil if the spool may not ask.
+    /// Returns the node's request size limit in bytes, above which it closes the connection. Nil if the spool has no
+    /// permission to read the setting.
     private func maximumRequestBytes(of broker: Int32) throws -> Int? {
         let request = DescribeConfigsRequest(resources: [
             .init(resourceType: 4, resourceName: "\(broker)", configurationKeys: ["socket.request.max.bytes"])
@@ -81,7 +83,8 @@ final class TopicSender: Sender {
         return response.results.first?.configs.first?.value.flatMap { Int($0) }
     }
 
-    /// Searches backwards from the end of the topic, in growing steps: aborted transactions may follow the record.
+    /// Returns the last committed progress record; empty if there is none. Searches backwards from the end of the topic
+    /// in growing steps, because aborted transactions may follow that record.
     private func lastProgress() throws -> ByteSlice {
         let lookup = ListOffsetsRequest(replicaId: -1, topics: [
             .init(name: name, partitions: [.init(partitionIndex: 0, timestamp: -1)])
@@ -153,8 +156,8 @@ final class TopicSender: Sender {
         try cluster.exchange(commit, EndTxnResponse.self).errorCode.require("committing a transaction")
     }
 
-    /// Adds the partitions to a new transaction. If the spool may not write to some of their topics, it adds none and
-    /// returns the names of these topics.
+    /// Adds the partitions to a new transaction, and returns nil. If the spool lacks write permission for some topics,
+    /// adds no partition and returns the names of those topics.
     private func begin(_ destinations: [Destination]) throws -> Set<String>? {
         let topics = Dictionary(grouping: destinations + [progressDestination], by: \.topic).sorted { $0.key < $1.key }
             .map {
@@ -198,8 +201,9 @@ final class TopicSender: Sender {
         return result
     }
 
-    /// Reads the responses. A refused batch leaves a gap in the sequence numbers, so the cluster also refuses the
-    /// partition's later batches. The transaction can commit with the earlier ones.
+    /// Reads the pending produce responses, and records in `batches` what was accepted. After a refused batch the
+    /// cluster refuses the partition's later batches too (sequence gap), but the earlier batches can still be
+    /// committed.
     private func receiveResponses(
         _ unanswered: inout [(batch: Int, destination: Destination)], _ batches: inout [DeliveryBatch]
     ) throws {

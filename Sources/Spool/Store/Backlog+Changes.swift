@@ -15,17 +15,17 @@ struct DeliveryResult: Sendable {
     var deadLetters = DeadLetters()
 }
 
-/// Changes that the forwarders make to the spool's own log. Each answers when the change is on disk.
+/// Changes that the forwarders make to the spool's own log. Each calls `completion` when the change is on disk.
 extension Backlog {
-    /// Maximum number of topics up to which the spool copies topics that no client has asked for.
+    /// Topic count at which the spool stops copying topics that no client has asked for.
     private static let maximumCopiedTopics = 10_000
     /// Maximum number of waits, of 100 ms each, for disk space for dead letters.
     private static let maximumWaits = 60
 
-    /// Stores the dead letters, then deletes the delivered records. `answer` gets the error, or nil on success.
+    /// Stores the dead letters, then deletes the delivered records. `completion` gets the error, or nil on success.
     func settle(_ results: [DeliveryResult], waits: Int = 0, _ answer: @escaping (SpoolError?) -> Void) {
         let letters = results.flatMap(\.deadLetters.batches)
-        // Earlier deletions free their files with a delay. The wait is limited, or a full spool could stop forever.
+        // Wait for earlier deletions to free disk space. The wait is limited, so a full spool cannot stall forever.
         if !letters.isEmpty, waits < Self.maximumWaits,
             replica.diskSpace.lastReading?.space.free ?? .max < settings.segmentBytes
         {
@@ -64,8 +64,8 @@ extension Backlog {
         return .topics(.create(name: Self.deadLetterTopic, id: newTopicID(), partitionCount: 1, configs: settings))
     }
 
-    /// Gives topics as many partitions as they have in the cluster, so that producers choose the same partition for a
-    /// key in both places. Then lets the oldest `requests` waiting requests of clients continue.
+    /// Creates or grows topics to their partition count in the cluster, so that producers map a key to the same
+    /// partition in both places. Then resumes the `requests` oldest client requests that wait for a topic.
     func copy(_ topics: [(name: String, partitions: Int)], for requests: Int, _ answer: @escaping (()) -> Void) {
         var commands: [Command] = []
         for (name, partitions) in topics

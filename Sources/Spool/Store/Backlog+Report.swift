@@ -10,7 +10,7 @@ struct SpoolMetrics {
     /// Number of samples over which rates are averaged: five seconds.
     fileprivate static let sampleCount = 21
 
-    /// Counts since the process began.
+    /// Number of records delivered since the process started.
     fileprivate(set) var deliveredRecords: UInt64 = 0
     fileprivate var deliveredBytes: UInt64 = 0
     fileprivate var refusedRecords: UInt64 = 0
@@ -18,7 +18,8 @@ struct SpoolMetrics {
     fileprivate var refusals = RefusalLogFilter()
     /// Recent samples. `delivered` and `waiting` are numbers of records.
     fileprivate var samples: [(time: Instant, delivered: UInt64, waiting: Int64)] = []
-    /// Oldest log entry with waiting records, and its time in milliseconds since 1970; nil while that is being read.
+    /// Index and timestamp of the oldest log entry with undelivered records. The time is in milliseconds since 1970,
+    /// and nil until it has been read from the disk.
     fileprivate var oldest: (index: UInt64, time: Int64?) = (0, nil)
 }
 
@@ -44,7 +45,7 @@ extension Backlog: SpoolReporter {
         metrics.lastRefusal = reason
     }
 
-    /// Takes a sample. Called in each tick.
+    /// Samples the delivery counts and the age of the oldest record. Called on every tick.
     func measure() {
         if metrics.samples.count == SpoolMetrics.sampleCount { metrics.samples.removeFirst() }
         metrics.samples.append((hub.now, metrics.deliveredRecords, size(of: routes.values.flatMap(\.waiting)).records))

@@ -13,8 +13,9 @@ struct SpoolPartition: Sendable {
     let key: PartitionKey
     let topic: String
     let topicID: TopicID
-    /// Number of partitions and own settings of the topic, for its creation in the cluster.
+    /// Partition count of the topic, used to create it in the cluster.
     let partitionCount: Int
+    /// Settings of the topic that differ from the defaults, used to create it in the cluster.
     let settings: [ConfigEntry]
     /// Offset of the first record that is not delivered. All earlier ones are deleted.
     let start: Int64
@@ -23,12 +24,12 @@ struct SpoolPartition: Sendable {
 /// Next task of a forwarder. Both lists may be empty.
 struct Work: Sendable {
     var partitions: [SpoolPartition] = []
-    /// Topics that clients ask for, and that the spool does not have yet. One element for each request.
+    /// Topics that clients have requested and the spool does not have yet, grouped by request.
     var requestedTopics: [[String]] = []
 }
 
-/// The event loop's side of a spool: knows which partitions have records to deliver, hands them to the forwarders, and
-/// decides when acknowledgements are sent.
+/// The part of a spool that runs on the event loop. It tracks the partitions with undelivered records, hands them to
+/// the forwarders, and decides when producers get their acknowledgements.
 package final class Backlog {
     package static let deadLetterTopic = "holdfast.spool.dead"
     private static let tickInterval = Duration.milliseconds(250)
@@ -38,14 +39,14 @@ package final class Backlog {
     struct RouteState {
         /// Partitions with undelivered records, including those of open transactions.
         var waiting: Set<PartitionKey> = []
-        /// Partition that was delivered last. The next work begins after it, so that all get their turn.
+        /// Partition that was delivered last. The next cycle starts with the following partition (round-robin).
         var last: PartitionKey?
         /// Callback that receives the next work; nil while the forwarder is busy.
         var idle: ((Work) -> Void)?
         var problem: SpoolError? = SpoolError("the first connection is being opened")
-        /// Time when the problems began; nil until the first attempt has ended.
+        /// Time when the current problems began; nil until the first connection attempt has ended.
         var problemSince: Instant?
-        /// Reason why some partitions wait, while the others are delivered.
+        /// Reason why the cluster temporarily refuses some partitions; nil if it refuses none.
         var delayReason: String?
     }
 
@@ -61,7 +62,7 @@ package final class Backlog {
     var metrics = SpoolMetrics()
     private var refusals = RefusalLogFilter()
     private var creations: [(names: [String], proceed: () -> Void)] = []
-    /// Applied index at the last tick. The spool has caught up if it has delivered everything up to there.
+    /// Applied log index at the last tick. The spool counts as caught up once it has delivered all records up to it.
     private var tickIndex: UInt64 = 0
     /// Number of delivered records when the cluster became unavailable; nil if the spool has caught up since.
     private var deliveredAtOutage: UInt64?
@@ -79,7 +80,7 @@ package final class Backlog {
             offerWork(.topics)
         }
         kafka.mayFetch = { [unowned self] topic, rack in
-            // Refuse consumers: they would get only the waiting records, and not notice that they miss all others.
+            // Refuse consumers: they would see only undelivered records, and silently miss all other records.
             if rack == SpoolSettings.rack || route(ofTopic: topic) == nil { return true }
             if refusals.shouldLog("fetch", now: hub.now) {
                 logger.warning("refused a consumer: this is a spool, and consumers must connect to the cluster")
@@ -118,7 +119,7 @@ package final class Backlog {
         }
     }
 
-    /// Commands that set a new spool up. The cluster decides how large a record may be, so the local limit is high.
+    /// Commands that set up a new spool. The local record size limit is high, so that the cluster's limit decides.
     private var preparations: [Command] {
         let size = ConfigChange(name: "message.max.bytes", value: "\(24 << 20)")
         var commands: [Command] = [.configuration(.set(.brokers, changes: [size], replacesAll: false))]
@@ -153,7 +154,7 @@ package final class Backlog {
                 routes[route]?.waiting.remove(key)
             }
         }
-        // The next turn wakes the forwarders, and releases acknowledgements at its end.
+        // Schedule another turn, which wakes the forwarders and releases held acknowledgements.
         guard hub.holdsAcknowledgements || routes.values.contains(where: { $0.idle != nil }) else { return }
         loop.soon { [unowned self] in for route in routes.keys { offerWork(route) } }
     }
@@ -162,19 +163,19 @@ package final class Backlog {
         (0..<UInt32(broker.partitionCount(ofTopic: number) ?? 0)).map { PartitionKey(topic: number, partition: $0) }
     }
 
-    /// Each waiting partition, and the oldest log entry that it needs.
+    /// For each partition with undelivered records, the index of the oldest log entry that holds one.
     var oldestEntries: [(key: PartitionKey, index: UInt64)] {
         routes.values.flatMap(\.waiting).compactMap { key in broker.partition(key)?.lowestLiveIndex.map { (key, $0) } }
     }
 
-    /// Highest log index that may be acknowledged as delivered. An open transaction holds it back only if a producer
-    /// waits for records behind it.
+    /// Highest log index that may be acknowledged as delivered. A client's open transaction limits this index only if a
+    /// producer waits for later records of the same partition.
     private var deliveredIndex: UInt64 {
         let counted = oldestEntries.filter { isReady($0.key) || $0.index <= hub.hold?.awaited[$0.key] ?? 0 }
         return counted.map { $0.index - 1 }.min() ?? replica.appliedIndex
     }
 
-    /// Whether the partition has records that no open transaction holds back.
+    /// Whether the partition has records below its last stable offset, which can be delivered now.
     private func isReady(_ key: PartitionKey) -> Bool {
         broker.partition(key).map { $0.logStartOffset < $0.lastStableOffset } ?? false
     }
@@ -187,7 +188,8 @@ package final class Backlog {
             settings: topic.overrides, start: partition.logStartOffset)
     }
 
-    /// Answers as soon as there is work, and at the next tick at the latest. `last` is the partition delivered last.
+    /// Calls the completion handler as soon as the route has work, or with empty work at the next tick. `last` is the
+    /// partition that was delivered last.
     func awaitWork(of route: Route, after last: PartitionKey?, _ answer: @escaping (Work) -> Void) {
         routes[route]?.last = last
         routes[route]?.idle = answer
@@ -206,7 +208,7 @@ package final class Backlog {
         answer(work)
     }
 
-    /// Lets the oldest `count` requests create the topics that are still missing.
+    /// Resumes the `count` oldest client requests that wait for a topic. They create any topic that is still missing.
     func proceedWithCreations(_ count: Int) {
         let due = Array(creations.prefix(count))
         creations.removeFirst(due.count)
@@ -215,7 +217,7 @@ package final class Backlog {
 
     // MARK: Outages
 
-    /// Called by a forwarder after a failure, and with nil when the cluster answers again.
+    /// Records a forwarder's failure, or its recovery if `problem` is nil, and logs the change.
     func report(_ problem: SpoolError?, of route: Route) {
         guard var state = routes[route] else { return }
         if let problem {
@@ -268,8 +270,8 @@ package final class Backlog {
 
     private var hasCaughtUp: Bool { routes.values.allSatisfy { $0.problem == nil } && deliveredIndex >= tickIndex }
 
-    /// Switches to acknowledgements from the local disk during an outage, and back when the spool has caught up. New
-    /// records must wait behind the old ones, and their producers would otherwise time out.
+    /// Switches to acknowledging from the local disk during an outage, and back when the spool has caught up. Switching
+    /// back earlier would make producers time out, because new records queue after the backlog.
     private func updateAcknowledgementMode(_ hold: AcknowledgementHold) {
         if hold.isOn {
             guard isOverdue(hold.oldestSince) || routes.keys.contains(where: isUnavailable) else { return }

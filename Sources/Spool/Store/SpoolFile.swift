@@ -6,8 +6,8 @@ import HoldfastRaft
 import HoldfastSystemIO
 import Synchronization
 
-/// The file `spool.json`. It marks a data directory as that of a spool, and has the id of the cluster and the name of
-/// each route there. Every change is on disk when the call returns. Callable from any thread.
+/// The file `spool.json`, which marks a data directory as a spool's. It stores the cluster's id, and the name that each
+/// route uses in the cluster. Every change is on disk when the call returns. Callable from any thread.
 package final class SpoolFile: Sendable {
     private static let fileName = "spool.json"
     private static let clusterMember = "cluster"
@@ -16,8 +16,8 @@ package final class SpoolFile: Sendable {
     private let accepted: ClusterID?
     private let members: Mutex<[String: String]>
 
-    /// Creates and formats the data directory if necessary. Refuses that of a cluster's node: a spool deletes every
-    /// record that it has delivered.
+    /// Creates and formats the data directory if necessary. Refuses the directory of a cluster node, because a spool
+    /// deletes every record that it has delivered.
     static func prepare(_ path: String, segmentBytes: Int) throws {
         let disk = try SystemDisk(root: path)
         try ClusterImage.finishInterrupted(on: disk)
@@ -39,7 +39,7 @@ package final class SpoolFile: Sendable {
         try disk.replace(fileName, with: [ByteSlice(utf8: "{}\n")], directory: "")
     }
 
-    /// Reads the file. `accepted` is a cluster that may replace the one in the file.
+    /// Reads the file. `accepted` is the id of a cluster that may replace the stored cluster.
     package init(_ disk: any Disk, _ accepted: ClusterID?) throws {
         (self.disk, self.accepted) = (disk, accepted)
         let file = try disk.open(Self.fileName, .readOnly)
@@ -60,7 +60,7 @@ package final class SpoolFile: Sendable {
     /// Id of the cluster that the spool delivers to; nil until it has reached one.
     var cluster: String? { members.withLock { $0[Self.clusterMember] } }
 
-    /// Throws unless the spool may deliver to the cluster `id`. The first cluster that it reaches is remembered.
+    /// Throws unless the spool may deliver to the cluster `id`. Stores the id if it is the first, or was accepted.
     func require(cluster id: String) throws {
         let known = cluster
         if known == id { return }
@@ -72,11 +72,11 @@ package final class SpoolFile: Sendable {
         try set(Self.clusterMember, id)
     }
 
-    /// Names of all routes in the cluster, sorted.
+    /// Names that the routes use in the cluster, sorted.
     var names: [String] { members.withLock { $0.filter { $0.key != Self.clusterMember }.values.sorted() } }
 
-    /// Name of the route in the cluster: its transactional id, and the topic or queue that has its progress.
-    /// Nil until `rename` has given it one.
+    /// Name that the route uses in the cluster, as its transactional id and for the topic or queue with its progress.
+    /// Nil until `rename` has been called.
     func name(of route: Route) -> String? { members.withLock { $0["\(route)"] } }
 
     /// Gives the route a name that the cluster has never seen, and returns it.

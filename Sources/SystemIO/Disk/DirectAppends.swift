@@ -3,11 +3,11 @@ import HoldfastBytes
 import HoldfastCSystem
 import HoldfastPorts
 
-/// Writes small appends directly to the disk, without the page cache (O_DIRECT). On ext4, writing and syncing a page
+/// Writes small appends directly to the disk, bypassing the page cache (O_DIRECT). On ext4, writing and syncing a page
 /// then takes a third less time. Large appends use the cache, because consumers soon read them from there.
 ///
-/// A direct write consists of whole pages. If the log ends inside a page, the next append writes that page again. So a
-/// copy of the last written page is kept in memory. For the log-writer thread only.
+/// A direct write must consist of whole pages, so an append that starts inside a page rewrites that page. For this
+/// purpose a copy of the last written page is kept in memory. For the log-writer thread only.
 final class DirectAppends {
     /// Maximum size of a direct write, in bytes.
     static let maximumBytes = 64 << 10
@@ -98,7 +98,7 @@ final class DirectAppends {
         return number
     }
 
-    /// Returns false, with nothing written, if the file system rejects direct writes.
+    /// Writes `count` bytes of `memory`. Returns false, with nothing written, if the file system rejects O_DIRECT.
     private func write(_ count: Int, at offset: UInt64, _ direct: Int32, _ open: OpenFile) throws(DiskError) -> Bool {
         var done = 0
         while done < count {

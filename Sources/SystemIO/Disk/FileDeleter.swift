@@ -1,7 +1,7 @@
 import HoldfastPorts
 import Synchronization
 
-/// Deletes files on a thread of its own. Freeing the blocks of a large file takes long, and appends must not wait.
+/// Deletes files on its own thread, because freeing the blocks of a large file is slow and must not delay appends.
 final class FileDeleter: Sendable {
     private let disk: SystemDisk
     private let paths = WorkQueue<String>()
@@ -9,8 +9,8 @@ final class FileDeleter: Sendable {
 
     init(disk: SystemDisk) { self.disk = disk }
 
-    /// Gives the file a unique name and queues its deletion, so a new file with the old name is safe at once. The name
-    /// ends in `.tmp`: after a crash, the next start removes such files. A file that is already gone is no error.
+    /// Renames the file and queues its deletion, so that the old name can be reused at once. The new name ends in
+    /// `.tmp`, so the next start removes the file after a crash. A missing file is not an error.
     func discard(_ path: String) throws(DiskError) {
         let unique = "\(path).deleted-\(count.add(1, ordering: .relaxed).newValue).tmp"
         do {

@@ -5,15 +5,17 @@ struct DiskBatch: Sendable {
     let operations: [DiskOperation]
 }
 
-/// All batches that the log writer finds queued at once. Syncs of the same file are merged (group commit).
+/// The batches that the log writer takes from its queue together, with repeated syncs of a file merged (group commit).
 ///
-/// A sync is left out if a later sync of the same file can replace it. This has two conditions:
-/// - Only syncs follow in the batch of the earlier sync. If a batch syncs A and then writes B, A must be durable first.
-/// - Only writes and syncs are between the two syncs. A rename must not become durable before data written earlier.
+/// A sync is skipped in favour of a later sync of the same file if both conditions hold:
+/// - The rest of the earlier sync's batch has only syncs. If a batch syncs A and then writes B, A must be durable
+///   first.
+/// - Only writes and syncs lie between the two syncs. A rename must not become durable before data written earlier.
 struct GroupCommit {
     /// Operations in order; nil for a sync that a later one replaces.
     private(set) var steps: [DiskOperation?] = []
-    /// A batch is complete after step `completeAfter`: its last operation, or a later sync that replaces its last sync.
+    /// Token of each batch, and the index of the step that completes it: its last operation, or the later sync that
+    /// replaces its last sync.
     private(set) var batches: [(token: UInt64, completeAfter: Int)] = []
 
     init(_ taken: [DiskBatch]) {
@@ -39,8 +41,8 @@ struct GroupCommit {
                         steps[position] = nil
                         batches[index].completeAfter = max(batches[index].completeAfter, later)
                     } else {
-                        // If a write follows in the batch, this sync replaces no earlier one. `term-and-vote` has two
-                        // copies of its data: one must be durable before a later batch overwrites the other.
+                        // A sync that is followed by a write in its batch must not replace earlier syncs. For example,
+                        // one copy in `term-and-vote` must be durable before a later batch overwrites the other copy.
                         laterSync[file] = onlySyncsFollow ? position : nil
                     }
                 case .write, .reclaim:

@@ -3,8 +3,8 @@ import HoldfastCSystem
 import HoldfastPorts
 import Synchronization
 
-/// Runs batches of disk operations in order, on the log-writer thread. After a failure, it runs nothing more: the
-/// kernel may have dropped the data of a failed fsync, and the next fsync would succeed without that data.
+/// Runs batches of disk operations in order, on the log-writer thread. Stops for good after a failure, because the
+/// kernel may have dropped the data of a failed fsync, and the next fsync would then falsely succeed.
 final class LogWriter {
     private let disk: SystemDisk
     private let metrics: DiskMetrics
@@ -21,7 +21,7 @@ final class LogWriter {
         let offset: UInt64
         private(set) var end: UInt64
         private(set) var pieces: [ByteSlice]
-        /// Index of the first of these writes in `GroupCommit.steps`. If the writes fail, this step counts as failed.
+        /// Index of the first merged write in `GroupCommit.steps`. A failure is reported for that step.
         let firstStep: Int
 
         init(file: DiskFile, offset: UInt64, end: UInt64, pieces: [ByteSlice], firstStep: Int) {

@@ -6,7 +6,7 @@ import HoldfastPorts
 extension OpenFile {
     /// Maximum number of buffers in one write call (UIO_MAXIOV).
     private static let maximumBuffers = 1024
-    /// Number of zeros to write between two flushes, in bytes. One long flush would delay the flushes of the log.
+    /// Bytes of zeros to write between two flushes. A single large flush would delay the flushes of the log.
     private static let zeroFlushInterval: UInt64 = 8 << 20
     /// Alignment of writes that bypass the page cache (O_DIRECT), in bytes.
     private static let block: UInt64 = 4096
@@ -97,10 +97,11 @@ extension OpenFile {
         }
     }
 
-    /// Writes up to `count` zeros at `start`, but not beyond the end of the file. If the file already has data at
-    /// `start`, writes nothing. Returns the end of the zeros or of that data, at most `start + count`; if the file ends
-    /// at `start` or before, `start + count`. Returns `UInt64.max`, and writes nothing, if the file system does not
-    /// tell which parts of a file have data.
+    /// Writes up to `count` zeros at `start`, unless the file already has data there. Never extends the file.
+    /// - Returns: the end of the zeros or of the existing data, at most `start + count`. At or past the end of the
+    ///   file,
+    ///   `start + count`. `UInt64.max` if the file system cannot report which ranges hold data; nothing is written
+    ///   then.
     func fill(from start: UInt64, count: UInt64) throws(DiskError) -> UInt64 {
         let size = try fileSize()
         guard start < size else { return start + count }

@@ -3,13 +3,13 @@ import HoldfastCSystem
 import HoldfastPorts
 import Synchronization
 
-/// Open file. The descriptor stays open as long as a connection still has to send parts of the file.
+/// An open file. Its descriptor closes with the last reference, so queued sends to sockets keep it open.
 final class OpenFile: Sendable {
     let descriptor: Int32
     /// Path relative to the disk's root, for messages.
     let path: String
-    /// Whether a connection was asked to send parts of the file. Such a file must not be overwritten: the kernel sends
-    /// its pages without a copy, and does not say when the receiver has them.
+    /// Whether parts of the file were ever queued for a socket. Such a file must not be overwritten, because sendfile
+    /// uses its pages without a copy and does not report when it has finished with them.
     let hasQueuedRanges = Atomic<Bool>(false)
 
     init(descriptor: Int32, path: String) {

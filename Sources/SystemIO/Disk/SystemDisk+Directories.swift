@@ -19,7 +19,7 @@ extension SystemDisk {
         return entries.sorted { $0.name < $1.name }
     }
 
-    /// Entry with its size; nil if it was removed after it was listed.
+    /// Returns the directory entry with its size; nil if the file was removed after it was listed.
     private func entry(named name: String, in directory: String) throws(DiskError) -> DirectoryEntry? {
         var status = holdfast_file_status()
         let result = holdfast_status_at(absolute(directory) + "/" + name, &status)

@@ -17,8 +17,8 @@ package final class SystemDisk: Disk {
         var nextID: Int64 = 1
     }
 
-    /// Opens the root directory; with `creating`, creates it if it is missing. `exclusive` locks it until this object
-    /// is released, and fails if another process or `SystemDisk` has locked it.
+    /// Opens the root directory. With `creating`, creates a missing directory. With `exclusive`, locks the directory
+    /// for this object's lifetime, and fails if another process or `SystemDisk` holds the lock.
     package init(root: String, creating: Bool = true, exclusive: Bool = true) throws(DiskError) {
         self.root = root
         cacheIdentity = BootIdentity.current

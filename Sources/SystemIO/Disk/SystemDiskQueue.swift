@@ -46,7 +46,7 @@ package final class SystemDiskQueue: DiskQueue {
     package init(loop: EventLoop, disk: SystemDisk) throws(SystemError) {
         self.disk = disk
         self.loop = loop
-        // The handlers need `self`, which is not available yet. They get it later, through the relay.
+        // The handlers need `self`, which is not initialised yet. They reach it through `reference`, set below.
         let reference = WeakOwner()
         completions = loop.makeMailbox { reference.owner?.received($0) }
         sendResults = loop.makeMailbox { reference.owner?.received($0) }

@@ -4,11 +4,10 @@ import HoldfastPorts
 /// Writes zeros after the end of a slowly growing log file, so that the next appends only overwrite existing data. For
 /// the log-writer thread only.
 ///
-/// The first write to a reserved block also changes metadata, so syncing the page takes 1.5 times as long (ext4). If
-/// the log grows fast, no zeros are written: they would double the amount of data.
+/// On ext4, the first write to a preallocated block also changes metadata, which makes the sync 1.5 times as slow. If
+/// the log grows fast, no zeros are written, because they would double the amount of data.
 struct ZeroFiller {
-    /// Maximum number of zeros to write at a time, in bytes. If the log grows too fast for zeros, the next check comes
-    /// after it has grown by this amount.
+    /// Maximum bytes of zeros to write at a time. While the log grows fast, this is also the distance between checks.
     static let chunkSize: UInt64 = 1 << 20
     /// Zeros are written ahead only after an append of at most this many bytes.
     static let maximumAppendSize: UInt64 = 16 << 10
@@ -18,7 +17,7 @@ struct ZeroFiller {
     private var file: DiskFile?
     /// End of the last append to `file`.
     private var end: UInt64 = 0
-    /// Offset in `file`. When the log reaches it, `onWrite` decides again whether to write zeros.
+    /// File offset at which `onWrite` next decides whether to write zeros.
     private var nextCheckOffset: UInt64 = 0
     /// Number of bytes by which the log has grown since `onWrite` last decided whether to write zeros.
     private var growth: UInt64 = 0

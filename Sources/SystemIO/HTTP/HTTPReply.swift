@@ -1,9 +1,9 @@
-/// Sends the answer to one HTTP request. Call `send` once, now or later, on the event loop. If this object is released
-/// without an answer, the client gets status 500.
+/// Sends the response to one HTTP request. Call `send` once, now or later, on the event loop. If this object is
+/// released without a response, the client gets status 500.
 package final class HTTPReply {
     private weak var session: HTTPSession?
     private var isUsed = false
-    /// Called once when the request is answered, even if its connection is gone.
+    /// Called once when the response is sent, even if the connection has closed.
     package var onEnd: (() -> Void)?
 
     init(_ session: HTTPSession) { self.session = session }

@@ -21,7 +21,7 @@ package struct HTTPRequest: Sendable {
     package func header(_ name: String) -> String? { headers.first { $0.name == name }?.value }
 }
 
-/// Reason to answer with an error. The connection is closed after the answer.
+/// A request that must be refused with an HTTP error status. The connection is closed after the response.
 struct HTTPRequestError: Error, Equatable {
     let status: Int
     let reason: String
@@ -156,7 +156,7 @@ extension HTTPRequest {
         }
     }
 
-    /// `tchar` of RFC 9110 section 5.6.2.
+    /// Whether the byte may appear in an HTTP token (`tchar` in RFC 9110, section 5.6.2).
     private static func isToken(_ byte: UInt8) -> Bool {
         switch byte {
         case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),

@@ -3,13 +3,13 @@ import HoldfastBytes
 package struct HTTPServerSettings: Sendable {
     package var host: String
     package var port: UInt16
-    /// Maximum number of connections. Above it, the host with the most connections loses its least recently used one.
+    /// Maximum number of connections. At the limit, the least recently used connection of the busiest host is closed.
     package var maximumConnections = 64
     /// Maximum size of a request in bytes, head and body together.
     package var requestLimit = 8 * 1024
     /// Higher limits for requests to some paths. The head alone still has at most `requestLimit` bytes.
     package var pathLimits: [String: Int] = [:]
-    /// Time limit for a complete request, from its first byte. For the first request it starts with the connection.
+    /// Time limit for receiving a request, counted from its first byte. For the first request it starts on connect.
     package var requestTimeout = Duration.seconds(5)
     /// Time after which a connection that is kept open without a request is closed.
     package var idleTimeout = Duration.seconds(30)
@@ -73,7 +73,7 @@ package final class HTTPServer {
     private let listener: Listener
     private let connections: HTTPConnections
 
-    /// `route` is called on the loop for every request. It answers through the `HTTPReply`, at once or later.
+    /// Starts the server. `route` is called on the loop for each request, and may use its `HTTPReply` now or later.
     package init(
         loop: EventLoop, settings: HTTPServerSettings, route: @escaping (HTTPRequest, HTTPReply) -> Void
     ) throws(SystemError) {
@@ -90,7 +90,7 @@ package final class HTTPServer {
         }
     }
 
-    /// Creates a server whose `respond` answers every request at once.
+    /// Creates a server that responds to every request synchronously, with the result of `respond`.
     package convenience init(
         loop: EventLoop, settings: HTTPServerSettings, respond: @escaping (HTTPRequest) -> HTTPResponse
     ) throws(SystemError) {

@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Connection of `HTTPServer`. Serves one request at a time; the next ones wait in the buffer. Event-loop thread only.
+/// One connection of `HTTPServer`. Serves one request at a time, and buffers later requests. Event-loop thread only.
 final class HTTPSession: ConnectionHandler {
     let connection: Connection
     private let settings: HTTPServerSettings
@@ -27,7 +27,7 @@ final class HTTPSession: ConnectionHandler {
         awaitRequest(within: settings.requestTimeout)
     }
 
-    /// Whether the next request may be served. A client that does not read its answers is not served further.
+    /// Whether the next request may be served. False while earlier responses are unread (backpressure).
     private var isIdle: Bool { connection.isOpen && request == nil && connection.queuedBytes == 0 }
 
     private func awaitRequest(within timeout: Duration) {

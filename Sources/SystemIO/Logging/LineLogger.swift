@@ -56,7 +56,7 @@ package final class LineLogger: Sendable {
         if level <= .info { write(.info, event, list.map { ($0.key, $0.value as any CustomStringConvertible) }) }
     }
 
-    /// Logs how many lines were suppressed, if their period is over at `now`. Call it regularly.
+    /// Logs how many lines were suppressed, if the rate limiter's period has ended at `now`. Call it regularly.
     package func reportSuppressed(now: Instant = SystemClock.now) {
         for (event, count) in budget.withLock({ $0.advance(to: now) }) {
             write(max(level, .warning), "lines were left out", ["of": event, "count": count] as LogFields)
@@ -117,7 +117,7 @@ extension LineLogger {
         return "\(pad(year, 4))-\(pad(month, 2))-\(pad(dayOfMonth, 2))T\(clock.joined(separator: ":")).\(pad(rest, 3))Z"
     }
 
-    /// Gregorian date. The calculation lets a year begin on 1 March, so that a leap day is the last day of a year.
+    /// Converts a day count to a Gregorian date. Internally years begin on 1 March, so that a leap day comes last.
     private static func date(daysSince1970 days: Int) -> (year: Int, month: Int, day: Int) {
         let sinceEra = days + 719_468
         let era = Int(floorDivide(Int64(sinceEra), 146_097))

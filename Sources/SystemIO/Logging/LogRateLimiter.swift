@@ -1,8 +1,9 @@
 import HoldfastBytes
 
-/// Rate limit for log lines, so that no client can fill a disk or hide other events with its own.
+/// Rate limit for log lines, so that no client can fill a disk or drown out other events.
 ///
-/// Each event has a budget for a period. Lines about one subject, such as a host or a queue, get only a share of it.
+/// Each event has a budget of lines per period. Lines about one subject, such as a host or a queue, get only a share of
+/// that budget.
 struct LogRateLimiter {
     static let period = Duration.seconds(10)
     static let linesPerEvent = 60
@@ -37,7 +38,8 @@ struct LogRateLimiter {
         return true
     }
 
-    /// Begins a new period if the last one is over at `now`. Returns the events with suppressed lines, sorted by name.
+    /// Begins a new period if the current one has ended at `now`. Returns the ended period's counts of suppressed
+    /// lines, sorted by event; empty if the period continues.
     mutating func advance(to now: Instant) -> [(event: String, suppressed: Int)] {
         guard now >= periodEnd else { return [] }
         periodEnd = now + Self.period

@@ -1,7 +1,7 @@
 import HoldfastCSystem
 
 extension EventLoop {
-    /// Calls `handler` on the event loop when one of `signals` arrives. They no longer interrupt the calling thread.
+    /// Calls `handler` on the event loop when one of `signals` arrives. Blocks these signals for the calling thread.
     package func handleSignals(
         _ signals: [Int32], _ handler: @escaping (Int32) -> Void
     ) throws(SystemError) {

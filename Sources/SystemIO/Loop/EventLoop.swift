@@ -24,7 +24,7 @@ package final class EventLoop: Clock {
     private var deferredWork: [() -> Void] = []
     private var turnEndHooks: [() -> Void] = []
     private var flushables: [any TurnFlushable] = []
-    /// Connections whose input waits because a turn had no time left, in the order in which they are served.
+    /// Connections whose input was postponed because a turn ran out of time, in the order in which they will be served.
     private var postponed = Deque<Connection>()
     private var stopRequested = false
     private var lastConnectionID: UInt64 = 0
@@ -32,14 +32,13 @@ package final class EventLoop: Clock {
     /// Buffer for the list of byte ranges that one system call sends. All connections of the loop share it.
     let pieces: UnsafeMutablePointer<holdfast_piece>
 
-    /// Time after which a turn handles no more requests of clients.
+    /// Time budget of one turn for client requests. Further requests wait for the next turn.
     private static let dispatchLimit = Duration.milliseconds(10)
     private static let readyCapacity = 256
     static let vectorCapacity = 256
     private static let wakerTag = UInt64.max
 
-    /// Registered descriptor. The number of a closed descriptor can be used again. `generation` then shows whether an
-    /// event is meant for the old or the new one.
+    /// A registered descriptor. Descriptor numbers are reused after a close, so `generation` identifies stale events.
     private struct Registration {
         var handler: (any EventHandler)?
         var generation: UInt32 = 0
@@ -144,8 +143,8 @@ extension EventLoop {
 // MARK: - Time for clients
 
 extension EventLoop {
-    /// Whether this turn has used up its time for clients. The check follows every request, so it reads the kernel's
-    /// cheapest clock, which is a few milliseconds behind.
+    /// Whether this turn has used up its time for clients. This runs after every request, so it uses the kernel's cheap
+    /// coarse clock, which lags by a few milliseconds.
     var isTurnOverBudget: Bool {
         var time = timespec()
         clock_gettime(CLOCK_MONOTONIC_COARSE, &time)
@@ -158,7 +157,8 @@ extension EventLoop {
 
     func postpone(_ connection: Connection) { postponed.append(connection) }
 
-    /// Serves at least one connection, so that clients make progress even if peers fill every turn.
+    /// Serves postponed connections until the turn's time is up. Always serves at least one, so that peer traffic
+    /// cannot starve clients.
     private func servePostponed() {
         while let connection = postponed.popFirst() {
             connection.takeTurn()

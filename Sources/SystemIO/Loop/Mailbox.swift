@@ -1,7 +1,7 @@
 import Synchronization
 
-/// Queue of messages from any thread to one event loop. It needs no size limit: messages only answer requests of the
-/// loop or report new connections, and both are limited.
+/// Queue of messages from any thread to one event loop. It needs no size limit: each message is either the result of
+/// the loop's own request or a new connection, and both are limited elsewhere.
 package final class Mailbox<Message: Sendable>: Sendable {
     private let queue = Mutex<[Message]>([])
     private let waker: Waker

@@ -5,7 +5,7 @@ package struct TimerID: Hashable, Sendable {
     let rawValue: UInt64
 }
 
-/// Binary heap of timers by deadline. Cancelled timers are removed later: when they come first, or when they are many.
+/// Binary heap of timers by deadline. Cancelled timers are removed lazily: at the top, or when they are the majority.
 struct TimerHeap {
     private struct Entry: Comparable {
         let deadline: Instant
@@ -41,8 +41,8 @@ struct TimerHeap {
         return heap.min?.deadline
     }
 
-    /// Removes the timers due at `now` and returns them, earliest first. The caller runs them only after this call: a
-    /// timer that starts itself again without delay would otherwise never let the loop continue.
+    /// Removes and returns the timers that are due at `now`, earliest first. They are collected before any runs, so
+    /// that a timer that reschedules itself without delay cannot block the loop.
     mutating func due(at now: Instant) -> [TimerID] {
         var result: [TimerID] = []
         while let top = heap.min, top.deadline <= now {

@@ -1,9 +1,10 @@
 import HoldfastCSystem
 import Synchronization
 
-/// Wakes one event loop from any thread. This takes a system call only if the loop sleeps. The waking thread sets
-/// `pending`, then reads `sleeping`. The loop sets `sleeping`, then reads `pending`. So at least one of them notices
-/// the other (Dekker's algorithm).
+/// Wakes one event loop from any thread, with a system call only if the loop sleeps.
+///
+/// The waking thread sets `pending`, then reads `sleeping`. The loop sets `sleeping`, then reads `pending`. So at least
+/// one side sees the other's flag, and no wake-up is lost (Dekker's algorithm).
 final class Waker: Sendable {
     let descriptor: Int32
     private let pending = Atomic<Bool>(false)
@@ -32,7 +33,7 @@ final class Waker: Sendable {
         return false
     }
 
-    /// Whether a message was posted since the last call.
+    /// Marks the loop as awake. Returns whether a message was posted since the last call.
     func awake() -> Bool {
         sleeping.store(false, ordering: .sequentiallyConsistent)
         return pending.exchange(false, ordering: .sequentiallyConsistent)

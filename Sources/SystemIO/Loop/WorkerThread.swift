@@ -11,7 +11,7 @@ package final class WorkerThread: Sendable {
         init(_ run: @escaping @Sendable () -> Void) { self.run = run }
     }
 
-    /// Starts a thread that calls `run`. The operating system cuts `name` after 15 bytes.
+    /// Starts a thread that calls `run`. The operating system truncates `name` to 15 bytes.
     package init(_ name: String, _ run: @escaping @Sendable () -> Void) throws(SystemError) {
         let body = Unmanaged.passRetained(Body(run))
         var handle: UInt64 = 0

@@ -21,7 +21,7 @@ enum PeerHandshake: Equatable {
     }
 
     enum HandshakeError: Error, Equatable, CustomStringConvertible {
-        /// The sender is not a Holdfast node, so it gets no answer.
+        /// The sender is not a Holdfast node, so it gets no response.
         case notOurProtocol
         case version(UInt16)
         case malformed(DecodeError)
@@ -45,7 +45,7 @@ enum PeerHandshake: Equatable {
     static let maximumFrame = 1024
     private static let maximumText = 512
 
-    /// Text to refuse a second connection between two nodes. The refused node recognises it as normal after a restart.
+    /// Refusal text for a second connection between two nodes. The receiver recognises this text as harmless.
     static func duplicate(openedBy node: NodeID) -> String {
         "duplicate connection closed; node \(node) opens this link"
     }

@@ -4,12 +4,12 @@ import HoldfastPorts
 
 /// TCP connections (links) to the other nodes of a cluster, on a separate port. For the event-loop thread only.
 ///
-/// In each pair of nodes, the one with the lower id connects to the other. The other one connects only after a long
-/// time without a link. A new link replaces an older one, which may be dead after a crash. A connection becomes a
-/// link only after both sides have proved the cluster key. Until then it delivers nothing and replaces nothing.
+/// In each pair of nodes, the node with the lower id connects. The node with the higher id connects only after a long
+/// time without a link. A new link replaces an older link, which may be dead after a crash. A connection becomes a link
+/// only after both sides have proved that they know the cluster key; until then it delivers and replaces nothing.
 ///
-/// A node that was removed from the cluster, or is not a member yet, is a non-member. It may connect to this node, and
-/// then learns that it is no member. This node never connects to it.
+/// A non-member is a node that was removed from the cluster or has not joined yet. It may connect to this node to learn
+/// that it is not a member. This node never connects to a non-member.
 package final class PeerLinks: Transport {
     package var deliver: ((TransportEvent) -> Void)?
     /// Called for each problem with a link. The problem is also logged.
@@ -22,14 +22,14 @@ package final class PeerLinks: Transport {
     private let entropy = SystemEntropy()
     private let tls: PeerTLS?
     private let acceptor: Acceptor
-    /// Closures that close the accepted connections whose other side has not proved the cluster key yet.
+    /// Accepted connections that have not authenticated yet, each as a closure that closes it.
     private var unauthenticated: FairConnectionLimiter<(_ reason: String) -> Void>
     private var links: [NodeID: PeerLink] = [:]
     private var refusals = RefusalLogFilter()
     private var isShutDown = false
 
-    /// Normal number of connections in a row that are refused as duplicates: after a restart, both nodes may connect at
-    /// once. If there are more, another process may be running with this node's id.
+    /// Number of consecutive duplicate refusals that is still normal, because after a restart both nodes may connect at
+    /// once. More suggest that another process is running with this node's id.
     private static let expectedDuplicates = 2
 
     /// Starts listening. Call `setPeers` to connect to other nodes.
@@ -225,7 +225,7 @@ extension PeerLinks {
         }
     }
 
-    /// Makes the kernel notice soon that a peer has vanished. By default this takes a quarter of an hour.
+    /// Enables TCP keepalive and a send timeout, to detect a dead peer in seconds instead of a quarter of an hour.
     private func enableDeadPeerDetection(_ descriptor: Int32) {
         let result = holdfast_set_dead_peer_detection(
             descriptor, settings.keepaliveSeconds, settings.unacknowledgedMilliseconds)
@@ -246,7 +246,7 @@ extension PeerLinks {
         for _ in 0..<min(link.failures, 32) where delay < settings.maximumBackoff { delay = delay * 2 }
         delay = max(min(delay, settings.maximumBackoff), .nanoseconds(2))
         if !dials(link) { delay = settings.reverseDialDelay }
-        // Half of the pause is random, so that nodes that lost their links together do not reconnect together.
+        // Add jitter, so that nodes that lost their links together do not all reconnect at the same time.
         let jittered = delay / 2 + .nanoseconds(entropy.next() % UInt64((delay / 2).wholeNanoseconds))
         link.retryTimer = loop.schedule(after: jittered) { [weak self] in
             link.retryTimer = nil
@@ -254,8 +254,8 @@ extension PeerLinks {
         }
     }
 
-    /// Stops connecting to a node that is no longer a peer. An open link stays open, so that this node can tell the
-    /// other one that it was removed.
+    /// Stops connecting to a node that is no longer a peer. An open link stays open, so that the removed node can be
+    /// told of its removal.
     private func exclude(_ link: PeerLink) {
         link.address = nil
         link.attempt += 1
@@ -285,7 +285,7 @@ extension PeerLinks {
 // MARK: - Sessions
 
 extension PeerLinks {
-    /// Reason to refuse a node that has connected and proved the key; nil if it may connect.
+    /// Reason to refuse a node that has connected and authenticated; nil if it is accepted.
     func reasonToRefuse(_ peer: NodeID) -> String? {
         guard let link = links[peer], link.address != nil else {
             let nonMembers = links.values.count { $0.address == nil }
@@ -322,8 +322,7 @@ extension PeerLinks {
         switch session.phase {
         case .over: break
         case .accepted:
-            // Omit the other side's port, which the error contains. Otherwise each refusal would look new and be
-            // logged.
+            // Report the error without the remote port. Otherwise each refusal would look new and be logged again.
             if case .failed(let error) = reason { return reportIncoming(session.connection.peer, error.reason) }
             let mismatch = reason.unexpectedProtocol.map { "\($0.name(of: "client")) connected to the peer port" }
             reportIncoming(session.connection.peer, mismatch ?? "\(reason)")
@@ -355,7 +354,7 @@ extension PeerLinks {
         }
     }
 
-    /// Handles a refusal by the peer. Tries again after a long pause: the cause may disappear, such as a wrong address.
+    /// Handles a refusal by the peer. Retries after a long pause, because a cause such as a wrong address may be fixed.
     func refused(_ session: PeerSession, _ reason: String) {
         guard case .dialled(let peer) = session.phase, let link = links[peer], link.handshake === session
         else { return }

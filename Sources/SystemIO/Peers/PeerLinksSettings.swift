@@ -18,7 +18,7 @@ package struct PeerLinksSettings: Sendable {
     package let localID: NodeID
     /// Identity of the cluster: 16 bytes, equal on all its nodes.
     package let clusterID: ByteSlice
-    /// Key that peers must prove. With nil, this node dials only loopback addresses, and peers must have no key.
+    /// Shared secret that peers must know. If nil, this node dials only loopback addresses, and peers must have no key.
     package let key: ClusterKey?
     package let listenHost: String
     package let listenPort: UInt16
@@ -29,8 +29,8 @@ package struct PeerLinksSettings: Sendable {
     package var handshakeTimeout = Duration.seconds(2)
     package var minimumBackoff = Duration.milliseconds(50)
     package var maximumBackoff = Duration.seconds(1)
-    /// Time without a link after which the node with the higher id connects, too. Normally the one with the lower id
-    /// connects. If that node has removed the other from its peers, the other can learn this only by connecting itself.
+    /// Time without a link after which the node with the higher id also dials. Normally only the node with the lower id
+    /// dials, but it never dials a removed node. A removed node must therefore dial to learn of its removal.
     package var reverseDialDelay = Duration.seconds(5)
     /// Maximum number of links to non-members: nodes that were removed from the cluster or have not joined it yet.
     package var maximumNonMembers = 32
@@ -38,7 +38,7 @@ package struct PeerLinksSettings: Sendable {
     package var unacknowledgedMilliseconds: Int32 = 5_000
     /// Idle time before the kernel probes the other side of a link. After three lost probes, the link is closed.
     package var keepaliveSeconds: Int32 = 2
-    /// Maximum number of accepted connections that have not proved the key yet.
+    /// Maximum number of accepted connections that have not authenticated yet.
     package var maximumUnauthenticated = 128
 
     package init(localID: NodeID, clusterID: ByteSlice, key: ClusterKey?, listenHost: String, listenPort: UInt16) {
@@ -58,7 +58,7 @@ package enum PeerReport: Sendable, Equatable {
     /// The peer refused the handshake for this reason.
     case refused(by: NodeID, reason: String)
     case refusedIncoming(address: String, reason: String)
-    /// This node could not connect to the peer, or got no valid answer in time.
+    /// This node could not connect to the peer, or got no valid response in time.
     case dialFailed(NodeID, reason: String)
     /// An established link broke.
     case linkLost(NodeID, reason: String)

@@ -10,16 +10,17 @@ final class PeerSession: ConnectionHandler {
     private var deadline: TimerID?
 
     enum Phase: Equatable {
-        /// This node has accepted the connection. The other side has not proved the cluster key yet.
+        /// This node has accepted the connection. The other side has not authenticated yet.
         case accepted
-        /// This node has opened the connection. The other side has not proved the cluster key yet.
+        /// This node has opened the connection. The other side has not authenticated yet.
         case dialled(NodeID)
         case up(NodeID)
         /// The handshake was refused or has failed. Further input is ignored.
         case over
     }
 
-    /// `peer` is the node that was dialled; nil for an accepted connection. `certifiedName` is nil without TLS.
+    /// Creates a session and starts its handshake timer. `peer` is the node that was dialled; nil for an accepted
+    /// connection. `certifiedName` is the common name in the peer's certificate; nil without TLS.
     init(_ connection: Connection, to peer: NodeID?, certifiedName: String?, _ links: PeerLinks) {
         self.connection = connection
         self.links = links

@@ -5,7 +5,7 @@ import HoldfastCSystem
 /// Accepts TCP connections on one port and hands out their descriptors. For the event-loop thread only.
 final class Acceptor {
     let port: UInt16
-    /// Called for each new connection. Takes over its non-blocking descriptor, and must close it.
+    /// Called for each new connection. The callback owns the non-blocking descriptor, and must close it.
     var onAccept: ((Int32, SocketAddress) -> Void)?
     /// Called when accepting fails for lack of descriptors or memory. The acceptor tries again after a pause.
     var onFailure: ((SystemError) -> Void)?

@@ -76,7 +76,7 @@ package final class BlockingConnection {
         }
     }
 
-    /// Sends some of `bytes` and returns their number. If the socket is full, waits until it is writable and returns 0.
+    /// Sends part of `bytes`, and returns the count. If the socket is full, waits until it is writable and returns 0.
     private func sendSome(_ bytes: ByteSlice, until limit: Instant) throws(BlockingError) -> Int {
         if let tls {
             let progress = bytes.withUnsafeBytes { tls.write($0) }
@@ -96,7 +96,7 @@ package final class BlockingConnection {
         return 0
     }
 
-    /// Returns the next frame, without its four-byte length. `maximum`, in bytes, has an effect only in the first call.
+    /// Returns the next frame, without its four-byte length. The first call's `maximum` limits all frames.
     package func receiveFrame(maximum: Int) throws(BlockingError) -> ByteSlice {
         let limit = Self.deadline(timeoutMilliseconds)
         var assembler = self.assembler ?? FrameAssembler(maximumFrame: maximum)
@@ -121,7 +121,7 @@ package final class BlockingConnection {
         return ByteSlice(storage: storage, lower: 0, count: received)
     }
 
-    /// Reads bytes into `buffer` and returns their number; 0 if the server has closed the connection.
+    /// Reads into `buffer` and returns the byte count; 0 if the server has closed the connection.
     private func receive(
         into buffer: UnsafeMutableRawBufferPointer, until limit: Instant
     ) throws(BlockingError) -> Int {
@@ -149,7 +149,7 @@ package final class BlockingConnection {
         case .needsReadable: try wait(HOLDFAST_READABLE, operation, until: limit)
         case .needsWritable: try wait(HOLDFAST_WRITABLE, operation, until: limit)
         case .ended: throw .closedByPeer(target: target)
-        // TLS failed after the handshake. With TLS 1.3, a server rejects the client's certificate only then.
+        // With TLS 1.3, a rejected client certificate shows up only here, after the handshake.
         case .failed(let reason):
             throw tls.isCutOff ? .closedByPeer(target: target) : .brokenTLS(target: target, reason: reason)
         }

@@ -27,7 +27,7 @@ final class BlockingResolver: Sendable {
         if eventDescriptor >= 0 { holdfast_close(eventDescriptor) }
     }
 
-    /// Resolves `host`. Returns nil if there is no answer within the given number of milliseconds.
+    /// Resolves `host`. Returns nil if there is no response within the given number of milliseconds.
     static func resolve(host: String, port: UInt16, milliseconds: Int) throws(SystemError) -> SocketAddress? {
         if let literal = SocketAddress.literal(host, port) { return literal }
         let resolver = try BlockingResolver(host: host, port: port)

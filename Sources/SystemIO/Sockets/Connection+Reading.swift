@@ -23,7 +23,7 @@ extension Connection {
             assembler.filled(count)
             deliverFrames()
             budget -= count
-            // A short read has emptied the socket, so another call is unnecessary.
+            // A short read means that the socket is empty, so another call is unnecessary.
             if state != .open || isReadingPaused || isPostponed || count < buffer.count { return }
         }
     }

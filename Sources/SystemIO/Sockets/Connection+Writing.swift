@@ -61,7 +61,7 @@ extension Connection: TurnFlushable {
         }
     }
 
-    /// Sends queued bytes with one system call. Returns their number; 0 if the socket is full or the connection ended.
+    /// Sends queued bytes with one system call. Returns the byte count; 0 if the socket is full or has failed.
     private func writeGathered() -> Int {
         let (used, bytes, fileFollows) = output.gather(loop.pieces, capacity: EventLoop.vectorCapacity)
         let sent = holdfast_send(descriptor, loop.pieces, Int32(used), fileFollows ? 1 : 0)

@@ -5,10 +5,10 @@ import HoldfastPorts
 
 /// Non-blocking TCP connection. For the event-loop thread only.
 ///
-/// Queued output is written at the end of each iteration of the event loop, in as few system calls as possible. Parts
-/// of files are sent by a disk thread. While it sends, no other thread writes to the socket or closes it.
+/// Queued output is written at the end of each iteration of the event loop, in as few system calls as possible. File
+/// ranges are sent by a disk thread; meanwhile no other thread writes to the socket or closes it.
 package final class Connection {
-    /// Unique among the connections of one event loop.
+    /// Id of the connection, unique within its event loop.
     package let id: UInt64
     /// "address:port" of the other side.
     package let peer: String
@@ -45,7 +45,7 @@ package final class Connection {
         case open, flushing, lingering, closed
     }
 
-    /// Whether a frame larger than the receive buffer waits for memory from `receiveMemory`, or is arriving.
+    /// State of a frame that is larger than the receive buffer: waiting for memory from `receiveMemory`, or arriving.
     enum LargeFrame {
         case none, waiting, arriving
     }
@@ -146,7 +146,7 @@ extension Connection {
         }
     }
 
-    /// Sends the queued output, then closes, at the latest after the time limit. Ignores further output and input.
+    /// Sends the queued output and then closes, or closes after `timeout`. Further output and input are ignored.
     package func closeAfterFlush(within timeout: Duration = .seconds(5)) {
         guard state == .open else { return }
         state = .flushing
@@ -156,8 +156,8 @@ extension Connection {
         queueFlush()
     }
 
-    /// Ends the sending side, and discards input until the other side closes. If a socket is closed with unread input,
-    /// the kernel sends a reset that can overtake the last response.
+    /// Shuts down the sending side, and discards input until the other side closes. Closing with unread input would
+    /// make the kernel send a reset, and the client could lose the last response.
     func linger() {
         guard state == .flushing else { return }
         state = .lingering

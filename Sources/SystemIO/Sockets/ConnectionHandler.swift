@@ -48,8 +48,9 @@ package struct ConnectionSettings: Sendable {
     package var receive: ReceiveMode
     /// Size of the receive buffer for small frames, in bytes. Every connection has one, even while it is idle.
     package var receiveBuffer = 64 * 1024
-    /// Maximum number of bytes to read and to write at once, before other connections are served.
+    /// Maximum number of bytes to read at once, before other connections are served.
     package var readBudget = 1 << 20
+    /// Maximum number of bytes to write at once, before other connections are served.
     package var writeBudget = 4 << 20
     /// SO_SNDBUF and SO_RCVBUF, in bytes; 0 leaves them to the operating system.
     package var kernelBuffers = 0

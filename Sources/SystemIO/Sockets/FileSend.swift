@@ -17,7 +17,7 @@ final class FileChunk: Sendable {
     }
 }
 
-/// Job for the disk's reader thread: sends parts of files to one socket. No other thread may write to it meanwhile.
+/// Job for the disk reader thread that sends file ranges to one socket, which no other thread may use meanwhile.
 struct FileSend: Sendable {
     let id: UInt64
     let socket: Int32

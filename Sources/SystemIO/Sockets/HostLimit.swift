@@ -20,7 +20,7 @@ package final class HostLimit: Sendable {
 
     package var refusedConnections: UInt64 { refusals.load(ordering: .relaxed) }
 
-    /// Address in "address:port", as in access rules: without brackets, and IPv4 in IPv4 form even on an IPv6 port.
+    /// Extracts the address from "address:port", in the form of access rules: no brackets, and no IPv4-mapped prefix.
     package static func host(of peer: String) -> String {
         var host = peer.lastIndex(of: ":").map { peer[..<$0] } ?? peer[...]
         if host.hasPrefix("["), host.hasSuffix("]") { host = host.dropFirst().dropLast() }

@@ -6,7 +6,7 @@ package struct ListenerSettings: Sendable {
     /// Port; with 0 the operating system chooses one, which `Listener.port` returns.
     package var port: UInt16
     package var maximumConnections: Int
-    /// Limit for each address; nil if there is none.
+    /// Limit on the connections from each client address; nil for no limit.
     package var hosts: HostLimit?
     package var connection: ConnectionSettings
 
@@ -35,7 +35,7 @@ package final class Listener {
     private var acceptor: Acceptor?
     private var connections: [UInt64: Connection] = [:]
 
-    /// Makes a listener that opens no port and serves only what it adopts.
+    /// Creates a listener that opens no port, and serves only the connections passed to `adopt`.
     package init(adoptingOn loop: EventLoop, settings: ListenerSettings, files: SystemDiskQueue?) {
         self.loop = loop
         self.settings = settings
@@ -83,7 +83,7 @@ package final class Listener {
                 loop: loop, descriptor: descriptor, id: loop.newConnectionID(), peer: peer,
                 settings: settings.connection, files: files)
         } catch {
-            // Give up only this connection. If descriptors or memory ran out, `acceptor` will fail, too, and pause.
+            // Drop only this connection. If descriptors or memory have run out, `acceptor` will fail too, and back off.
             onAcceptFailure?(error)
             settings.hosts?.release(peer)
             return

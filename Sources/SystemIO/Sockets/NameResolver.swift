@@ -1,4 +1,4 @@
-/// Resolves names for an event loop. Each name gets its own thread, so that a slow answer does not delay the others.
+/// Resolves host names for an event loop. Each lookup gets its own thread, so that a slow one delays no other lookup.
 final class NameResolver {
     private struct Resolution: Sendable {
         let id: UInt64

@@ -35,7 +35,7 @@ struct OutputQueue {
         count = 0
     }
 
-    /// Parts of files at the front of the queue, up to the next bytes; empty if bytes come first.
+    /// Returns the consecutive file ranges at the front of the queue; empty if the queue begins with bytes in memory.
     func headFiles() -> [FileChunk] {
         var files: [FileChunk] = []
         for chunk in chunks {

@@ -1,10 +1,10 @@
 import HoldfastBytes
 import HoldfastPorts
 
-/// Memory limit for arriving frames that are larger than a connection's receive buffer. Many connections share it. A
-/// connection that must wait for memory is not read. For the event-loop thread only.
+/// Shared memory budget for incoming frames that are larger than a connection's receive buffer. A connection stops
+/// reading while it waits for memory. For the event-loop thread only.
 package final class ReceiveMemory {
-    /// Whether the node is overloaded: large frames then wait even if there is memory. Call `proceed` when it ends.
+    /// Whether the node is overloaded. Large frames then wait even if there is memory. Call `proceed` afterwards.
     package var isOverloaded: () -> Bool = { false }
 
     private let loop: EventLoop
@@ -24,8 +24,9 @@ package final class ReceiveMemory {
         var since = Instant.zero
     }
 
-    /// `limit` is in bytes; a larger frame is received only if no other one is arriving. While connections wait for
-    /// memory, each frame must arrive within `frameTimeout` (default: Kafka's `request.timeout.ms`).
+    /// Creates a budget of `limit` bytes. A larger frame is received only while no other frame is arriving. While
+    /// connections wait for memory, each frame must arrive within `frameTimeout` (default: Kafka's
+    /// `request.timeout.ms`).
     package init(loop: EventLoop, limit: Int, frameTimeout: Duration = .seconds(30)) {
         self.loop = loop
         self.limit = limit
@@ -34,7 +35,7 @@ package final class ReceiveMemory {
 
     package var waitingCount: Int { waiting.count }
 
-    /// Continues with the waiting frames, as long as there is memory for them.
+    /// Grants memory to waiting frames, in order, while there is enough.
     package func proceed() {
         while let next = waiting.first, hasCapacity(next.bytes) {
             waiting.removeFirst()

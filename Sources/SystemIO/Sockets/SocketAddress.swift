@@ -16,7 +16,7 @@ struct SocketAddress: Sendable, CustomStringConvertible {
         raw = address
     }
 
-    /// Address in `host` if it is a literal; nil for a name that needs a name server.
+    /// Parses `host` as an IP address; nil if it is a name that needs a DNS lookup.
     static func literal(_ host: String, _ port: UInt16) -> SocketAddress? {
         do throws(SystemError) {
             return try SocketAddress(host: host, port: port, numericOnly: true)

@@ -1,7 +1,7 @@
 import HoldfastBytes
 
-/// Protocol that the other side uses by mistake, on a connection for frames that begin with a four-byte length. Its
-/// first bytes, such as "GET ", are then read as a length, usually one that is not permitted.
+/// Protocol that a client or server has used by mistake on a port for length-prefixed frames. It is recognised by its
+/// first four bytes, such as "GET ", which usually form an invalid length.
 package enum UnexpectedProtocol: Sendable {
     case http
     case tls

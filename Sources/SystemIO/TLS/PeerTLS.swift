@@ -1,8 +1,8 @@
 import HoldfastCSystem
 import HoldfastPorts
 
-/// Mutual TLS for the links between nodes. Its own thread does handshakes and encryption, and the node gets a local
-/// socket for each link. For the event-loop thread only.
+/// Mutual TLS for the links between nodes. A separate thread does the handshakes and the encryption, and gives the node
+/// a plaintext local socket for each link. Call the methods on the event-loop thread only.
 package final class PeerTLS {
     enum Outcome: Sendable {
         /// The handshake is complete. The receiver takes over the local socket `descriptor`.
@@ -15,7 +15,8 @@ package final class PeerTLS {
         case cancel(id: UInt64, reason: String)
     }
 
-    /// Maximum number of accepted sockets that wait for the TLS thread. The node accepts faster than that thread works.
+    /// Maximum number of accepted sockets that wait for the TLS thread. Without a limit the queue could grow forever,
+    /// because accepting is faster than a handshake.
     private static let backlog = 512
 
     private var commands: Mailbox<Command>?
@@ -41,7 +42,7 @@ package final class PeerTLS {
         }
     }
 
-    /// Takes over a connected socket and begins its handshake. Calls `done` exactly once, also after `cancel`.
+    /// Takes over a connected socket and begins its handshake. Calls `done` exactly once, even after `cancel`.
     func begin(_ id: UInt64, _ descriptor: Int32, isDialled: Bool, _ done: @escaping (Outcome) -> Void) {
         guard isDialled || waiting.count < Self.backlog else {
             holdfast_close(descriptor)
@@ -60,7 +61,7 @@ private final class PeerPipes {
     private let loop: EventLoop
     private let context: TLSContext
     private let outcomes: Mailbox<(UInt64, PeerTLS.Outcome)>
-    /// Pipes during their handshake. After it, the loop keeps them alive while their sockets are open.
+    /// Pipes whose handshake is in progress, by id. Afterwards the loop keeps a pipe alive while its sockets are open.
     private var handshakes: [UInt64: TLSPipe] = [:]
 
     init(loop: EventLoop, context: TLSContext, outcomes: Mailbox<(UInt64, PeerTLS.Outcome)>) {

@@ -23,7 +23,7 @@ package struct TLSSetupError: Error, CustomStringConvertible {
 
     /// Error for a file without usable `content`, such as a certificate. `setting` is the setting that names the file.
     init(_ setting: String, _ file: String, without content: String) {
-        // The first reason in OpenSSL's error queue is the cause of the others.
+        // Use the first reason in OpenSSL's error queue: it is the root cause.
         var reason: String?
         var code = ERR_get_error()
         while code != 0 {

@@ -54,8 +54,7 @@ private final class TLSClients {
     private let logger: LineLogger
     private let onArrival: @Sendable (TLSListener.Arrival) -> Void
     private var connectionCount = 0
-    /// Clients whose handshake is not complete. They may use half of the connection limit, so they cannot fill the
-    /// port.
+    /// Clients whose handshake is in progress. They are limited to half of the connections, so cannot fill the port.
     private var handshakes: FairConnectionLimiter<TLSPipe>
 
     init(

@@ -2,9 +2,8 @@ import Glibc
 import HoldfastBytes
 import HoldfastCSystem
 
-/// Passes the bytes of one client between its TLS socket and a local socket, where the node serves it. TLS thread only.
-/// An event reports a socket only once, when it becomes ready (edge-triggered). So `work` transfers bytes until neither
-/// socket is ready.
+/// Copies one client's bytes between its TLS socket and a plaintext local socket to the node. For the TLS thread only.
+/// Both sockets are edge-triggered, so `work` must transfer bytes until neither socket is ready.
 final class TLSPipe {
     private enum Phase {
         case handshake, open

@@ -34,7 +34,7 @@ final class TLSSession {
 
     deinit { SSL_free(session) }
 
-    /// Makes a new session begin the handshake. Its owner must check the name in the other side's certificate.
+    /// Makes a new session the client side of the handshake. The caller must check the name in the peer's certificate.
     func becomeClient() { SSL_set_connect_state(session) }
 
     func handshake() -> Progress {
@@ -52,8 +52,8 @@ final class TLSSession {
         return progress(SSL_write(session, bytes.baseAddress, Int32(clamping: bytes.count)))
     }
 
-    /// Reason in the TLS alert that ended the connection; nil if there is none. Call this only after a write was cut
-    /// off.
+    /// Reads the reason from the TLS alert that ended the connection; nil if there is none. Call this only after a
+    /// write has failed with `isCutOff`.
     func readAlert() -> String? {
         let progress = withUnsafeTemporaryAllocation(byteCount: 1, alignment: 1) { read(into: $0) }
         guard case .failed(let reason) = progress, !isCutOff else { return nil }

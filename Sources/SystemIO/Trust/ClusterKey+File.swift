@@ -10,7 +10,7 @@ package struct KeyFileError: Error, CustomStringConvertible {
     init(_ path: String, _ problem: String) { description = "key file \(path): \(problem)" }
 }
 
-/// A key file holds the 32 bytes of the key and nothing else. All functions block.
+/// Reads and writes key files, which hold just the 32 bytes of the key. All functions block.
 extension ClusterKey {
     /// Name of the key file in a data directory.
     package static let fileName = "cluster.key"
@@ -27,7 +27,7 @@ extension ClusterKey {
             let found = count > Self.size ? "more" : "\(count)"
             throw KeyFileError(path, "a cluster key has \(Self.size) bytes, and this file has \(found); \(advice)")
         }
-        // A damaged file often reads as zeros. Everybody could guess that key.
+        // Reject a key of all zeros: a damaged file often reads as zeros, and anybody could guess that key.
         guard content.contains(where: { $0 != 0 }) else { throw KeyFileError(path, "it holds only zeros; \(advice)") }
         self.init(bytes: ByteSlice(content.prefix(count)))
     }
@@ -40,7 +40,7 @@ extension ClusterKey {
         return try ClusterKey(file: path)
     }
 
-    /// Writes the key file of a data directory durably, with mode 0600. Replaces an older file in a single step.
+    /// Writes the key file of a data directory durably, with mode 0600. Replaces an existing file atomically.
     package func write(to disk: SystemDisk) throws(KeyFileError) {
         let draft = Self.fileName + ".new"
         let path = disk.absolute(draft)

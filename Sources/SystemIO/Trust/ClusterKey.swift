@@ -10,7 +10,7 @@ package struct ClusterKey: Sendable {
 
     package static func random() -> ClusterKey { ClusterKey(bytes: SystemEntropy().bytes(size)) }
 
-    /// Purposes of the key. Each HMAC covers its purpose, so that it cannot be used for another one.
+    /// Uses of the key. The purpose is part of each HMAC's input, so an HMAC cannot be replayed for another purpose.
     enum Purpose: String {
         case dialler = "holdfast peer that connects"
         case listener = "holdfast peer that accepts"

@@ -20,7 +20,7 @@ struct PeerAuthentication {
         case over
     }
 
-    /// Key of nodes without a key file. It is no secret, so these nodes stay on loopback.
+    /// All-zero key that nodes without a key file use. It is public, so such nodes connect only over loopback.
     private static let openKey = ClusterKey(bytes: ByteSlice([UInt8](repeating: 0, count: ClusterKey.size)))
 
     private let settings: PeerLinksSettings
@@ -31,7 +31,7 @@ struct PeerAuthentication {
 
     private var key: ClusterKey { settings.key ?? Self.openKey }
 
-    /// `nonce` must be random, and new for each connection.
+    /// Prepares a handshake. `nonce` must be random, and new for each connection.
     init(_ settings: PeerLinksSettings, nonce: ByteSlice, certifiedName: String? = nil) {
         self.settings = settings
         self.nonce = nonce
@@ -63,11 +63,11 @@ struct PeerAuthentication {
 
     enum Step: Equatable {
         case send(PeerHandshake)
-        /// The other node has proved the key. If it has opened the connection, `welcome` is the answer that accepts it.
+        /// The other node has authenticated. If it opened the connection, `welcome` is the frame to send to accept it.
         case proven(NodeID, welcome: PeerHandshake?)
         /// This node sends the reason, and then closes the connection.
         case refuse(String)
-        /// This node closes the connection without an answer.
+        /// This node closes the connection without a response.
         case fail(String)
         /// The other side has refused this node.
         case refused(String)

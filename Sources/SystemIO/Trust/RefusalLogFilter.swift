@@ -1,7 +1,7 @@
 import HoldfastBytes
 
-/// Recognises repeated refusals, such as those of a node that retries. A refusal is logged once, and again only after a
-/// minute without it.
+/// Suppresses repeated log lines about the same refusal, for example of a node that keeps retrying. A refusal is logged
+/// again only after it has not occurred for a minute.
 package struct RefusalLogFilter {
     private static let quietTime = Duration.seconds(60)
     private static let capacity = 1024
@@ -12,7 +12,7 @@ package struct RefusalLogFilter {
 
     package init() {}
 
-    /// Counts a refusal.
+    /// Counts a refusal, and returns whether to log it.
     package mutating func shouldLog(_ refusal: String, now: Instant) -> Bool {
         count += 1
         if let last = lastSeen[refusal], now - last < Self.quietTime {

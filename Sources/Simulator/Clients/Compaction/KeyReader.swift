@@ -3,8 +3,8 @@ import HoldfastKafkaWire
 import HoldfastRecords
 import HoldfastSimulatedIO
 
-/// Client that creates the compacted topic and scans its partitions repeatedly. Each scan reads from a single process
-/// that has confirmed its leadership, so it never gets older data than before.
+/// Client that creates the compacted topic and scans its partitions repeatedly. Each scan reads from a single broker
+/// process that has confirmed its leadership, so a scan never sees older data than the previous scan.
 final class KeyReader: KafkaClient {
     private unowned let compaction: SimulatedCompaction
     private(set) var isAudited = false

@@ -15,7 +15,7 @@ final class KeyWriter: KafkaClient {
     private var batchesLeft = 0
     private(set) var isIdle = false
 
-    /// Name of the record header with the record's number. The value cannot hold it: a tombstone has no value.
+    /// Name of the record header that holds the record's id. The id cannot be in the value, which tombstones lack.
     static let numberHeader = "n"
 
     static let fencingErrors: [KafkaErrorCode] = [
@@ -101,7 +101,7 @@ final class KeyWriter: KafkaClient {
         request.append(
             topic: ByteSlice(utf8: SimulatedCompaction.topic),
             partitions: [.init(index: Int32(partition), records: batch(numbers, partition))])
-        // A deposed leader may lack the batch before this one, and report a gap. Real producers then try again, too.
+        // A deposed leader may lack the previous batch and report a sequence gap. Retry, as real producers do.
         let code = { (response: ProduceResponse) in
             let code = response.partitions.first?.errorCode ?? .unknownServerError
             return code == .outOfOrderSequenceNumber ? .notLeaderOrFollower : code

@@ -75,7 +75,7 @@ final class ClassicMemberClient: GroupMemberClient {
         }
     }
 
-    /// Assigns the partitions to the members in turn. Begins with a random member, so that rebalances move partitions.
+    /// Assigns the partitions round-robin. Begins with a random member, so that rebalances move partitions.
     private func assign(_ members: [JoinGroupResponse.Member]) -> [SyncGroupRequest.Assignment] {
         let instances = members.compactMap(\.groupInstanceId)
         if Set(instances).count < instances.count {
@@ -97,7 +97,8 @@ final class ClassicMemberClient: GroupMemberClient {
         }
     }
 
-    /// Handles a SyncGroup response. The coordinator makes the assignment if the group also has KIP-848 members.
+    /// Handles a SyncGroup response. `isServerAssigned` is true if the coordinator computed the assignment, as it does
+    /// in a group that also has KIP-848 members.
     private func synced(_ response: SyncGroupResponse, isServerAssigned: Bool, requestedAt: Int) {
         do {
             let partitions = try ConsumerAssignment.decode(response.assignment, topic: group.topic)

@@ -1,14 +1,15 @@
 import HoldfastKafkaWire
 
-/// Committed offsets of a group, which any client may request.
+/// Fetches and checks the committed offsets of a group, through any client.
 struct CommittedOffsets {
     let group: String
-    /// Number of the group in `GroupHistory`.
+    /// Index of the group in `GroupHistory`.
     let number: Int
     let topic: String
     let partitions: Int
 
-    /// Lets `client` request and check the offsets. `then` gets one answer per partition; none if there is no response.
+    /// Sends an OffsetFetch request through `client`, and checks the offsets. Calls `then` with one result per
+    /// partition, or with an empty array if no response arrives.
     func sendRequest(
         by client: KafkaClient, at machine: Int, then: @escaping ([OffsetFetchResponse.Partition]) -> Void
     ) {

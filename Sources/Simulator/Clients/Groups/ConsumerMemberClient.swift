@@ -2,10 +2,10 @@ import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastSimulatedIO
 
-/// Member that uses the KIP-848 protocol. Answers to its heartbeats tell it which partitions to give up and to read.
+/// Member that uses the KIP-848 protocol. Heartbeat responses tell it which partitions to give up and which to read.
 final class ConsumerMemberClient: GroupMemberClient {
     private var topicId: KafkaUUID?
-    /// Whether the next heartbeat has all fields. The coordinator then answers with the full assignment.
+    /// Whether the next heartbeat has all fields. The coordinator then responds with the full assignment.
     private var sendsAllFields = true
     /// True if the member's partitions have changed, and the coordinator does not know it yet.
     private var hasAssignmentChanged = false
@@ -136,12 +136,12 @@ final class ConsumerMemberClient: GroupMemberClient {
 
     override func onFenced(_ code: KafkaErrorCode) {
         if code != .staleMemberEpoch { return join() }
-        // The answer with the member's new epoch is in flight, or was lost. Ask again.
+        // The response with the member's new epoch is in flight, or was lost. Ask again.
         sendsAllFields = true
         beginStep(after: retryBackoff) { [unowned self] in self.sendHeartbeat() }
     }
 
-    /// Sends the request to leave. With it, a static member announces that it will return (epoch -2).
+    /// Sends the heartbeat that leaves the group. A static member sends epoch -2 to announce that it will return.
     override func sendLeave() {
         isJoined = false
         let request = ConsumerGroupHeartbeatRequest(

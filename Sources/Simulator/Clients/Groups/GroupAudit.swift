@@ -44,8 +44,8 @@ final class GroupAudit: KafkaClient {
         simulation.after(50_000) { [unowned self] in self.awaitStability(then) }
     }
 
-    /// Time for which the group must stay stable, in microseconds. It is longer than a session, so the coordinator has
-    /// removed all processes that are gone.
+    /// Time for which the group must stay stable, in microseconds. It exceeds the session timeout, so that the
+    /// coordinator has removed all dead members by then.
     private var stablePeriod: UInt64 { UInt64(group.plan.sessionMilliseconds) * 1200 + 300_000 }
 
     private func compareOffsets() {
@@ -71,7 +71,7 @@ final class GroupAudit: KafkaClient {
         }
     }
 
-    /// Moves the leadership, which must not cause a rebalance.
+    /// Transfers the Raft leadership, and checks that this causes no rebalance.
     private func moveLeader() {
         let before = generation
         let members = group.members.map(\.memberId)

@@ -7,7 +7,7 @@ class GroupMemberClient: KafkaClient {
     unowned let group: SimulatedGroup
     /// Instance id of a static member; nil for a dynamic one.
     let instance: String?
-    /// Separate client for fetches: as in real consumers, they do not wait for answers of the coordinator.
+    /// Separate client for fetches. As in real consumers, a fetch does not wait for a coordinator request to finish.
     private let fetcher: KafkaClient
     private var transactions: OffsetTransactions?
     private var coordinator: Int?
@@ -17,11 +17,12 @@ class GroupMemberClient: KafkaClient {
     private(set) var isEnded = false
     private var isLeaving = false
     private var pausedUntil: UInt64 = 0
-    /// Number of the current step, such as a join or a heartbeat. Answers and timers of earlier steps are ignored.
+    /// Counter that identifies the current step, such as a join or a heartbeat. Responses and timers of earlier steps
+    /// are ignored.
     private var stepNumber = 0
     /// State of each partition; nil if the member does not read it.
     private(set) var partitionStates: [PartitionState?]
-    /// Offset from an earlier generation or epoch. The member commits it late on purpose: this must be refused.
+    /// Offset commit from an earlier generation or epoch. The member sends it late, and the coordinator must refuse it.
     private var staleCommit: (identity: GroupHistory.MemberIdentity, partition: Int, offset: Int64, ownership: Int)?
 
     struct PartitionState {
@@ -32,7 +33,7 @@ class GroupMemberClient: KafkaClient {
         /// End offset of the partition, from the last fetch.
         var end: Int64?
 
-        /// Whether the partition is read, and its offset committed, up to the end.
+        /// Whether the member has read the partition to its end and committed that offset.
         var isDone: Bool { position != nil && position == end && (committed == position || position == 0) }
     }
 
@@ -68,13 +69,13 @@ class GroupMemberClient: KafkaClient {
     /// Called when a request is refused because the member's id, generation or epoch is outdated.
     func onFenced(_ code: KafkaErrorCode) { fatalError("\(self) does not override onFenced(_:): \(code)") }
 
-    /// Leaves the group, and ends. From now on, a refusal does not make the member join again.
+    /// Leaves the group and ends the process. A fencing error no longer makes the member rejoin.
     final func leave() {
         isLeaving = true
         sendLeave()
     }
 
-    /// Sends the request to leave, if the coordinator expects one, and ends.
+    /// Sends the request to leave, if the coordinator expects one, and ends the process.
     func sendLeave() { fatalError("\(self) does not override sendLeave()") }
 
     private func handleFencing(_ code: KafkaErrorCode) { if !isLeaving { onFenced(code) } }
@@ -85,7 +86,7 @@ class GroupMemberClient: KafkaClient {
         reconnect()
     }
 
-    /// Closes all connections, because some may have lost data without notice.
+    /// Closes all connections, because a fault may have broken some of them silently.
     func reconnect() {
         closeAll()
         fetcher.closeAll()
@@ -98,7 +99,7 @@ class GroupMemberClient: KafkaClient {
 
     // MARK: Time
 
-    /// Calls `body` after `delay` microseconds, unless the process has ended. While it is paused, `body` waits.
+    /// Calls `body` after `delay` microseconds, unless the process has ended. A pause of the process delays the call.
     func schedule(_ delay: UInt64, _ body: @escaping () -> Void) {
         simulation.after(delay) { [unowned self] in self.whenResumed(body) }
     }
@@ -109,8 +110,8 @@ class GroupMemberClient: KafkaClient {
         schedule(pausedUntil - simulation.now, body)
     }
 
-    /// Begins the member's next step with the coordinator: calls `body` after `delay` microseconds. Answers and timers
-    /// of earlier steps are ignored from now on.
+    /// Begins the member's next step with the coordinator: calls `body` after `delay` microseconds. Responses and
+    /// timers of earlier steps are ignored from now on.
     func beginStep(after delay: UInt64 = 0, to body: @escaping () -> Void) {
         stepNumber += 1
         let stepNumber = stepNumber
@@ -130,7 +131,7 @@ class GroupMemberClient: KafkaClient {
 
     func forgetCoordinator() { coordinator = nil }
 
-    /// Sends a request about the membership. The answer is ignored if the member has started another step.
+    /// Sends a membership request to the coordinator. Ignores the response if the member has begun another step.
     func sendRequest<Response: KafkaResponseBody>(
         _ request: some KafkaRequestBody, extraTime: UInt64 = 0, as type: Response.Type,
         then: @escaping (Response?) -> Void
@@ -144,7 +145,8 @@ class GroupMemberClient: KafkaClient {
         }
     }
 
-    /// Asks one machine after another for the coordinator. Random choices could hit stopped machines for too long.
+    /// Finds the coordinator, and calls `then` with its machine index. Tries the machines in order, because random
+    /// choices could keep hitting stopped machines.
     private func withCoordinator(askingFrom first: Int? = nil, _ then: @escaping (Int) -> Void) {
         if let coordinator { return then(coordinator) }
         let count = simulation.machines.count
@@ -333,7 +335,7 @@ class GroupMemberClient: KafkaClient {
         commit { [unowned self] in self.work() }
     }
 
-    /// Commits the current positions. Calls `then` afterwards, also if there was no answer or nothing to commit.
+    /// Commits the current positions. Calls `then` afterwards, also if there was no response or nothing to commit.
     func commit(_ then: @escaping () -> Void) {
         let isBehind = ownedPartitions.contains {
             partitionStates[$0].map { $0.position ?? 0 > max($0.committed, 0) } ?? false
@@ -363,7 +365,7 @@ class GroupMemberClient: KafkaClient {
         }
     }
 
-    /// Sends commits through `client`. `then` gets the first error code, or `.none`.
+    /// Sends an OffsetCommit request through `client`. Calls `then` with the first error code, or with `.none`.
     private func send(
         _ attempts: [GroupHistory.CommitAttempt], by client: KafkaClient, to machine: Int,
         then: @escaping (KafkaErrorCode) -> Void
@@ -398,7 +400,7 @@ class GroupMemberClient: KafkaClient {
         case .none: committed(attempts)
         case .rebalanceInProgress: break
         case .illegalGeneration, .unknownMemberId, .fencedInstanceId, .staleMemberEpoch, .fencedMemberEpoch:
-            // If the member has joined again since, this refusal does not concern it.
+            // Ignore the error if the member has rejoined since it sent the commit.
             if attempts[0].identity == identity { handleFencing(code) }
         case _ where code.isRetriable: forgetCoordinator()
         default: simulation.fail("\(name): OffsetCommit was refused with \(code.name)")

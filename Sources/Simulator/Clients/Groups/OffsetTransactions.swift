@@ -1,7 +1,7 @@
 import HoldfastKafkaWire
 import HoldfastSimulatedIO
 
-/// Commits a member's offsets in transactions (KIP-447). After an abort, the member goes back to the last commit.
+/// Commits a member's offsets in transactions (KIP-447). After an abort, the member rewinds to its committed offsets.
 final class OffsetTransactions: KafkaClient {
     private unowned let member: GroupMemberClient
     private let transactionalId: String
@@ -30,7 +30,7 @@ final class OffsetTransactions: KafkaClient {
         finish()
     }
 
-    /// Repeats a request until its answer is final, or the member has ended.
+    /// Sends a request, and retries until the response has no retriable error or the member has ended.
     private func sendRequest<Response: KafkaResponseBody>(
         _ request: some KafkaRequestBody, as type: Response.Type, code: @escaping (Response) -> KafkaErrorCode,
         then: @escaping (Response, KafkaErrorCode) -> Void
@@ -103,7 +103,7 @@ final class OffsetTransactions: KafkaClient {
         }
     }
 
-    /// Lets some transactions stay open for a while. Until they end, requests for stable offsets must be refused.
+    /// Sometimes keeps the transaction open and requests the stable offsets, which the coordinator must refuse.
     private func linger(_ then: @escaping () -> Void) {
         guard group.plan.lingeringPerMille > 0, !group.isClosing,
             random.chance(perMille: group.plan.lingeringPerMille), let leader
@@ -135,8 +135,7 @@ final class OffsetTransactions: KafkaClient {
         })
     }
 
-    /// Returns true if the transaction cannot continue: its timeout has aborted it, or the answer to its commit was
-    /// lost.
+    /// Returns true if the transaction cannot continue: it has timed out, or the response to its commit was lost.
     private func isFenced(_ code: KafkaErrorCode, _ what: String, _ attempts: [GroupHistory.CommitAttempt]) -> Bool {
         switch code {
         case .none: return false

@@ -7,13 +7,13 @@ final class SimulatedGroup {
     unowned let simulation: Simulation
     let number: Int
     let plan: GroupPlan
-    /// Values that were sent to the group's topic, and read from it. The topic has number 0 in this history.
+    /// Values that were sent to the group's topic, and read from it. The topic has index 0 in this history.
     let values = History()
     private var random: SimulationRandom
     /// Protocol of new members: true for the classic one, false for that of KIP-848.
     private(set) var isClassic: Bool
     private var memberSlots: [Member]
-    /// All member processes so far, in order. Ended ones are kept, because answers to them may still arrive.
+    /// All member processes so far, in order. Ended processes are kept, because responses for them may still arrive.
     private var processes: [GroupMemberClient] = []
     private var writer: GroupWriter?
     private var committer: StandaloneCommitter?
@@ -124,7 +124,7 @@ final class SimulatedGroup {
         process.end()
     }
 
-    /// Replaces `process` by another one at once. A static KIP-848 member must leave first, to free its instance id.
+    /// Starts a new process in place of `process`. A static KIP-848 member leaves first, to free its instance id.
     private func replace(_ process: GroupMemberClient, _ index: Int) {
         if process.instance == nil { kill(process) } else if !process.isClassic { process.leave() }
         if process.instance != nil { simulation.coverage[.staticMemberReplaced] += 1 }
@@ -144,7 +144,8 @@ final class SimulatedGroup {
 
     // MARK: End of the run
 
-    /// Ends the random changes. Also ends classic processes that cannot join: a KIP-848 process has their instance id.
+    /// Stops the random membership changes. Also ends classic members that can never join because a KIP-848 member
+    /// holds their instance id.
     func close() {
         isClosing = true
         for index in memberSlots {
@@ -157,8 +158,8 @@ final class SimulatedGroup {
 
     var isDrained: Bool { !isOpen || writer?.isIdle ?? true }
 
-    /// Begins the final checks. The members reconnect first, because they could notice a dead connection only after
-    /// their session is over.
+    /// Begins the final checks. The members reconnect first, because their sessions could expire before they notice a
+    /// dead connection.
     func beginFinalAudit() {
         for process in members { process.reconnect() }
         audit.begin()

@@ -1,8 +1,8 @@
 import HoldfastKafkaWire
 import HoldfastSimulatedIO
 
-/// Client that commits offsets of a group without members. When another machine becomes the coordinator, the client
-/// asks all others for the offset: a former coordinator must not return an old one.
+/// Client that commits offsets for a group without members. After a coordinator change, it requests the offset from all
+/// other machines, to check that a former coordinator does not return a stale offset.
 final class StandaloneCommitter: KafkaClient {
     private unowned let group: SimulatedGroup
     private let offsets: CommittedOffsets
@@ -10,7 +10,7 @@ final class StandaloneCommitter: KafkaClient {
     /// Separate client that asks for the offset, so that it does not wait for an unanswered commit.
     private let fetcher: KafkaClient
     private var machine = 0
-    /// Machine that did not answer, and the time in microseconds until which it gets no new commits.
+    /// Machine that did not respond, and the time in microseconds until which it gets no new commits.
     private var unresponsive: (machine: Int, until: UInt64)?
     /// Machine that accepted the last commit.
     private var lastCoordinator: Int?
@@ -52,7 +52,7 @@ final class StandaloneCommitter: KafkaClient {
             if code.isError, !code.isRetriable {
                 return self.simulation.fail("\(self.name): OffsetCommit was refused with \(code.name)")
             }
-            // Also checks an answer that comes after the client has moved on to another machine.
+            // Also checks a response that comes after the client has moved on to another machine.
             let answer = code.isError ? GroupHistory.Outcome.unknown : .acknowledged
             if let wrong = self.simulation.groupHistory.onResponse(attempt, answer) {
                 return self.simulation.fail("\(self.name): \(wrong)")

@@ -19,7 +19,7 @@ final class HostileClient: AMQPClient {
 
     private unowned let workload: HostileWorkload
     private let role: Role
-    /// Publishes without an answer, in order.
+    /// Publishes that wait for their confirm, in order.
     private var pending: [(tag: UInt64, message: Int, isReturned: Bool)] = []
     private var lastTag: UInt64 = 0
     private var bursts = 0
@@ -37,7 +37,7 @@ final class HostileClient: AMQPClient {
 
     override var keepsChannel: Bool { role == .declarer }
 
-    /// The queue `brief` may be missing, or not empty.
+    /// Whether a channel error is expected: the queue `brief` may be missing, or may not be empty when it is deleted.
     override func tolerates(_ code: UInt16) -> Bool {
         switch ReplyCode(rawValue: code) {
         case .notFound: polledQueue == "brief" || role == .collector(HostileWorkload.name("brief"))
@@ -105,7 +105,7 @@ final class HostileClient: AMQPClient {
         for _ in 0..<30 { publish(to: "burst", manyHeaders(300, each: 3)) }
     }
 
-    /// Forged `x-death` entries for all queues that the message is about to pass.
+    /// Returns forged `x-death` entries for all queues that the message will pass through.
     private func forgedDeaths() -> FieldTable {
         let deaths = ["work", "second", "first", "jobs", "wait"].map { suffix -> FieldValue in
             .table(["queue": .text(HostileWorkload.name(suffix)), "reason": .text("expired"), "count": .int64(.max)])
@@ -113,7 +113,7 @@ final class HostileClient: AMQPClient {
         return ["x-death": .array(deaths)]
     }
 
-    /// Headers without a value. Their names have `size` bytes.
+    /// Returns `count` headers without values, whose names are `size` bytes long.
     private func manyHeaders(_ count: Int, each size: Int) -> FieldTable {
         var headers = FieldTable()
         for number in 0..<count {
@@ -134,7 +134,7 @@ final class HostileClient: AMQPClient {
     }
 
     override func onNotification(_ method: AMQPMethod) {
-        // The collector of `brief` may be cancelled, because its queue can still be deleted.
+        // The broker may cancel the consumer of `brief`, because that queue can still be deleted.
         if case .cancel = method, tolerates(ReplyCode.notFound.rawValue) { return disconnect() }
         guard case .ack(let tag, let multiple) = method, let last = pending.firstIndex(where: { $0.tag == tag }) else {
             return super.onNotification(method)

@@ -3,8 +3,8 @@ import HoldfastKafkaWire
 import HoldfastRecords
 import HoldfastSimulatedIO
 
-/// Kafka client of the `HostileWorkload`. It creates a topic with the name of a dead-letter queue, and writes records
-/// with the broker's own headers, or with too many.
+/// Kafka client of the `HostileWorkload`. It creates a topic with the name of a dead-letter queue. It writes records
+/// that forge the broker's internal headers, or that have too many headers.
 final class HostileProducer: KafkaClient {
     /// Exchange and `user-id` in the forged header `hf.amqp`.
     static let forged: ByteString = "forged"

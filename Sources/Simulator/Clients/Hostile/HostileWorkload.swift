@@ -6,7 +6,7 @@ import HoldfastSimulatedIO
 /// Clients that try to stall the leader, or to make it lose a message. They have queues of their own.
 final class HostileWorkload {
     static let prefix = "hostile."
-    /// Queues that clients take messages from. Only the leader's own work empties the others.
+    /// Queues that clients consume from. The leader empties the other queues by expiry and dead-lettering.
     static let consumed = ["work", "jobs", "rejects", "full", "capped", "brief"]
     static let rings = 4
     /// Maximum number of messages in a run, so that the run does not get much longer.
@@ -28,7 +28,7 @@ final class HostileWorkload {
 
     static func name(_ suffix: String) -> ByteString { ByteString(prefix + suffix) }
 
-    /// Declarations of all lasting queues, exchanges and bindings.
+    /// Declarations of the durable queues, the exchanges and the bindings.
     static var declarations: [AMQPMethod] {
         func queue(_ suffix: String, _ arguments: FieldTable = [:], to target: String? = nil) -> AMQPMethod {
             var arguments = arguments
@@ -81,12 +81,12 @@ final class HostileWorkload {
         clients.last?.connect()
     }
 
-    /// Lets the publisher send a message to the queue `brief`, within this number of microseconds.
+    /// Makes the publisher send a message to the queue `brief` within `time` microseconds.
     func publishBrief(within time: UInt64) { for client in clients { client.publishBrief(within: time) } }
 
     func stop() { for client in clients { client.stop() } }
 
-    /// Empties a queue at the end of the run, unless the leader must do that by itself.
+    /// Starts a consumer that drains `queue` at the end of the run. Skips queues that the leader must empty by itself.
     func collect(_ queue: String) {
         let isConsumed = queue.hasPrefix("dlq") || Self.consumed.contains { Self.prefix + $0 == queue }
         if isConsumed, collected.insert(queue).inserted { add(.collector(ByteString(queue))) }

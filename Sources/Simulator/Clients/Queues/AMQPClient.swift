@@ -3,28 +3,28 @@ import HoldfastBytes
 import HoldfastRecords
 import HoldfastSimulatedIO
 
-/// Base class of the simulated AMQP clients. A client connects to a random node, and has one channel at a time. It
-/// closes the channel after a while and opens it again, or it dies and comes back with a new connection.
+/// Base class of the simulated AMQP clients. A client connects to a random node, and has one channel at a time. After a
+/// while the client either reopens its channel, or drops the connection and reconnects.
 class AMQPClient {
     let name: String
     unowned let queues: SimulatedQueues
     var random: SimulationRandom
-    /// Number of the current or last channel in `QueueHistory`. On the wire, every channel has number 1.
+    /// Id of the current or last channel in `QueueHistory`. The AMQP channel number is always 1.
     private(set) var channel = 0
     /// Whether the client may send methods on its channel.
     private(set) var isOpen = false
     private var isStopped = false
     private var socket: ClientSocket?
-    /// Size of frames that the client agrees on, in bytes. A larger frame is a violation.
+    /// Maximum frame size that the client negotiates, in bytes. A larger frame from the broker is a violation.
     private let maximumFrame: Int
     private var splitter: FrameSplitter
     private var writer: FrameWriter
-    /// Handlers of the replies that are due, in order.
+    /// Handlers for the expected replies, in the order of the requests.
     private var calls: [(AMQPMethod) -> Void] = []
     private var replies = 0
     /// Message whose frames are arriving.
     private var content: (method: AMQPMethod, header: ContentHeader?, body: [UInt8])?
-    /// Time after which the client gives up a connection that does not answer, in microseconds.
+    /// Time after which the client closes a connection that does not respond, in microseconds.
     private let timeout: UInt64
 
     init(name: String, queues: SimulatedQueues, random: SimulationRandom, maximumFrame: Int = AMQPFrame.minimumLimit) {
@@ -62,7 +62,7 @@ class AMQPClient {
 
     // MARK: Connections and channels
 
-    /// Connects to a random node. With `machine`, connects to that one and stops when its first channel closes.
+    /// Connects to a random node. If `machine` is given, connects to that machine and stops after the first channel.
     func connect(onlyTo machine: Int? = nil) {
         guard !isStopped else { return }
         isStopped = machine != nil
@@ -127,7 +127,7 @@ class AMQPClient {
         }
     }
 
-    /// Calls `body` after `delay` microseconds if the current channel is still open, and sends what it writes.
+    /// Calls `body` after `delay` microseconds if the current channel is still open, and then flushes the output.
     func schedule(_ delay: UInt64, _ body: @escaping () -> Void) {
         // Acks and dead letters are log entries, too. So consumers must also slow down while a new member catches up.
         let isSlowed = simulation.slowdown > 1 && !simulation.clusterOperator.isIdle
@@ -164,7 +164,7 @@ class AMQPClient {
         closeOnTimeout { [unowned self, due = replies + calls.count] in self.replies < due }
     }
 
-    /// Publishes a new message with the flag `mandatory`, and returns its number. `targets`: the queues that get it.
+    /// Publishes a new message with the flag `mandatory`, and returns its id. `targets` are the queues it should reach.
     @discardableResult func publish(
         exchange: ByteString = "", key: ByteString, to targets: [QueuePlan.Queue], in transaction: Int? = nil,
         expirationMilliseconds: Int? = nil
@@ -181,7 +181,7 @@ class AMQPClient {
         return message
     }
 
-    /// Commits or rolls back a transaction, and calls `then` when the node has answered.
+    /// Commits or rolls back a transaction, at random, and calls `then` when the node has replied.
     func end(_ transaction: Int, then: @escaping (_ isCommitted: Bool) -> Void) {
         let commits = random.chance(perMille: 800)
         if commits {
@@ -196,7 +196,7 @@ class AMQPClient {
         }
     }
 
-    /// Sends what was written. Some chunks end in the middle of a frame.
+    /// Sends the buffered output. Sometimes splits it at a random byte, so that frames arrive in pieces.
     private func flush() {
         guard let socket else { return }
         let bytes = writer.finishJoined()

@@ -6,7 +6,7 @@ import HoldfastSimulatedIO
 /// Client that takes messages from one queue.
 final class QueueConsumer: AMQPClient {
     enum Style {
-        /// Consumes, and then acks, returns, rejects or forgets each message.
+        /// Consumes, and then acks, requeues, rejects or ignores each message.
         case worker
         /// Like `worker`, with `basic.get`.
         case getter
@@ -18,7 +18,7 @@ final class QueueConsumer: AMQPClient {
         case holder
         /// Declares an exclusive or auto-delete queue, and consumes without acks.
         case listener
-        /// Like `worker`, but first deletes the queue of dead letters if that is empty, and makes it again.
+        /// Like `worker`, but first deletes the dead-letter queue if it is empty, and declares it again.
         case renewer
         /// Empties a queue at the end of the run.
         case collector
@@ -31,16 +31,18 @@ final class QueueConsumer: AMQPClient {
 
     let style: Style
     let queue: ByteString
-    /// Position of the queue in the plan; nil for a queue of dead letters.
+    /// Index of the queue in the plan; nil for a dead-letter queue.
     private let position: Int?
     private var subscription: QueueHistory.Subscription?
-    /// Unsettled deliveries of the current channel, in order, and the deliveries that were acked.
+    /// Unsettled deliveries of the current channel, in order.
     private var unacked: [UnackedDelivery] = []
+    /// Copies that were acked on the current channel.
     private var acked: [QueueHistory.Copy] = []
     private var isInTransaction = false
     private var isDeleting = false
-    /// Time of the last ack, in microseconds. Time of the last first delivery, and the number of such deliveries then.
+    /// Time of the last ack, in microseconds.
     private var lastAck: UInt64 = 0
+    /// Latest time at which new (not redelivered) messages arrived, and how many arrived at that time.
     private var deliveryBurst: (time: UInt64, count: Int) = (0, 0)
 
     init(queues: SimulatedQueues, random: SimulationRandom, style: Style, queue: String) {
@@ -54,7 +56,8 @@ final class QueueConsumer: AMQPClient {
 
     override var keepsChannel: Bool { style == .holder }
 
-    /// An earlier connection of this client may still have the queue, or the queue may just have been deleted.
+    /// Whether a channel error is expected. For example, an earlier connection of this client may still have exclusive
+    /// use of the queue, or the queue may just have been deleted.
     override func tolerates(_ code: UInt16) -> Bool {
         switch ReplyCode(rawValue: code) {
         case .accessRefused: style == .alone || style == .collector
@@ -97,8 +100,8 @@ final class QueueConsumer: AMQPClient {
         call(.consume(queue: queue, consumer: "", options: options))
     }
 
-    /// Deletes the queue if it is unused, and declares it again. No message is lost: a client that holds one is also a
-    /// consumer.
+    /// Deletes the queue if it is empty and unused, and declares it again. No message is lost, because a client with an
+    /// unacked message is a consumer and so prevents the deletion.
     private func renew() {
         isDeleting = random.chance(perMille: 700)
         if isDeleting {
@@ -143,7 +146,8 @@ final class QueueConsumer: AMQPClient {
         if deliveryBurst.count == 9 { notifyNemesis(.flooded) }
     }
 
-    /// Finds out which copy of the message this is. A dead letter says in its headers where it comes from, and why.
+    /// Returns the copy that a delivery refers to. For a dead letter, reads the source queue and the reason from the
+    /// `x-death` header. Returns nil if that header is invalid.
     private func identify(_ message: Int, _ headers: FieldTable) -> QueueHistory.Copy? {
         if let position { return QueueHistory.Copy(message: message, queue: position) }
         guard let deaths = headers["x-death"]?.array, deaths.count == 1, let death = deaths[0].table,
@@ -173,7 +177,7 @@ final class QueueConsumer: AMQPClient {
         }
     }
 
-    /// Every consumer fails on a poison message.
+    /// Whether this is a poison message: every consumer fails it, until it reaches the delivery limit.
     private func isPoison(_ copy: QueueHistory.Copy) -> Bool {
         copy.message % 17 == 0 && rules?.deliveryLimit != nil
     }
@@ -205,7 +209,8 @@ final class QueueConsumer: AMQPClient {
         unacked.removeAll(where: isMeant)
     }
 
-    /// After a rollback, the channel still holds its deliveries, and the next transaction acks them again.
+    /// Acks all unacked deliveries and publishes one message for each, in a transaction. After a rollback the
+    /// deliveries stay unacked, so the next transaction tries again.
     private func move() {
         guard isOpen, !isInTransaction, !unacked.isEmpty else { return }
         isInTransaction = true

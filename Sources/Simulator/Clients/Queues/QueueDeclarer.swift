@@ -1,7 +1,7 @@
 import HoldfastAMQPWire
 import HoldfastBytes
 
-/// Client that declares the queues, exchanges and bindings of a run. After a failure it begins again.
+/// Client that declares the queues, exchanges and bindings of a run. After a lost connection it starts over.
 final class QueueDeclarer: AMQPClient {
     override var keepsChannel: Bool { true }
 

@@ -14,7 +14,7 @@ final class QueuePublisher: AMQPClient {
     }
 
     private let style: Style
-    /// Publishes without an answer, in order.
+    /// Publishes that wait for their confirm, in order.
     private var pending: [(tag: UInt64, message: Int, isReturned: Bool)] = []
     private var lastTag: UInt64 = 0
     private var keys = 0
@@ -34,7 +34,7 @@ final class QueuePublisher: AMQPClient {
 
     private func pause() {
         let interval = style == .filling ? 50_000 : queues.plan.publishInterval * simulation.slowdown
-        // Some bursts follow at once, while the one before is not confirmed yet.
+        // Sometimes send the next burst at once, before the previous burst is confirmed.
         let delay = random.chance(perMille: 250) ? random.between(100...4_000) : random.between(0...2 * interval)
         schedule(delay) { [unowned self] in self.step() }
     }
@@ -79,7 +79,7 @@ final class QueuePublisher: AMQPClient {
         let (queue, key) = (ByteString(queues.plan[.work].name), ByteString("key.\(keys)"))
         let exchange: ByteString = random.pick(["amq.direct", "amq.topic"])
         let pattern = exchange == "amq.direct" ? key : ByteString("*.\(keys).#")
-        // The topic exchange remembers its result for this key, and must forget it when a binding changes.
+        // Publish before binding too: the topic exchange caches its routes, and the binding must clear that cache.
         if random.chance(perMille: 300) { expectConfirm(to: publish(exchange: exchange, key: key, to: [])) }
         send(.queueBind(queue: queue, exchange: exchange, key: pattern, noWait: true))
         expectConfirm(to: publish(exchange: exchange, key: key, to: [.work]))
@@ -87,7 +87,7 @@ final class QueuePublisher: AMQPClient {
         expectConfirm(to: publish(exchange: exchange, key: key, to: []))
     }
 
-    // MARK: Answers
+    // MARK: Confirms
 
     private func expectConfirm(to message: Int) {
         lastTag += 1

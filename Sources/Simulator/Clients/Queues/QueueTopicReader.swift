@@ -21,7 +21,7 @@ final class QueueTopicReader: KafkaClient {
             partitions: [.init(index: 0, fetchOffset: position, maxBytes: 1 << 14)])
         let code = { (response: FetchResponse) in response.partitions.first?.errorCode ?? .networkException }
         callLeader(request, as: FetchResponse.self, code: code) { [unowned self] response, code in
-            // Consumers have settled the messages at `position`, so the topic begins later now.
+            // AMQP consumers have settled the messages at `position`, so the log start offset has moved past it.
             if code == .offsetOutOfRange { return self.findStart() }
             do {
                 guard code == .none else { throw ViolationError(code.name) }

@@ -31,12 +31,12 @@ final class QueueTopicWriter: KafkaClient {
             })
     }
 
-    /// Calls `then` if the request succeeds. Begins again if the broker has aborted the transaction after its timeout.
+    /// Sends a request, and calls `then` on success. If a transaction timeout has fenced the producer, restarts it.
     private func sendRequest<Response: KafkaResponseBody>(
         _ request: some KafkaRequestBody, code: @escaping (Response) -> KafkaErrorCode?,
         then: @escaping (Response) -> Void
     ) {
-        // A deposed leader may lack the batch before this one, and report a gap.
+        // A deposed leader may lack the previous batch and report a sequence gap. Treat that as retriable.
         let retrying = { (response: Response) -> KafkaErrorCode in
             let code = code(response) ?? .unknownServerError
             return code == .outOfOrderSequenceNumber ? .notLeaderOrFollower : code

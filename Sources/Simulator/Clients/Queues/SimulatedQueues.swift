@@ -7,7 +7,7 @@ import HoldfastSimulatedIO
 
 /// The queues of a run, with their clients.
 final class SimulatedQueues {
-    /// Queues that are bound to `amq.fanout`. The last two exist only at times.
+    /// Queues that are bound to `amq.fanout`. `passing` and `own` exist only while they have a consumer.
     static let fanOut: [QueuePlan.Queue] = [.work, .more, .passing, .own]
     /// Size of the bodies that `fillLog` publishes, in bytes.
     private static let fillingBytes = 4_000
@@ -24,7 +24,7 @@ final class SimulatedQueues {
     private var reader: QueueTopicReader?
     private var writer: QueueTopicWriter?
     private(set) var isClosing = false
-    /// Number of the first message of `fillLog`.
+    /// Id of the first message that `fillLog` publishes.
     private var firstFilling = Int.max
 
     init(simulation: Simulation, plan: QueuePlan) {
@@ -46,7 +46,7 @@ final class SimulatedQueues {
         declarers.last?.connect()
     }
 
-    /// Called when the queues exist. The first time, it starts the clients.
+    /// Starts the clients when the queues have been declared for the first time. Later calls start nothing.
     func onDeclared() {
         isDeclaring = false
         guard declarers.count == 1 else { return }
@@ -68,7 +68,7 @@ final class SimulatedQueues {
         receiver.connect(onlyTo: machine)
     }
 
-    /// Lets a new client ask this machine for messages.
+    /// Starts a new client that polls this machine with `basic.get`.
     func connectConsumer(to machine: Int) {
         if !publishers.isEmpty { addReceiver(.getter, of: plan[.work].name, onlyAt: machine) }
     }
@@ -78,7 +78,7 @@ final class SimulatedQueues {
 
     // MARK: Bodies
 
-    /// Returns the body of a message: its number, then bytes whose count and value follow from the number.
+    /// Returns the body of a message: its id, followed by padding whose length and value depend only on the id.
     func body(of message: Int) -> ByteSlice {
         var random = SimulationRandom(seed: UInt64(message))
         var writer = ByteWriter()
@@ -88,7 +88,7 @@ final class SimulatedQueues {
         return writer.finish()
     }
 
-    /// Returns the number of the message with this body; nil if there is none.
+    /// Returns the id of the message with this body; nil if no message has it.
     func message(in bytes: ByteSlice) -> Int? {
         guard bytes.count >= 8, let message = Int(exactly: bytes.uint64(at: 0)) else { return nil }
         return bytes == body(of: message) ? message : nil
@@ -96,7 +96,7 @@ final class SimulatedQueues {
 
     // MARK: End of the run
 
-    /// Stops all clients, except one that holds a message.
+    /// Stops all clients except the `holder`, which keeps its unacked message for the check of the log's size.
     func close() {
         isClosing = true
         hostile?.stop()
@@ -118,7 +118,7 @@ final class SimulatedQueues {
         for receiver in receivers where receiver.style == .collector { receiver.stop() }
     }
 
-    /// Publishes six log segments of messages behind the one that is held.
+    /// Publishes six log segments' worth of messages after the message that the `holder` keeps unacked.
     private func fillLog() {
         firstFilling = history.messageCount
         let goal = history.confirmedCount + 6 * Int(simulation.plan.settings.log.segmentBytes) / Self.fillingBytes
@@ -129,7 +129,8 @@ final class SimulatedQueues {
         filler.stop()
     }
 
-    /// Runs until `pendingReason` returns nil. If that takes too long, its text is reported as the violation.
+    /// Runs the simulation until `pendingReason` returns nil. On timeout, reports the last reason as a violation.
+    /// Returns false after a violation.
     private func wait(for pendingReason: () -> String?) -> Bool {
         let limit = simulation.now + Simulation.livenessBound
         while let wrong = pendingReason() {
@@ -142,7 +143,8 @@ final class SimulatedQueues {
 
     private var leader: Replica? { simulation.machines.first(where: \.isLeader)?.node?.replica }
 
-    /// Describes a queue that has ready messages, or more than `unacked` others. Starts the collectors that are needed.
+    /// Describes a queue that is not drained yet, and starts a consumer for each such queue. Returns nil if all are
+    /// drained. The queue `work` may keep `unacked` unacked messages.
     private func backlog(unacked: Int) -> String? {
         guard let manager = leader?.leader?.queues, writer?.isIdle ?? true else {
             return "I17: the queues are not served"
@@ -158,7 +160,7 @@ final class SimulatedQueues {
                 hostile?.collect(name.description)
                 continue
             }
-            // Dead letters wait if a client has deleted their queue, and was stopped before it made a new one.
+            // Dead letters wait if a client deleted their queue and was stopped before it declared the queue again.
             if report.deadLettersWaiting > 0, !isDeclaring { declare() }
             let isServed = receivers.contains { $0.style == .collector && $0.queue == name }
             if !isServed, name != ByteString(plan[.wait].name) { addReceiver(.collector, of: name.description) }
