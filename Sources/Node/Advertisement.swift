@@ -1,6 +1,7 @@
 import HoldfastBytes
 
-/// Rack and client addresses of a node. Each node sends its own to the others, and the leader writes them into the log.
+/// Rack and client addresses of a node. Each node sends its advertisement to its peers, and the leader writes the
+/// advertisements into the log.
 package struct Advertisement: Hashable, Sendable {
     /// The machine's rack or availability zone, at most 255 bytes; empty if it has none.
     package var rack: String

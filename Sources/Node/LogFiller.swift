@@ -20,7 +20,8 @@ package final class LogFiller {
     private var broker = Broker()
     private var last = LogPoint.zero
 
-    /// `now` is the time of all entries, in milliseconds since 1970. Nil unless the node is new and the only voter.
+    /// Opens the log; nil unless the node is newly formatted and the only voter. `now` is the timestamp for all
+    /// entries, in milliseconds since 1970.
     package init?(_ disk: any Disk, settings: NodeSettings, entropy: any Entropy, now: Int64) throws {
         let identity = try Node.readIdentity(disk).identity
         guard identity.membership.voters == [identity.node.rawValue] else { return nil }
@@ -34,7 +35,7 @@ package final class LogFiller {
         configurations = ConfigurationLog(base: identity.membership)
     }
 
-    /// Writes `count` entries, and a snapshot as far before the end as is usual on average.
+    /// Writes `count` entries, and a snapshot half a snapshot interval before the end, as on an average node.
     /// - Parameter start: Begins work on another thread, and returns a closure that waits for its end.
     package func fill(count: UInt64, start: (@escaping @Sendable () -> Void) throws -> () -> Void) throws {
         let create = Command.topics(
@@ -96,7 +97,8 @@ package final class LogFiller {
         try job.work(disk)
     }
 
-    /// Prepares the next segment, and begins the index files of the sealed one. The returned closure waits for them.
+    /// Prepares the next segment, and starts to write the index files of the last sealed segment on another thread. The
+    /// returned closure waits until these files are written.
     private func beginIndexing(
         _ start: (@escaping @Sendable () -> Void) throws -> () -> Void
     ) throws -> () throws -> Void {

@@ -19,7 +19,7 @@ package final class Node {
     package weak var relay: (any RelayReceiver)?
     package var onPeerEvent: ((PeerEvent) -> Void)?
     package private(set) var rejectedFrames: UInt64 = 0
-    /// Peers whose impossible term was reported. It is reported once for each link.
+    /// Peers for which a `.refusedTerm` event was already reported, so that it is reported only once per connection.
     private var peersWithRefusedTerm: Set<NodeID> = []
 
     init(identity: NodeIdentity, replica: Replica, environment: NodeEnvironment) {
@@ -36,7 +36,7 @@ package final class Node {
         replica.consensus.drain()
     }
 
-    /// Drops all requests and waiters without answering them. Called when a simulated process has ended.
+    /// Drops all requests and waiters without a response. Called when a simulated process has ended.
     package func abandon() {
         _ = forwards.takeExpired(now: .distantFuture)
         replica.abandon()
@@ -128,7 +128,7 @@ package final class Node {
 
     /// Forwards a request to the leader. `answer` gets the reply, or nil if the link breaks or `deadline` passes first.
     /// The leader may still have executed the request.
-    /// - Returns: false if no leader is connected, or if too many bytes are on their way to it.
+    /// - Returns: false if no leader is connected, or if too many bytes are queued for the leader.
     package func forwardToLeader(
         _ request: ByteSlice, on channel: ProtocolID, deadline: Instant, _ answer: @escaping (ByteSlice?) -> Void
     ) -> Bool {
@@ -169,14 +169,14 @@ package struct ProtocolID: RawRepresentable, Hashable, Sendable {
 
     package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-    /// Requests of the admin API. Every node answers some of them, not only the leader.
+    /// Requests of the admin API. Some of them are served by any node, not only by the leader.
     package static let admin = ProtocolID(rawValue: 0)
     package static let kafka = ProtocolID(rawValue: 1)
     package static let amqp = ProtocolID(rawValue: 2)
-    // Earlier builds use 3 for a part of the admin API, so a new protocol must take a higher number.
+    // The value 3 is reserved: earlier builds use it for a part of the admin API.
 }
 
-/// Answers one request that another node has forwarded. An empty reply ends the client's connection.
+/// Handles one request that another node has forwarded. An empty reply ends the client's connection.
 package typealias ForwardHandler = (_ request: ByteSlice, _ answer: @escaping (ByteSlice) -> Void) -> Void
 
 package enum PeerEvent {

@@ -16,8 +16,8 @@ package enum NodeError: Error, Sendable {
     case unreadableEntry(index: UInt64, String)
     /// Entries that may be committed are damaged here, and no member has a copy.
     case noCopyLeft(group: GroupID, first: UInt64, last: UInt64)
-    /// Damaged entries are repaired. The process must start again, because Raft had a wrong term or no configuration
-    /// for one of them, or because their segment is now a new file.
+    /// Damaged entries were repaired, and the process must restart. Either Raft had a wrong term or a missing
+    /// configuration for a repaired entry, or the repair has replaced the segment's file.
     case restartAfterRepair(first: UInt64, last: UInt64)
     /// The log now begins after entry `through`, to leave out damaged entries that the other nodes have deleted.
     case damageSkipped(through: UInt64)
@@ -30,7 +30,8 @@ package enum NodeError: Error, Sendable {
     case notFormatted
     case badIdentity(String)
     case badSnapshot(String)
-    /// The cluster knows another data directory for this node's id. This node's own may lack acknowledged entries.
+    /// The cluster has recorded another data directory for this node's id. The local directory may lack acknowledged
+    /// entries.
     case wrongDataDirectory(NodeID)
     /// The saved term is more than 2^32 ahead of the term of the last log entry.
     case impossibleTerm(UInt64, ofLastEntry: UInt64)

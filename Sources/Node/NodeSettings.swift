@@ -5,7 +5,8 @@ import HoldfastRaft
 /// Settings of one node. Sizes are in bytes, times in the unit of their names.
 package struct NodeSettings: Sendable {
     package var advertisement = Advertisement()
-    /// Cluster levels that this node supports. With fewer than all, it behaves like an older build.
+    /// Cluster levels (feature versions) that this node supports. A narrower range makes the node behave like an older
+    /// build.
     package var levels = ClusterLevel.supported
     package var raft = RaftSettings()
     package var log = LogStoreSettings()
@@ -13,33 +14,37 @@ package struct NodeSettings: Sendable {
     package var tickMilliseconds = 10
     /// Target size of a log entry. Records begin a new entry if the current one would become larger.
     package var maximumEntryBytes = 1 << 20
-    /// Maximum size of a command, and of a produce request's batches for one partition. Each must fit into one message.
+    /// Maximum size of a command, and of a produce request's batches for one partition. Neither can be split across
+    /// Raft messages.
     package var maximumProposalBytes = 32 << 20
     /// Memory for the newest entries, from which consumers at the end of the log and followers are served.
     package var cacheBytes = 64 << 20
     /// Number of accepted but uncommitted bytes above which the gateways stop reading from producers.
     package var maximumUncommittedBytes = 64 << 20
-    /// Number of bytes that wait for a leader's disk above which the gateways stop reading from producers.
+    /// Number of unflushed bytes on the leader above which the gateways stop reading from producers.
     package var maximumUnflushedBytes = 96 << 20
-    /// Payload bytes and entries applied between two snapshots; whichever limit is reached first counts.
-    /// After a large snapshot, the interval is longer: see `SnapshotSchedule`.
+    /// Payload bytes applied between two snapshots. After a large snapshot, the interval is longer: see
+    /// `SnapshotSchedule`.
     package var snapshotIntervalBytes = 256 << 20
+    /// Number of applied entries that also triggers a snapshot, if it is reached before `snapshotIntervalBytes`.
     package var snapshotIntervalEntries = 200_000
-    /// Maximum lag, in entries, of a follower for which segments are kept. Other followers get a snapshot instead.
+    /// Maximum lag of a follower, in entries, for which the leader keeps old segments. A follower with a larger lag may
+    /// need a snapshot.
     package var maximumFollowerLagEntries: UInt64 = 1_000_000
     /// Maximum size of one read from the log's files, to send or apply entries that memory no longer holds.
     package var coldReadBytes = 4 << 20
     /// Memory for the cache of offset index files, which map offsets to the locations of batches.
     package var offsetIndexCacheBytes = 16 << 20
-    /// Maximum number of index checkpoints per partition; at least 4. Above it, some are merged.
+    /// Maximum number of checkpoints in a partition's offset index; at least 4. Checkpoints beyond this limit are
+    /// merged.
     package var maximumIndexCheckpoints = 512
     /// Number of bytes that the scrubber checks every `scrubMilliseconds`.
     package var scrubBytes = 4 << 20
     package var scrubMilliseconds = 1_000
     /// Interval at which replicas compare the chain checksums of their logs.
     package var chainMilliseconds = 5_000
-    /// Interval at which a running node takes a new boot epoch. Peers detect any copy of its data that is older than
-    /// this.
+    /// Interval at which a running node begins a new boot epoch (see `BootEpochs`). Peers can detect a restored copy of
+    /// the node's data if the copy is older than this interval.
     package var bootEpochRenewalMilliseconds = 10_000
     /// Interval at which followers send their time to the leader, and nodes report their free space.
     package var clockMilliseconds = 1_000
@@ -49,10 +54,11 @@ package struct NodeSettings: Sendable {
     package var minimumFreeBytes: UInt64 = 0
     /// Maximum size of the log's files: the node treats its disk as if it had this size. 0 means no limit.
     package var maximumLogBytes: UInt64 = 0
-    /// Whether this node is the store of a spool. It then never has peers. It fsyncs every record and keeps it until a
-    /// command deletes it, whatever its topic's settings say about flushing, retention and compaction.
+    /// Whether this node stores a spool, a local buffer that forwards records to a cluster. Such a node has no peers.
+    /// It fsyncs every record and keeps it until a command deletes it, regardless of the topic's flush, retention and
+    /// compaction settings.
     package var isSpool = false
-    /// Maximum size of one answer with copies of damaged entries.
+    /// Maximum size of one reply with copies of damaged entries.
     package var maximumRepairBytes = 32 << 20
     /// Interval at which the leader scans for old segments with few live batches, and for partitions to compact.
     package var rewriteCheckMilliseconds = 15_000
@@ -61,23 +67,25 @@ package struct NodeSettings: Sendable {
     /// Approximate size of each log entry with moved or compacted batches.
     package var rewriteStepBytes = 1 << 20
     package var rewriteBytesPerSecond = 16 << 20
-    /// Memory for the record keys of a partition that is compacted. If they need more, several passes are made.
+    /// Memory for the key map of a compaction. A partition whose keys need more memory is compacted in several passes.
     package var cleaningKeyBytes = 64 << 20
-    /// Maximum body size of a message that a queue client publishes. Half of `maximumQueueEntryBytes` is a limit, too.
+    /// Maximum body size of a message that a queue client publishes. The effective limit is at most half of
+    /// `maximumQueueEntryBytes`.
     package var maximumQueueMessageBytes = 16 << 20
-    /// Maximum size of all copies of one published message, and of one transaction of a queue client.
+    /// Maximum size of one log entry for queues. It bounds all routed copies of a published message together, and a
+    /// queue client's whole transaction.
     package var maximumQueueEntryBytes = 32 << 20
     /// Maximum number of queues that get a copy of one message. A transaction may publish to half as many.
     package var maximumQueuesPerMessage = 10_000
-    /// Budget of one turn of the event loop for each kind of work on queues, and for applying entries on a node that
-    /// takes no requests. A step is about a tenth of a microsecond.
+    /// Work budget for one turn of the event loop, in steps of about 0.1 microseconds. Each kind of queue work gets
+    /// this budget, and so does applying entries on a node that does not lead.
     package var stepsPerTurn = 100_000
-    /// Maximum cost of routing one message, in steps.
+    /// Maximum cost of routing one message, in steps of about 0.1 microseconds.
     package var maximumRoutingSteps = 250_000
     /// Memory for the declarations of all queues in the log. One user gets at most half of it (`SharedUsage`).
     package var queueStateBytes = 512 << 20
-    /// Memory for all exchanges and bindings in the log, and as much again for the bindings of exclusive queues. One
-    /// user gets at most half of it.
+    /// Memory for all exchanges and bindings in the log. Bindings of exclusive queues have a separate limit of the same
+    /// size. One user gets at most half of each limit.
     package var routingStateBytes = 256 << 20
     /// Memory for consumer groups and their committed offsets (`Broker.memoryLimitError`).
     package var groupStateBytes = 256 << 20

@@ -5,7 +5,7 @@ import HoldfastPorts
 import HoldfastRaft
 
 extension PeerFrame {
-    /// Also verifies the checksums of the log entries in the frame. Their payloads are not copied.
+    /// Decodes a frame, and verifies the checksums of its log entries. Payloads are not copied.
     static func decode(_ frame: ByteSlice) throws(DecodeError) -> (group: GroupID, frame: PeerFrame) {
         var reader = ByteReader(frame)
         let rawKind = try reader.uint8()

@@ -8,15 +8,17 @@ import HoldfastRaft
 enum PeerFrame {
     /// A Raft message, except for a snapshot offer. An `AppendRequest` comes with its entries.
     case raft(RaftMessage, entries: [LogEntry])
-    /// `chain` is the chain checksum of the entry at the offered position. The receiver's new log begins after it.
+    /// Raft's offer of a snapshot. `chain` is the chain checksum of the offered entry, after which the receiver's new
+    /// log will begin.
     case snapshotOffer(SnapshotOffer, chain: UInt64)
-    /// A client's request that only the leader can answer. The reply carries the same id.
+    /// A client's request, forwarded to the node that can serve it. The reply carries the same id.
     case forward(ProtocolID, id: UInt64, request: ByteSlice)
     case forwardReply(id: UInt64, reply: ByteSlice)
-    /// Asks for a part of the snapshot whose last entry is `snapshot`. At offset 0, a newer snapshot is accepted, too.
+    /// Requests a chunk of the snapshot whose last entry has the index `snapshot`. At offset 0, the peer may send a
+    /// newer snapshot instead.
     case snapshotRead(snapshot: UInt64, offset: UInt64, length: UInt32)
     /// Part of the snapshot whose last entry is at `source`. `total` is the size of the whole snapshot; 0 if the sender
-    /// does not have it. All entries that it covers were committed in the sender's `term` or earlier.
+    /// does not have it. All entries that the snapshot covers were committed in the sender's `term` or earlier.
     case snapshotPart(term: UInt64, source: Position, offset: UInt64, total: UInt64, bytes: ByteSlice)
     /// Asks for entries `first ... last`, which are damaged at the sender.
     case repairRead(first: UInt64, last: UInt64)
@@ -30,14 +32,15 @@ enum PeerFrame {
     case voters(VoterStatus)
     /// The first frame on a link. It has the id of the sender's data directory, and its addresses for clients.
     case hello(Hello)
-    /// The receiver is not a member, by the committed configuration at this log index.
+    /// Tells the receiver that it is not a member, according to the committed configuration at this log index.
     case notMember(configuration: UInt64)
     /// The configuration at this log index records another data directory for the receiver's id.
     case incarnationMismatch(configuration: UInt64)
     case bootEpochs(BootEpochReport)
     /// The cluster's level, for a receiver that does not support it.
     case level(ClusterLevel)
-    /// Message of the relay. It belongs to no Raft group, so `position` uses the frame's group field.
+    /// Message of the relay, which carries client connections to the leader. The relay has no Raft group, so the
+    /// frame's group field holds `position`.
     case relay(RelayMessage, position: RelayPosition)
 
     /// Term that the receiver may enter because of this frame; 0 if the frame has none.

@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastPorts
 
-/// Requests that this node has forwarded to the leader and that are not answered yet, oldest first.
+/// Requests that this node has forwarded to other nodes and that still await a reply, oldest first.
 struct PendingForwards {
     private struct Pending {
         let id: UInt64
@@ -13,7 +13,8 @@ struct PendingForwards {
     private var pending: [Pending] = []
     private var nextID: UInt64
 
-    /// The first id should differ each time the process starts. Otherwise a late answer could match a new request.
+    /// Creates an empty list whose request ids begin at `first`. Choose a random value, so that a late reply from
+    /// before a restart cannot match a new request.
     init(first: UInt64) { nextID = first }
 
     mutating func add(peer: NodeID, deadline: Instant, _ answer: @escaping (ByteSlice?) -> Void) -> UInt64 {

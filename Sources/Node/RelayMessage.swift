@@ -1,8 +1,9 @@
 import HoldfastBytes
 import HoldfastPorts
 
-/// Message of the relay, which carries the bytes of a follower's clients to the leader and back. Needs cluster level 3.
-/// A `stream` is the number of one client's connection. Layout: kind u8, then the fields in declaration order.
+/// Message of the relay, which carries the bytes of a follower's clients to the leader and back. The cluster must have
+/// at least the feature version `ClusterLevel.queues`. `stream` is the id of one client's connection. Layout: kind u8,
+/// then the fields in declaration order.
 package enum RelayMessage: Equatable {
     /// Asks the leader of `term` to serve a client. The leader accepts with `credit`, or refuses with `close`.
     case open(stream: UInt64, term: UInt64, RelayedIdentity)
@@ -12,9 +13,10 @@ package enum RelayMessage: Equatable {
     case credit(stream: UInt64, count: UInt32)
     /// Ends the stream. With `isAbort`, the receiver drops the bytes that it still holds.
     case close(stream: UInt64, isAbort: Bool, reason: String)
-    /// Reports that `count` more bytes have left the link, in all streams together.
+    /// Acknowledges that the sender has received `count` more bytes, over all streams together. Used for flow control
+    /// of the link.
     case arrived(count: UInt32)
-    /// Asks the leader to tell the sender's clients that their node stops, and to close their streams.
+    /// Announces that the sending node shuts down. The leader notifies that node's clients, and closes their streams.
     case stopping
 
     /// Stream that the message belongs to; nil if it concerns the whole link.
@@ -33,7 +35,7 @@ package struct RelayPosition: RawRepresentable, Equatable {
 
     package init(rawValue: UInt32) { self.rawValue = rawValue }
 
-    /// Position of a message outside a stream. The first builds with a relay gave it to all messages.
+    /// Placeholder for a message without a sequence number: a message outside any stream, or from an older build.
     package static var unknown: Self { Self(rawValue: 0) }
     package static var first: Self { Self(rawValue: 1) }
 

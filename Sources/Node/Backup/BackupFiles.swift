@@ -18,7 +18,7 @@ package struct BackupFiles {
         try disk.list("").contains { [manifestName, unfinishedName].contains($0.name) }
     }
 
-    /// Reads every file, and throws at the first problem.
+    /// Verifies every file of the backup, and throws at the first problem.
     package func verify() throws {
         _ = try encodedState()
         try forEachEntry { found in
@@ -28,7 +28,8 @@ package struct BackupFiles {
         }
     }
 
-    /// Reads every file. Damaged and missing entries are in the image's `damage`; other problems are thrown.
+    /// Reads the backup into a `ClusterImage`. The image's `damage` lists damaged and missing entries. Throws on any
+    /// other problem.
     package func image() throws -> ClusterImage {
         let last = manifest.last
         let source: RepairedLog.Source = { first, body in

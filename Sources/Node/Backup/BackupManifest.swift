@@ -9,7 +9,8 @@ package struct BackupError: Error, CustomStringConvertible {
     package init(_ description: String) { self.description = description }
 }
 
-/// Describes a backup: the broker's state after entry `last`, and the log entries `first ... last` with its records.
+/// Describes a backup: the broker's state after entry `last`, and the log entries `first ... last`, which hold the
+/// records.
 ///
 /// Layout, big-endian: magic "HFBK", version u32, cluster id 2 × u64, first u64, last (index, term, chain) 3 × u64,
 /// state length u64, state CRC-32C u32, configuration (see `GroupConfiguration`), CRC-32C of all before it.
@@ -18,7 +19,7 @@ package struct BackupManifest: Equatable, Sendable {
     private static let version: UInt32 = 1
 
     package let cluster: ClusterID
-    /// First entry with live records; `last.index + 1` if there are none.
+    /// Index of the first log entry with records that are still needed; `last.index + 1` if no entry has any.
     package let first: UInt64
     package let last: LogPoint
     package let stateLength: UInt64

@@ -23,8 +23,8 @@ package enum BackupPart {
         return writer.finish()
     }
 
-    /// All entries with an intact header. After a damaged header, the next one is searched byte by byte. The caller
-    /// checks the chain checksums, because a record may look like an entry.
+    /// Finds all entries with an intact header. After a damaged header, the search for the next header goes byte by
+    /// byte. A record's bytes may look like an entry, so the caller must check the chain checksums.
     static func find(in bytes: ByteSlice) -> [SalvagedEntry] {
         var (rest, entries) = (bytes, [SalvagedEntry]())
         while rest.count >= LogEntry.wireHeaderSize {

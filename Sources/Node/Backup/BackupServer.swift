@@ -4,8 +4,8 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
-/// Serves backups. Any member can do so, because it sends only applied entries. After any error, a backup begins a new
-/// session, here or on another node, and keeps the entries that it has.
+/// Serves the requests of `holdfast backup`. Any member can serve a backup, because only applied entries are sent.
+/// After an error, the client keeps the entries that it has, and begins a new session on any node.
 package final class BackupServer {
     /// Maximum size of one reply in bytes, unless a single entry is larger.
     package static let chunkBytes = 2 << 20
@@ -29,7 +29,7 @@ package final class BackupServer {
         self.reader = reader
     }
 
-    /// First entry that any backup needs; `UInt64.max` if there is none.
+    /// Index of the first log entry that a running backup still needs; `UInt64.max` if no backup runs.
     var firstNeeded: UInt64 { sessions.firstNeeded }
 
     func expireSessions() { sessions.expire(at: context.ticks) }
@@ -77,7 +77,8 @@ package final class BackupServer {
         return .success(state.slice(Int(offset), min(state.count - Int(offset), Self.chunkBytes)))
     }
 
-    /// Reads the first entries of `range`, at least one, in the format for peers. Earlier entries may then be deleted.
+    /// Reads one or more entries from the start of `range`, encoded as a `BackupPart`. The session no longer keeps the
+    /// entries before `range` from being deleted.
     package func entries(
         _ id: UInt64, _ range: ClosedRange<UInt64>, maximumBytes: Int,
         _ answer: @escaping (Result<ByteSlice, BackupError>) -> Void
@@ -134,7 +135,8 @@ package final class BackupServer {
 }
 
 extension LogStore {
-    /// First entry with records that `state` needs; `last + 1` if it needs none. `state` has applied entry `last`.
+    /// Index of the first entry with records that `state` still needs; `last + 1` if `state` needs no records. `last`
+    /// is the last entry that `state` has applied.
     func firstLiveIndex(of state: Broker, through last: UInt64) -> UInt64 {
         max(state.lowestLiveIndex ?? last + 1, firstIndex)
     }

@@ -1,10 +1,10 @@
 import HoldfastBytes
 
-/// The backups that read from this node. Each keeps the entries that it has not read yet from being deleted.
+/// Sessions of the backups that read from this node. The log keeps all entries that a session has not read yet.
 struct BackupSessions {
     /// Idle timeout of a session, in milliseconds.
     static let leaseMilliseconds = 60_000
-    /// Maximum number of sessions at a time. Each may hold an encoded state and one answer in memory.
+    /// Maximum number of sessions at a time. Each session may hold an encoded broker state and one response in memory.
     static let limit = 4
 
     struct Session {
@@ -24,10 +24,11 @@ struct BackupSessions {
     /// Whether a state is being encoded for a new session.
     var isBeginning = false
 
-    /// First entry that any backup needs; `UInt64.max` if there is none.
+    /// Index of the first log entry that a running backup still needs; `UInt64.max` if no backup runs.
     var firstNeeded: UInt64 { sessions.map(\.next).min() ?? .max }
 
-    /// Session with this id. Above the limit, the least recently used session ends: its backup was probably killed.
+    /// Session with this id. Adding a session beyond `limit` ends the least recently used session, whose client was
+    /// probably killed.
     subscript(id: UInt64) -> Session? {
         get { sessions.first { $0.id == id } }
         set {

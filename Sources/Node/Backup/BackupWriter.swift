@@ -5,12 +5,13 @@ import HoldfastPorts
 /// Writes the directory of a backup, or continues an unfinished one. Each file is written atomically. All calls block.
 package struct BackupWriter {
     private let disk: any Disk
-    /// Cluster of the files in the directory; nil while it is empty.
+    /// Id of the cluster whose backup is in the directory; nil while the directory is empty.
     private var cluster: ClusterID?
-    /// Entries in each intact file.
+    /// Range of log indexes in each intact file of the backup.
     private var parts: [Range<UInt64>] = []
 
-    /// Checks the files of an unfinished backup, and removes damaged ones. Refuses any other contents.
+    /// Opens an empty directory or an unfinished backup, whose damaged files it removes. Throws if the directory has
+    /// any other contents.
     package init(_ disk: any Disk) throws {
         self.disk = disk
         let names = try disk.list("").map(\.name)
@@ -69,7 +70,8 @@ package struct BackupWriter {
         do {
             try BackupFiles(disk: disk, manifest: manifest).verify()
         } catch let error as BackupError {
-            // Files of another history have right checksums, so the next attempt would keep them.
+            // Files from a different log pass their own checksums. Remove all files, or the next attempt would reuse
+            // them.
             try removeParts { _ in true }
             throw BackupError("\(error). The copied entries are removed; run the command again")
         }

@@ -4,19 +4,22 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
-/// The contents of a cluster at one log index, from a backup or a surviving node. A new cluster is made from them.
+/// The contents of a cluster at one log index, from a backup or a surviving node. A new cluster is created from this
+/// image.
 ///
 /// Entries keep their indexes and terms, because the state refers to both. Configuration entries become no-ops, so no
-/// node of the new cluster ever learns of an old member. Entry 1 has no records and is never copied. So nodes that join
-/// later get the state as a snapshot, with the changes that were made to it here.
+/// node of the new cluster ever learns of an old member. Entry 1 has no records and is never copied. So a node that
+/// joins later cannot replay the log: it gets a snapshot, which includes this image's changes to the state.
 package struct ClusterImage {
-    /// Number of terms that the new cluster skips. Terms are Kafka's leader epochs: clients may have seen later ones in
-    /// the old cluster, and would ignore lower ones.
+    /// Number of terms that the new cluster skips. Terms are Kafka's leader epochs. Clients may have seen a higher
+    /// epoch in the old cluster, and would ignore a leader with a lower epoch.
     private static let skippedTerms: UInt64 = 10_000
     private static let draftDirectory = "new-log"
-    /// File with the new identity. It exists from when the new log is complete until the log is in its place.
+    /// Name of the temporary file with the new identity. The file is written when the new log is complete, and removed
+    /// when the new log has replaced the old log.
     static let draftIdentity = "new-identity"
-    /// Empty file that a node without peers leaves when it finds damage. Its next start rewrites the log.
+    /// Name of an empty marker file, which a node without peers creates when it finds damage. The node then rewrites
+    /// its log at the next start.
     package static let damageMarker = "damage-found"
 
     package var state: Broker
@@ -30,15 +33,16 @@ package struct ClusterImage {
     /// Damaged entries, which are left out of the new log. The caller decides whether that is acceptable.
     package var damage: LogDamage { entries.damage }
 
-    /// `entries` has all from `oldest` to `last`. Those before the first one with needed records are left out.
+    /// Creates an image of the log entries `oldest ... last`. The image begins at the first of these entries whose
+    /// records are still needed.
     init(_ entries: RepairedLog, configuration: GroupConfiguration, oldest: UInt64, last: UInt64, term: UInt64) {
         (self.entries, state, self.configuration) = (entries, entries.state, configuration)
         (first, self.last, self.term) = (max(entries.state.lowestLiveIndex ?? last + 1, oldest), last, term)
     }
 
-    /// Makes `disk` the data directory of a founder of a new cluster, and replaces the log and identity that it has.
-    /// After a crash, the directory is the old node, the new node, or one that `finishInterrupted` makes the new node.
-    /// `progress` gets the index of each copied entry.
+    /// Writes the image to `disk` as the data directory of a new cluster's founder. Replaces any existing log and
+    /// identity. After a crash, the directory holds the old node or the new node, or `finishInterrupted` can complete
+    /// the new node. `progress` is called with the index of each copied entry.
     package func install(
         on disk: any Disk, as identity: NodeIdentity, settings: LogStoreSettings, entropy: any Entropy,
         progress: (UInt64) -> Void = { _ in }
@@ -57,8 +61,8 @@ package struct ClusterImage {
         try Self.finishInterrupted(on: disk)
     }
 
-    /// The identity that `finishInterrupted` would give the directory; nil if there is nothing to finish. A draft is
-    /// ignored if the old identity still exists: the old node may have run since.
+    /// Identity from an interrupted `install` that `finishInterrupted` would complete; nil if there is nothing to
+    /// finish. Also nil if the old identity still exists, because the old node may have run since.
     package static func pendingIdentity(on disk: any Disk) throws -> NodeIdentity? {
         guard try disk.has(draftIdentity), try !NodeIdentity.fileNames.contains(where: disk.has) else { return nil }
         return try NodeIdentity.read(draftIdentity, from: disk)
@@ -78,9 +82,9 @@ package struct ClusterImage {
         try disk.removeDurably([draftIdentity])
     }
 
-    /// First configuration of the new cluster. Everything but the members continues that of the old cluster.
+    /// First configuration of the new cluster: `founders` are the members, and the cluster level is kept.
     private func configuration(of founders: Membership) -> GroupConfiguration {
-        // A damaged configuration may have raised the level.
+        // A damaged configuration entry may have raised the cluster level, so with damage the broker's level is used.
         GroupConfiguration(membership: founders, level: damage.isEmpty ? configuration.level : state.level)
     }
 

@@ -4,7 +4,7 @@ import HoldfastBroker
 package struct LogDamage {
     /// Log indexes of all damaged entries that were read.
     var entries = OffsetRanges()
-    /// Damaged entries whose commands are lost, and whose effects no snapshot has.
+    /// Indexes of the damaged entries whose commands are lost, and which no snapshot covers.
     var unknown = OffsetRanges()
     /// One sentence for each range of lost records, and for each topic that has lost its name.
     var losses: [String] = []
@@ -27,7 +27,7 @@ package struct LogDamage {
         ]
     }
 
-    /// For example "offset 7", or "offsets 3 to 5, 9". Names at most 50 ranges.
+    /// Formats ranges for the operator, for example "offset 7" or "offsets 3 to 5, 9". Lists at most 50 ranges.
     static func words(_ ranges: [Range<Int64>], _ one: String, _ many: String) -> String {
         let named = ranges.prefix(50).map { "\($0.lowerBound)" + ($0.count > 1 ? " to \($0.upperBound - 1)" : "") }
         let more = ranges.count > 50 ? " and \(ranges.count - 50) more ranges" : ""

@@ -8,7 +8,7 @@ struct OffsetGapFinder {
         /// First missing offset; nil if no earlier batch of the partition is left.
         let start: Int64?
         let end: Int64
-        /// Lost entries between the rows on both sides; never empty.
+        /// Indexes of the lost entries between the batches before and after the gap; never empty.
         let entries: ArraySlice<UInt64>
     }
 
@@ -22,12 +22,13 @@ struct OffsetGapFinder {
     private let snapshot: Broker
     private let snapshotIndex: UInt64
     private var isPastSnapshot = false
-    /// End of each partition's last row so far, and the entry with that row.
+    /// For each partition, the end offset of the last batch seen so far, and the log index of that batch.
     private var ends: [PartitionKey: (offset: Int64, index: UInt64)] = [:]
     private var missing: [PartitionKey: [MissingOffsets]] = [:]
     private var gaps: [Gap] = []
 
-    /// `lost` are log indexes, ascending. `snapshot` is the state after entry `index`.
+    /// Creates a finder for the entries whose indexes are in `lost`, ascending. `snapshot` is the state after entry
+    /// `index`.
     init(lost: [UInt64], snapshot: Broker, at index: UInt64) {
         (self.lost, self.snapshot, snapshotIndex) = (lost, snapshot, index)
         for (records, entries) in snapshot.records(near: lost) {

@@ -2,11 +2,11 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
 
-/// The entries of a log or a backup, with substitutes for damaged ones, and the state that they lead to. All calls
-/// block.
+/// The entries of a log or a backup, with a substitute for each damaged entry, and the resulting broker state. All
+/// calls block.
 ///
-/// If only batches of an entry are damaged, the rest of it stays (`DamagedCommand`). Otherwise the entry is *lost*, and
-/// its substitute only fills the gaps that it leaves in the offsets (`OffsetGapFinder`).
+/// If only record batches are damaged, the rest of the entry is kept (`DamagedCommand`). Otherwise the entry is *lost*,
+/// and its substitute only fills the resulting gaps in the partitions' offsets (`OffsetGapFinder`).
 struct RepairedLog {
     /// Function that iterates over the entries from the given index to the end.
     typealias Source = (UInt64, (SalvagedEntry) throws -> Void) throws -> Void
@@ -23,7 +23,7 @@ struct RepairedLog {
     /// Payloads for damaged entries. A damaged entry without a payload here becomes a no-op.
     private var substitutes: [UInt64: ByteSlice] = [:]
     private var lostRecords: [UInt64: [PartitionOffsets]] = [:]
-    /// For each topic that has lost its name, the lost entry at which it is created.
+    /// Indexes of the lost entries that created a topic: one element for each topic whose name is therefore unknown.
     private var unnamedTopics: [UInt64] = []
 
     /// Reads all entries from `first` on, and applies those after `index` to `snapshot`. Throws a `BackupError` if
@@ -42,7 +42,8 @@ struct RepairedLog {
         }
         if damage.isEmpty { return }
         describeLosses()
-        // Batches have other positions in the substitutes. Index files are made from the entries, and so are right.
+        // Substitutes shift the positions of batches, so the offset index in memory is wrong. Drop it: the index files
+        // are built from the new entries.
         state.seal(through: .max)
     }
 
@@ -61,7 +62,7 @@ struct RepairedLog {
         }
     }
 
-    /// Returns the lost entries.
+    /// Records the damaged entries, and builds substitutes where possible. Returns the indexes of the lost entries.
     private mutating func findDamage(from first: UInt64) throws -> [UInt64] {
         var lost: [UInt64] = []
         let source = source
@@ -105,7 +106,8 @@ struct RepairedLog {
         var state = snapshot
         // The last lost entry so far, and the next topic number after it.
         var loss: (entry: UInt64, number: UInt32)?
-        // Topic numbers are sequential, so a lost topic must be created at the right point among the others.
+        // False if the order in which the topics were created is uncertain. Topics get sequential ids, so a lost topic
+        // can be recreated only if the order is known.
         var isOrderKnown = true
         try forEachEntry(from: snapshotIndex + 1) { entry in
             if damage.unknown.contains(Int64(entry.index)) {
@@ -148,7 +150,8 @@ struct RepairedLog {
 
     private func name(ofUnnamed number: Int) -> String { "recovered-\(unnamedTopics[number])-\(number + 1)" }
 
-    /// Raises the level and adds partitions if the entry shows that a damaged one has done so. Returns its rows.
+    /// Redoes the changes of damaged entries that `entry` depends on: a higher cluster level, or added partitions.
+    /// Returns the rows of `entry`, which describe its record batches.
     private func inferLostChanges(in state: inout Broker, for entry: LogEntry, isAfterLoss: Bool) throws
         -> [ProduceItem]
     {

@@ -6,7 +6,8 @@ import HoldfastRaft
 /// The data of a stopped node whose cluster has lost its majority, or that is damaged and has no peers.
 package struct SurvivingNode {
     package let identity: NodeIdentity
-    /// Everything in the log. Entries that this node does not know as committed may have been acknowledged, too.
+    /// Image of the whole log, including entries not known here to be committed: clients may have acknowledgements for
+    /// those, too.
     package let image: ClusterImage
     /// Whether damage was found, also in entries that are older than all in `image`.
     package let isDamaged: Bool
@@ -16,8 +17,8 @@ package struct SurvivingNode {
     /// Whether no other node has a copy of the log.
     package var isAlone: Bool { image.configuration.membership == Membership(voters: [identity.node.rawValue]) }
 
-    /// Opens the log as the node does at startup, checks all needed entries, and applies them in memory. Blocks.
-    /// `mayLoseEnd`: whether the log is opened even if the disk cannot read its end.
+    /// Opens the log as the node does at startup, checks all needed entries, and applies them in memory. Blocks. With
+    /// `mayLoseEnd`, the log is opened even if its last entries are unreadable.
     package init(_ disk: any Disk, settings: LogStoreSettings, entropy: any Entropy, mayLoseEnd: Bool = true) throws {
         identity = try Node.readIdentity(disk).identity
         let (log, recovered) = try LogStore.open(

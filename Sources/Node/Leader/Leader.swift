@@ -4,27 +4,28 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
-/// Answer to a proposal.
+/// Immediate result of a proposal, before the entry is committed.
 package enum AppendResult {
     /// The entry is in the log at `index`. Its waiter will learn whether it is committed.
     case appended(index: UInt64)
     /// This node no longer leads, or transfers leadership. Retriable.
     case notLeading
-    /// The command does not fit into an entry, or the cluster's level does not have it.
+    /// The command is too large for an entry, needs a higher cluster level, or would exceed a memory limit.
     case refused(BrokerError)
 }
 
 /// This node's leadership in one term: the only way to add an entry to the log.
 ///
-/// A leader begins when the first entry of its term is applied. It ends with the term, or when the replica stops, and
-/// then answers all waiters. An ended leader refuses all requests.
+/// A `Leader` is created when the first entry of its term is applied. When the term ends or the replica stops, the
+/// `Leader` notifies all waiters, and refuses all further requests.
 package final class Leader {
     package let term: UInt64
     /// False once the term is over.
     package private(set) var isActive = true
     /// Assigns offsets to records, and tracks the changes that are not applied yet.
     package private(set) var admission: Admission
-    /// Runs the queues. Nil below `ClusterLevel.queues`, and until the clocks of a majority are known.
+    /// Service that runs the queues. Nil if the cluster level has no queues yet (`ClusterLevel.queues`), and until a
+    /// majority of the voters has reported its clocks.
     package private(set) var queueService: (any QueueService)?
 
     private var waiters = WaiterQueue()
@@ -67,7 +68,8 @@ package final class Leader {
 
     // MARK: Appending
 
-    /// Appends one entry. `payload` gets the entry's index. Returns that index; nil if this node takes no proposals.
+    /// Appends one entry, whose contents `payload` builds for the given log index. Returns that index; nil if this node
+    /// accepts no proposals.
     private func append(
         _ kind: EntryKind = .command, waiter: (any CommitWaiter)?, ticket: UInt64 = 0,
         payload: (_ index: UInt64) -> [ByteSlice]
@@ -122,14 +124,14 @@ package final class Leader {
         }
     }
 
-    /// Proposes new messages of queues, together with the steps that settle or move others.
+    /// Proposes one entry with new queue messages, and with `steps` that settle or move existing messages.
     package func updateQueues(
         _ batches: [QueueBatch], _ steps: [QueueUpdate.Step], waiter: any CommitWaiter
     ) -> AppendResult {
         appendInOrder(waiter, 0) { admission.updateQueues(batches, steps, index: $0, broker: machine.broker) }
     }
 
-    /// Proposes batches that replace others.
+    /// Proposes moved or compacted record batches that replace stored batches.
     func replace(
         _ replacement: Replacement, _ batches: [ByteSlice], waiter: any CommitWaiter, ticket: UInt64
     ) -> AppendResult {
@@ -153,8 +155,8 @@ package final class Leader {
         consensus.remember(configuration, at: position.index)
     }
 
-    /// Adds the records for one partition to the open entry. After `.accepted`, `wait` for the entry at
-    /// `openEntryIndex`, which will have them. If the result is nil, the client must send them again.
+    /// Adds the records for one partition to the entry that is being filled. After `.accepted`, call `wait` with
+    /// `openEntryIndex`. Returns nil if the leader cannot take the records now: the client must retry.
     package func admit(
         _ batches: ByteSlice, to key: PartitionKey, earlier: EarlierBatches = .unknown, mayJoin: Bool = false
     ) -> AdmissionOutcome? {
@@ -172,8 +174,8 @@ package final class Leader {
         let outcome = admission.admit(
             batches, to: key, broker: machine.broker, now: now, earlier: earlier, mayJoin: mayJoin)
         guard case .rejected(.timestampOutOfRange) = outcome else { return outcome }
-        // The leader's clock alone must not refuse a record for its timestamp. If too few other clocks are known, the
-        // client has to send the record again.
+        // A wrong clock on the leader must not reject a record, so check again with the voters' clocks. If too few
+        // clocks are known, the client has to retry.
         guard let time = clock.plausibleMilliseconds else { return nil }
         return admission.admit(
             batches, to: key, broker: machine.broker, now: now, time: time, earlier: earlier, mayJoin: mayJoin)
@@ -206,7 +208,7 @@ package final class Leader {
 
     // MARK: Copies
 
-    /// Whether this leader itself has everything through `index` on disk. Some topics need no more copies for `acks=1`.
+    /// Whether this leader has all entries through `index` on its own disk. For some topics, this satisfies `acks=1`.
     package func hasOwnCopy(of index: UInt64) -> Bool {
         isActive && consensus.isLeader && consensus.raft.intactIndex >= index
     }
@@ -223,7 +225,7 @@ package final class Leader {
 
     func runTasks() { tasks?.tick() }
 
-    /// Returns the callback of a read barrier that Raft has answered.
+    /// Removes and returns the callback of read barrier `id`, which Raft has confirmed or failed.
     func takeReadBarrier(_ id: UInt64) -> ((Bool) -> Void)? { readBarriers.take(id) }
 
     func onApplied(_ entry: LogEntry, _ result: ApplyResult?) {
@@ -242,8 +244,8 @@ package final class Leader {
         queueService?.onApplied(machine.changes)
     }
 
-    /// Ends the term. With `answers`, all waiters get the outcome `.unknown`; their entries may still be committed by
-    /// the next leader.
+    /// Ends the term. If `answers` is true, all waiters get the outcome `.unknown`, because the next leader may still
+    /// commit their entries.
     func end(answers: Bool) {
         isActive = false
         readBarriers = ReadBarriers()

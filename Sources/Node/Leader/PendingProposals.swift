@@ -13,7 +13,8 @@ struct PendingProposals {
 
     mutating func onApplied(bytes count: Int) { bytes = max(0, bytes - count) }
 
-    /// Removes the times of entries up to `index`. Returns that of entry `index`; nil if another leader proposed it.
+    /// Removes the proposal times of all entries through `index`. Returns the time at which entry `index` was proposed;
+    /// nil if another leader proposed it.
     mutating func takeTime(through index: UInt64) -> Instant? {
         var found: Instant?
         while let next = times.first, next.index <= index {

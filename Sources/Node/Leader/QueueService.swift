@@ -1,25 +1,26 @@
 import HoldfastBroker
 
-/// The queues, as the node sees them. A leader has one service for its term. The module `Queues` implements it.
+/// Interface through which the node runs the queues. A leader has one service for its term. The module `Queues`
+/// implements the service.
 package protocol QueueService: AnyObject {
     /// Size of the messages that are accepted and not in the log yet, in bytes.
     var openBytes: Int { get }
     /// Timestamp for new messages, in milliseconds since 1970.
     var arrivalTime: Int64 { get }
-    /// Whether the queue with this partition takes another batch of records from a producer.
+    /// Whether the queue that is stored in partition `key` has room for another batch from a producer.
     func takesRecords(at key: PartitionKey) -> Bool
 
     func tick()
-    /// Answers clients, delivers messages and proposes the entry of this turn of the event loop.
+    /// Responds to clients, delivers messages and proposes the entry of this turn of the event loop.
     func endTurn()
-    /// Begins the next turn of the event loop, and returns the work of the last one.
+    /// Resets the work budget for the next turn of the event loop. Returns the work done in the last turn.
     func renewBudget() -> TurnWork
     /// Proposes all pending changes, because leadership is about to be transferred.
     func flush()
     /// Called before the leader appends a command, whoever has proposed it.
     func willPropose(_ command: Command)
     func onApplied(_ changes: BrokerChanges)
-    /// Ends the service with the term. With `answers`, waiting clients are told.
+    /// Stops the service at the end of the term. If `answers` is true, waiting clients get a response.
     func close(answers: Bool)
 }
 

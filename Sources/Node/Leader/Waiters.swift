@@ -4,7 +4,7 @@ import HoldfastBytes
 package enum CommitOutcome {
     /// Committed by a majority, and applied on this node, with this result.
     case applied(ApplyResult)
-    /// Leadership or the disk was lost before the entry was applied. It may still be committed. Retriable.
+    /// This node lost leadership or stopped before the entry was applied. The entry may still be committed. Retriable.
     case unknown
 }
 
@@ -13,7 +13,7 @@ package protocol CommitWaiter: AnyObject {
     func onCommitOutcome(ticket: UInt64, _ outcome: CommitOutcome)
 }
 
-/// Waiters in the order of their log indexes, so that each commit answers the first ones.
+/// Callers that wait for log entries, ordered by log index, so that a commit notifies the waiters at the front.
 struct WaiterQueue {
     struct Waiter {
         let index: UInt64

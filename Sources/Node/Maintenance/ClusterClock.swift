@@ -36,18 +36,21 @@ package final class ClusterClock {
         return knownTimes.map { times, needed in times[times.count - needed] }
     }
 
-    /// The value that `agreedMilliseconds` would have if all unknown clocks were ahead; nil if too few are known.
+    /// Upper bound of `agreedMilliseconds`: its value if all unknown clocks were ahead of the known clocks. Nil unless
+    /// a majority of the clocks is known.
     package var latestMilliseconds: Int64? {
         knownTimes.map { times, needed in times[consensus.raft.membership.voters.count - needed] }
     }
 
-    /// Range of times that are possible according to the voters' clocks; nil if too few are known. With an even number
-    /// of voters, the range ends after `latestMilliseconds`: half of the clocks may be slow.
+    /// Range that contains the true time if a majority of the voters' clocks is right; nil unless a majority of the
+    /// clocks is known. With an even number of voters, the range may extend beyond `latestMilliseconds`: half of the
+    /// clocks may be slow.
     package var plausibleMilliseconds: ClosedRange<Int64>? {
         knownTimes.map { times, needed in times[times.count - needed]...times[needed - 1] }
     }
 
-    /// The known times of the voters, ascending, and how many clocks make a majority. Nil if fewer are known.
+    /// Current times of the voters whose clocks are known, ascending, and the size of a majority. Nil unless a majority
+    /// of the clocks is known.
     private var knownTimes: (times: [Int64], needed: Int)? {
         let now = context.clock.now
         let voters = consensus.raft.membership.voters

@@ -18,11 +18,11 @@ struct DiskCapacity {
     private let node: NodeID
     private let minimumFreeBytes: UInt64
     private(set) var own: SpaceReport?
-    /// The last reports of the other nodes. They never expire: a node that does not answer counts as full anyway.
+    /// Last space report of each other node. Reports need not expire: an unreachable node counts as full anyway.
     private var others: [NodeID: SpaceReport] = [:]
     private(set) var areWritesBlocked = false
     private var isReading = false
-    /// Whether the last reading was low even without the estimate `estimatedUsedBytes`.
+    /// Whether the last measured free space was low, before `estimatedUsedBytes` was subtracted.
     private var wasLastReadingLow = false
     private var hasFailed = false
     /// Estimated space in bytes that entries have used since the last reading began.
@@ -44,9 +44,9 @@ struct DiskCapacity {
         return true
     }
 
-    /// Returns an event if the disk has become low on space, or has recovered. After a low reading, 25 % more than
-    /// `minimumFreeBytes` must be free. Otherwise a single file could block and unblock producers repeatedly. This
-    /// margin does not apply after a low estimate, which may have been wrong.
+    /// Records a reading of the free space. Returns an event if the disk has become low on space, or has recovered. To
+    /// recover from a low reading, the disk needs 25 % more than `minimumFreeBytes`; otherwise a single file could
+    /// block and unblock producers repeatedly. This margin does not apply if only an estimate was low.
     mutating func onRead(_ space: DiskSpace) -> ReplicaEvent? {
         isReading = false
         hasFailed = false
@@ -67,7 +67,8 @@ struct DiskCapacity {
         return isLow == wasLow ? nil : isLow ? .diskLow(space) : .diskHasCapacity(space)
     }
 
-    /// Keeps the result of the last reading that succeeded. Only the first of several failures in a row is reported.
+    /// Handles a failed reading of the free space; the previous value stays. Returns an event only for the first of
+    /// several consecutive failures.
     mutating func onReadFailed(_ failure: DiskError) -> ReplicaEvent? {
         isReading = false
         defer { hasFailed = true }
@@ -94,8 +95,9 @@ struct DiskCapacity {
         return areWritesBlocked ? .writesBlocked(low: low) : .writesUnblocked
     }
 
-    /// Whether this disk or a majority of the voters has no space for records. Unreachable voters count as full only if
-    /// another voter is low: a short network failure must not look like a full disk.
+    /// Whether records must be refused: this node's disk is low, or no majority of the voters has free space.
+    /// Unreachable voters count as full only if some voter's disk is low: a short network failure must not look like a
+    /// full disk.
     private func lacksCapacity(_ raft: borrowing Raft) -> Bool {
         isLow(node) || raft.membership.voters.contains { isLow(NodeID($0)) } && !hasMajorityWithCapacity(raft)
     }

@@ -1,8 +1,8 @@
 /// Compares a leader's disk with its followers' disks, one entry at a time. Only the difference counts: if all disks
 /// are slow or busy, another leader would do no better.
 struct DiskLatencyTracker {
-    /// An entry is late if the leader's flush takes this many times as long as the majority's. An equal disk may take
-    /// twice as long, if it has just begun a sync when the entry arrives.
+    /// An entry is late if the leader's flush takes this many times as long as the majority's. Even an equally fast
+    /// disk may take twice as long, if it has just begun a sync when the entry arrives.
     private static let lateFactor = 4
     /// Minimum flush time of a late entry, in milliseconds.
     private static let lateMilliseconds = 100
@@ -23,7 +23,7 @@ struct DiskLatencyTracker {
     }
 
     private var sample = Sample()
-    /// Last entry of the log. It becomes `sample` when the leader has flushed that one.
+    /// Sample for the last entry of the log. It replaces `sample` when the leader has flushed the entry in `sample`.
     private var newest = Sample()
     /// Time since the leader's disk was idle or flushed a sample in time, in milliseconds.
     private var busy = 0
@@ -31,8 +31,8 @@ struct DiskLatencyTracker {
     /// Time for which the leader's disk has been late without a break; 0 unless it is late now.
     var slowMilliseconds: Int { sample.isLate ? busy : 0 }
 
-    /// Updates the samples from the indexes of the last entry, of the last one flushed here, and of the last one
-    /// flushed by a majority.
+    /// Advances the samples by one tick. The arguments are log indexes: `last` is the end of the log, `own` is flushed
+    /// on this node, and `majority` is flushed on a majority.
     mutating func tick(milliseconds: Int, last: UInt64, own: UInt64, majority: UInt64) {
         if newest.index != last { newest = Sample(index: last) }
         if own >= sample.index {

@@ -3,8 +3,8 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
-/// Refuses records before a disk is full, because a full disk would stop the node. Commands are still accepted: they
-/// are small, and may free space. Acknowledged records are never deleted to free space.
+/// Refuses records before a disk is full, because a full disk would stop the node. Other commands are still accepted:
+/// they are small, and may free space. Acknowledged records are never deleted to free space.
 package final class DiskSpaceMonitor {
     private static let transferBackoffMilliseconds = 2_000
 
@@ -88,7 +88,8 @@ package final class DiskSpaceMonitor {
     }
 
     /// Enforces `maximumLogBytes` between two readings, because fast producers can fill several segments in that time.
-    /// An entry counts twice: it may leave as many bytes unused at the end of the previous segment.
+    /// Each entry counts with twice its size: if it begins a new segment, up to its size stays unused in the previous
+    /// segment.
     func onAppended(bytes: Int) {
         guard context.settings.maximumLogBytes > 0, let event = capacity.take(2 * UInt64(bytes)) else { return }
         context.report(event)

@@ -21,15 +21,15 @@ struct IdleDetector {
     }
 }
 
-/// Periodic maintenance of the log's files: spare files, index files, old segments, and the mark of the flushed
-/// entries.
+/// Periodic maintenance of the log's files: prepares spare files, writes index files, deletes old segments, and saves
+/// the flushed index.
 final class LogMaintenance {
     /// Interval at which background jobs that have failed are tried again.
     static let retryMilliseconds = 10_000
     private static let releaseMilliseconds = 200
     private static let spoolSnapshotMilliseconds = 60_000
 
-    /// Called after each background job. It may have prepared a file for a new log.
+    /// Called after each background job, because the job may have prepared the spare file that a log reset waits for.
     var onJobEnded: () -> Void = {}
     private var idleDetector = IdleDetector()
 
@@ -52,7 +52,8 @@ final class LogMaintenance {
         self.snapshots = snapshots
     }
 
-    /// Begins background jobs: they prepare a spare file for the next segment, and write index files of sealed ones.
+    /// Starts the background jobs that prepare a spare file for the next segment, and write the indexes of sealed
+    /// segments.
     func startJobs() {
         while let job = storage.log.takeMaintenanceJob() {
             storage.run(job.work) { [unowned self] result in
@@ -66,7 +67,8 @@ final class LogMaintenance {
 
     func tick(mayReleasePositions: Bool) {
         if context.isDue(every: context.settings.rewriteCheckMilliseconds) { snapshots.deleteFirstSegment() }
-        // A spool has no peer to repair its entries. After a snapshot, it no longer needs the delivered ones.
+        // A spool has no peer that could repair a damaged entry. Frequent snapshots let it restart without the entries
+        // that it has already delivered.
         if context.settings.isSpool, context.isDue(every: Self.spoolSnapshotMilliseconds),
             storage.log.newestSnapshot?.index != machine.appliedIndex
         {

@@ -7,8 +7,8 @@ import HoldfastRaft
 /// Followers can commit entries without the leader's disk, so the limit for uncommitted bytes does not bound the
 /// leader's backlog. A follower's backlog is bounded by `RaftSettings.maximumInflightBytes`.
 final class SlowDiskMonitor {
-    /// Maximum time for which a leader's disk may be slow. The limit is a quarter of this if clients already wait for
-    /// the disk.
+    /// Time for which a leader's disk may be slow before leadership is transferred. A quarter of this time applies if
+    /// the backlog of unflushed bytes already blocks clients.
     private static let slowDiskMilliseconds = 2_000
     private static let transferBackoffMilliseconds = 10_000
 
@@ -53,7 +53,7 @@ final class SlowDiskMonitor {
         transfer.begin(to: successor)
     }
 
-    /// Another voter that answers, has free disk space, and has flushed entry `index`; nil if there is none.
+    /// Another voter that is reachable, has free disk space, and has flushed entry `index`; nil if there is none.
     private func voter(having index: UInt64) -> NodeID? {
         consensus.raft.membership.voters.map { NodeID($0) }.first { voter in
             voter != context.node && consensus.raft.isRecentlyActive(voter.rawValue) && !diskSpace.isLow(voter)

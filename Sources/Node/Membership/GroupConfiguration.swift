@@ -9,7 +9,7 @@ package struct GroupConfiguration: Hashable, Sendable {
     package let membership: Membership
     /// Details of the members, ascending by id. A member without any details is left out.
     package let records: [MemberRecord]
-    /// Level of all later entries; nil until the cluster's first leader has set it.
+    /// Cluster level (feature version) that applies to all later entries; nil until the first leader has set it.
     package let level: ClusterLevel?
 
     package init(membership: Membership, records: [MemberRecord] = [], level: ClusterLevel? = nil) {

@@ -4,12 +4,12 @@ import HoldfastRaft
 
 /// First message that a node sends to each peer: its identity, addresses and supported levels.
 struct Hello: Equatable, Sendable {
-    /// Random number of the node's data directory (`NodeIdentity.incarnation`); 0 after the node was removed.
+    /// Random id of the node's data directory (`NodeIdentity.incarnation`); 0 after the node was removed.
     var incarnation: UInt64
     /// Whether the data directory was formatted for a new cluster, not to join one.
     var isFounder: Bool
     var advertisement = Advertisement()
-    /// Levels that the node's build supports.
+    /// Cluster levels (feature versions) that the node's build supports.
     var levels = ClusterLevel.supported
     /// Data directories of the members, as far as the node knows them; ascending by id. Older builds send none.
     var directories: [Directory] = []
@@ -21,11 +21,11 @@ struct Hello: Equatable, Sendable {
 
     var listsOnlyOwnDirectory: Bool { directories.map(\.incarnation) == [incarnation] }
 
-    /// Whether this node, which has the id `node`, and `peer` belong to two clusters with the same id and key. That is
-    /// so after two restores of one backup. They then disagree about a member's directory, and agree about none.
+    /// Whether two nodes belong to different clusters with the same cluster id and key, as after two restores of one
+    /// backup. This `Hello` is from `node`, and `other` is from `peer`. The clusters differ if the two nodes have
+    /// members in common, but list a different data directory for each of them.
     ///
-    /// A node that has missed the replacement of a member also disagrees. But it is accepted, because the others know
-    /// its own directory.
+    /// A node that has only missed the replacement of a member is not foreign: its peers list its data directory.
     func isForeign(_ node: MemberID, to other: Hello, of peer: MemberID) -> Bool {
         if directories.contains(Directory(member: peer, incarnation: other.incarnation)) { return false }
         if other.directories.contains(Directory(member: node, incarnation: incarnation)) { return false }

@@ -3,7 +3,7 @@ import HoldfastRaft
 /// Details of one member, as the log records them.
 package struct MemberRecord: Hashable, Sendable {
     package let id: MemberID
-    /// Random number of the data directory (`NodeIdentity.incarnation`); 0 until the member has sent a `Hello`.
+    /// Random id of the data directory (`NodeIdentity.incarnation`); 0 until the member has sent a `Hello`.
     package var incarnation: UInt64 = 0
     /// Address for the other nodes; nil for a founder, whose address the other nodes have in their settings.
     package var peer: Endpoint?

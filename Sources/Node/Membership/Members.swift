@@ -12,7 +12,8 @@ struct Members {
     private(set) var removedAt: UInt64?
     /// Log index of the newest configuration without this node, as reported by peers; nil if none was reported.
     private var notMemberSince: UInt64?
-    /// Whether the node has started from a snapshot. A directory without member records has one only after a restore.
+    /// Whether the node has started from a snapshot. With no member records in the log, this means that the node was
+    /// restored.
     private let hasSnapshot: Bool
     /// Connected peers that belong to another cluster with the same id (`Hello.isForeign`).
     private(set) var otherClusterPeers: Set<NodeID> = []
@@ -43,7 +44,7 @@ struct Members {
     }
 
     /// Adopts the configurations of a received snapshot. `applied` is the last entry that the snapshot covers, and
-    /// `before` the last entry that this node had applied until now.
+    /// `before` is the last entry that this node had applied until now.
     mutating func replace(_ known: ConfigurationLog, applied: UInt64, before: UInt64) -> [ReplicaAction] {
         let former = configurations.entry(at: before).configuration
         configurations = known
@@ -57,7 +58,7 @@ struct Members {
     }
 
     /// Tells removed nodes that they are no longer members. If another machine has joined with a removed node's id, the
-    /// message may reach that machine, which then sends its `Hello` again.
+    /// message may reach the new machine. That is harmless: the new machine only sends its `Hello` again.
     private mutating func forgetFormerMembers(of before: GroupConfiguration, applied: UInt64) -> [ReplicaAction] {
         let now = configurations.entry(at: applied)
         var actions: [ReplicaAction] = []
@@ -84,8 +85,9 @@ struct Members {
     /// Whether the peer has another data directory than the one that the log records for its id.
     func isUnknownPeer(_ peer: NodeID) -> Bool { peerIdentities.unknownPeers.contains(peer.rawValue) }
 
-    /// This node's `Hello`. A restored founder lists its own directory until its log has member records. A newly
-    /// formatted founder does not: it may have replaced a lost disk by mistake, and must then stop.
+    /// This node's `Hello`, with the members' data directories from the log. While the log has no member records, a
+    /// restored founder lists its own directory. A newly formatted founder lists none: it may have replaced a lost disk
+    /// by mistake, and its peers must then be able to stop it.
     private var hello: Hello {
         var own = peerIdentities.own
         own.directories = newest.records.filter { $0.incarnation != 0 }.map {
@@ -103,7 +105,8 @@ struct Members {
     /// This node stops only if the refused peers are a majority of its voters: then this node is in the wrong cluster.
     mutating func rejectOtherClusters(after other: Hello, of peer: NodeID) -> [ReplicaAction] {
         var (own, candidates) = (hello, [(id: peer.rawValue, hello: other)])
-        // A restored node without member records also trusts the peers that have none either.
+        // A restored node has no member records at first. It then accepts the directories of other restored peers as
+        // its cluster's directories.
         if newest.records.isEmpty, own.listsOnlyOwnDirectory {
             candidates += peerIdentities.peers.compactMap { id in
                 peerIdentities.hellos[id].flatMap { id == peer.rawValue ? nil : (id, $0) }
@@ -139,7 +142,8 @@ struct Members {
         otherClusterPeers.remove(peer)
     }
 
-    /// Member records that the leader should write into the log; nil if the log has all data directories and addresses.
+    /// Member records that the leader should write into the log; nil if the log already has all data directories and
+    /// addresses.
     mutating func takeRecordUpdate() -> [MemberRecord]? {
         guard peerIdentities.needsRecordUpdate else { return nil }
         peerIdentities.needsRecordUpdate = false
@@ -172,14 +176,14 @@ struct Members {
     }
 
     /// Whether the log records another data directory for this node's id. Such a node must not campaign. It still
-    /// answers vote requests: its log may be out of date, and the candidate decides whether the vote counts.
+    /// replies to vote requests: its log may be out of date, and the candidate decides whether the vote counts.
     var hasIncarnationMismatch: Bool {
         let known = newest.record(of: node).incarnation
         return known != 0 && known != peerIdentities.own.incarnation
     }
 
-    /// Called when `peer` says that the committed configuration at `index` does not list this node. If this node was a
-    /// member, and no later configuration in its log lists it, it was removed. Otherwise it sends its `Hello` again,
+    /// Handles a peer's message that the committed configuration at `index` does not list this node. A former member
+    /// leaves the cluster, unless a later configuration in its log lists it. Any other node sends its `Hello` again,
     /// because the peer may have forgotten it.
     mutating func onNotMember(by peer: NodeID, configuration index: UInt64) -> [ReplicaAction] {
         if wasMember, index > lastMembership { return leave(at: index) }

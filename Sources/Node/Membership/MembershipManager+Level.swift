@@ -4,7 +4,7 @@ import HoldfastRaft
 
 /// Reason why the cluster level cannot be raised.
 package enum UpgradeError: Error, Equatable, Sendable {
-    /// The member is not connected, so its build is unknown.
+    /// The member is not connected, so the cluster levels that it supports are unknown.
     case absent(NodeID)
     case olderBuild(NodeID, ClosedRange<ClusterLevel>)
 }
@@ -14,8 +14,8 @@ extension MembershipManager {
     /// leader supports.
     package var level: ClusterLevel { configuration.level ?? machine.broker.level }
 
-    /// Highest level that all members support; the current one if no build supports more. Throws if a member is not
-    /// connected, or if only some members support a higher level.
+    /// Highest cluster level that all members support. Throws if a member is not connected, or if a member's older
+    /// build is all that prevents an upgrade.
     package func commonLevel() throws(UpgradeError) -> ClusterLevel {
         var oldest = (node: context.node, levels: context.settings.levels)
         var highest = context.settings.levels.upperBound
@@ -31,8 +31,8 @@ extension MembershipManager {
         return common
     }
 
-    /// Sends the committed level to a peer whose build is too old. That peer could not decode a snapshot with this
-    /// level.
+    /// Sends the committed cluster level to a peer whose build does not support it, so that the peer stops with a clear
+    /// error instead of failing to decode a snapshot.
     func sendLevel(to peer: NodeID, supporting levels: ClosedRange<ClusterLevel>) {
         guard let level = configurations.entry(at: machine.appliedIndex).configuration.level, level > levels.upperBound
         else {

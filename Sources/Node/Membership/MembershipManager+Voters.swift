@@ -3,18 +3,20 @@ import HoldfastBytes
 import HoldfastPorts
 import HoldfastRaft
 
-/// Replication of the voters' status. The leader sends its view to all members, so that every node gives clients the
-/// same answer.
+/// Replication of the voters' status. The leader sends its view to all members, so that every node reports the same
+/// status to clients.
 extension MembershipManager {
-    /// Interval at which the leader repeats an unchanged report, in milliseconds. A link may have lost the last one.
+    /// Interval at which the leader resends an unchanged status report, in milliseconds, in case a broken link has lost
+    /// it.
     private static let voterReportMilliseconds = 500
 
     /// The leader's view of the voters; nil if this node knows no leader.
     package var voterStatus: VoterStatus? {
         guard let leader = consensus.leaderID else { return nil }
-        // An older build sends no reports, so an earlier report would never be replaced.
+        // A leader with an older build sends no reports. Report an empty status, not an outdated one.
         if leader != context.node, !exchangesVoterReports(with: leader) { return VoterStatus() }
-        // The report may be that of the previous leader. And a node that hears from the leader is not offline.
+        // The report may come from the previous leader. Correct it: neither the current leader nor this node is
+        // offline.
         var status = voterMonitor.status
         status.offline.removeAll { $0 == leader || $0 == context.node }
         status.outOfSync.removeAll { $0 == leader }
@@ -37,11 +39,11 @@ extension MembershipManager {
         if peer == consensus.leaderID { voterMonitor.status = status }
     }
 
-    /// Number of voters that answer this leader, itself included; 0 on a node that does not lead.
+    /// Number of voters that have recently replied to this leader, itself included; 0 on a node that does not lead.
     package var activeVoterCount: Int { consensus.raft.membership.voters.count { consensus.raft.isRecentlyActive($0) } }
 
-    /// Number of nodes that must have a record before it is acknowledged; 0 if the commit is enough. `minimum` is the
-    /// topic's `min.insync.replicas`.
+    /// Number of nodes that must have a record before it is acknowledged, if the topic's `min.insync.replicas`
+    /// (`minimum`) exceeds a majority. Otherwise 0: the commit is enough.
     package func copiesBeyondMajority(_ minimum: Int) -> Int {
         minimum > 1 && minimum > Quorum.size(voters: consensus.raft.membership.voters.count) ? minimum : 0
     }
@@ -57,7 +59,8 @@ extension MembershipManager {
         return consensus.raft.lastPosition.index - matched <= consensus.raft.settings.promotionLag
     }
 
-    /// Called at each tick, and when a link closes.
+    /// Updates the leader's view of the voters, and sends it to the members. Called at each tick, and when a link
+    /// closes.
     func watchVoters() {
         guard consensus.isLeader, context.fault == nil else { return }
         let voters = consensus.raft.membership.voters.filter { $0 != context.node.rawValue }.map { voter in

@@ -6,11 +6,12 @@ import HoldfastRaft
 package enum ChangeOutcome: Equatable, Sendable {
     case committed(index: UInt64)
     case refused(ChangeRefusalReason)
-    /// Leadership was lost before the change was committed. The next leader's configuration shows whether it was made.
+    /// Leadership was lost before the change was committed. The next leader's configuration shows whether the change
+    /// took effect.
     case unknown
 }
 
-/// The members of the cluster as clients and operators see them, and the changes to them.
+/// Reports the cluster's members to clients and operators, and proposes membership changes.
 package final class MembershipManager {
     var voterMonitor = VoterMonitor()
 
@@ -33,8 +34,8 @@ package final class MembershipManager {
     package var removedAt: UInt64? { consensus.members.removedAt }
     package var awaitsMembership: Bool { consensus.members.awaitsMembership }
 
-    /// The configuration from which clients learn the nodes: the newest applied one, so that all nodes give the same
-    /// answer. Configurations that were in the log at the start count at once, because clients may know them already.
+    /// Configuration whose members are reported to clients: the newest applied one, so that all nodes report the same
+    /// members. Configurations that were in the log at startup count as applied, because clients may know them already.
     package var announcedConfiguration: GroupConfiguration {
         configurations.entry(at: max(machine.appliedIndex, consensus.members.recoveredIndex)).configuration
     }
@@ -63,7 +64,8 @@ package final class MembershipManager {
 
     // MARK: Changes
 
-    /// See `Replica.change`. Without a `leader`, Raft names the reason for the refusal.
+    /// Proposes a membership change; see `Replica.change`. If `leader` is nil, the change is refused with Raft's
+    /// reason.
     func change(
         _ change: MembershipChange, record: MemberRecord?, level: ClusterLevel?, by leader: Leader?,
         _ answer: @escaping (ChangeOutcome) -> Void
@@ -87,7 +89,8 @@ package final class MembershipManager {
         }
     }
 
-    /// Confirms leadership first: a deposed leader's member list may be stale.
+    /// Reports `refusal` only after a read barrier has confirmed leadership: a deposed leader's member list may be
+    /// stale.
     private func confirm(_ refusal: ChangeRefusalReason, by leader: Leader, _ answer: @escaping (ChangeOutcome) -> Void)
     {
         leader.readBarrier { [unowned self] isCurrent in

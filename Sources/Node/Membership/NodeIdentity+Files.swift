@@ -42,7 +42,8 @@ extension NodeIdentity {
             throw faults.map(\.fault).first { if case .disk = $0 { true } else { false } } ?? faults[0].fault
         }
         if !faults.isEmpty {
-            // The directory of another build must stay unchanged.
+            // Write nothing if the log has an unknown format version: a directory from another build must stay
+            // unchanged.
             do {
                 try LogStore.requireKnownVersions(disk, directory: Node.groupDirectory, formats: .broker)
             } catch {

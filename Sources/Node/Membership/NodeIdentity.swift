@@ -8,7 +8,7 @@ import HoldfastRaft
 package struct NodeIdentity: Equatable, Sendable {
     private static let magic: UInt32 = 0x4846_4944
     private static let version: UInt32 = 2
-    /// Field that the decoder names if the checksum is right and the version is unknown.
+    /// Field name in the `DecodeError` for an intact identity file with an unknown version.
     static let versionField = "identity version"
 
     package var cluster: ClusterID

@@ -6,7 +6,7 @@ import HoldfastRaft
 struct PeerIdentities {
     let own: Hello
     private(set) var hellos: [MemberID: Hello] = [:]
-    /// Unknown peers: those whose data directory is not the one that the log records for their id.
+    /// Peers whose data directory differs from the directory that the log records for their id.
     private(set) var unknownPeers: Set<MemberID> = []
     /// Peers that say that this node is not a member, each with the log index of the configuration that shows it.
     var notMemberIndexes: [MemberID: UInt64] = [:]
@@ -33,14 +33,11 @@ struct PeerIdentities {
         unknownPeers.remove(peer)
     }
 
-    /// Forgets the identity of the removed member `peer`. Otherwise, if another machine joins with the same id while
-    /// the removed one is still connected, the leader would record the removed machine's data directory for the new
-    /// one.
+    /// Forgets the `Hello` of the removed member `peer`. Otherwise, if a new machine joins with the same id, the leader
+    /// could record the removed machine's data directory for the new machine.
     ///
-    /// `incarnation` is the number of the removed member's data directory; 0 if the log does not have it. Forgets
-    /// nothing and returns false if the connected machine with this id is another one: its directory has another
-    /// number, or is the one that `newest` records for the id. Also returns false if no machine with this id has sent a
-    /// `Hello`.
+    /// `incarnation` is the id of the removed member's data directory; 0 if unknown. Returns false and forgets nothing
+    /// if no `Hello` has arrived, or if the `Hello` already comes from a new machine.
     @discardableResult
     mutating func removeMember(_ peer: MemberID, _ incarnation: UInt64, _ newest: GroupConfiguration) -> Bool {
         guard let known = hellos[peer]?.incarnation, known != newest.record(of: peer).incarnation,

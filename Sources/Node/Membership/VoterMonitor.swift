@@ -3,10 +3,10 @@ import HoldfastPorts
 
 /// The leader's view of the voters. It only informs clients and operators: no commit depends on it.
 package struct VoterStatus: Equatable, Sendable {
-    /// Voters that have not answered the leader for `VoterMonitor.offlineTimeoutMilliseconds`.
+    /// Voters that have not replied to the leader for `VoterMonitor.offlineTimeoutMilliseconds`.
     package var offline: [NodeID] = []
-    /// Voters that are offline, do not answer now, or lack entries that were committed `VoterMonitor.lagMilliseconds`
-    /// ago. A voter that has been away is out of sync until it has caught up.
+    /// Voters that are offline, have not replied recently, or lack entries that were committed
+    /// `VoterMonitor.lagMilliseconds` ago. After a disconnection, a voter stays out of sync until it has caught up.
     package var outOfSync: [NodeID] = []
 
     /// Layout of each list: count (u32), node ids (u32).
@@ -25,12 +25,12 @@ extension VoterStatus {
     }
 }
 
-/// Watches the other voters on the leader, and keeps the leader's last report on a follower.
-/// Times are in monotonic milliseconds.
+/// Tracks which voters are offline or out of sync. The leader computes this status; a follower keeps the leader's last
+/// report. Times are in monotonic milliseconds.
 struct VoterMonitor {
-    /// Time without an answer after which a voter is offline, also if its link has closed. It is Kafka's
-    /// `broker.session.timeout.ms`. librdkafka never reconnects to a broker that has left the metadata. If its group
-    /// coordinator leaves within a second of a failover, `send_offsets_to_transaction` waits forever.
+    /// Time without a reply after which a voter counts as offline, like Kafka's `broker.session.timeout.ms`. A closed
+    /// link does not shorten it, because librdkafka never reconnects to a broker that has left the metadata. If the
+    /// group coordinator left within a second of a failover, `send_offsets_to_transaction` would wait forever.
     static let offlineTimeoutMilliseconds: Int64 = 9_000
     static let lagMilliseconds: Int64 = 5_000
 
@@ -47,7 +47,7 @@ struct VoterMonitor {
         var answeredAt: Int64?
         /// Latest time at which the voter had all committed entries; nil after a disconnection, until it has caught up.
         var caughtUpAt: Int64?
-        /// Commit index that the voter has to reach next, and the time when the leader had it.
+        /// Commit index that the voter has to reach next, and the time at which this was the leader's commit index.
         var goal: (index: UInt64, time: Int64)
     }
 

@@ -5,7 +5,7 @@ import HoldfastRaft
 /// Message from which the receiver detects whether its data is an older copy, and learns the cluster's term. A node
 /// sends it on each new link before any Raft message, and again with each new boot epoch.
 struct BootEpochReport: Equatable, Sendable {
-    /// The receiver's acknowledgements, as a leader remembers them.
+    /// Entries that the receiver has acknowledged, as remembered by the sender if it leads.
     struct AcknowledgedState: Equatable, Sendable {
         /// Data directory that the log records for the receiver (`NodeIdentity.incarnation`); 0 if the sender knows no
         /// acknowledgements.
@@ -21,8 +21,9 @@ struct BootEpochReport: Equatable, Sendable {
     var term: Term
     /// True if the sender is an old copy itself, so that its term may be too low.
     var isOldCopy: Bool
-    /// The sender's last log entry, and the members that its log names.
+    /// Position of the sender's last log entry.
     var last: Position
+    /// Members according to the sender's log.
     var membership: Membership
     var acknowledged = AcknowledgedState()
 }

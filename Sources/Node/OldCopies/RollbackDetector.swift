@@ -2,10 +2,10 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
-/// Recognises that this node runs from an older copy of its data; see "Old copies" in `Node.docc/Node.md`.
+/// Detects that this node runs from an older copy of its data; see "Old copies" in `Node.docc/Node.md`.
 final class RollbackDetector {
-    /// Time that a copy of the only voter waits for peers. The cluster may have grown since the copy was made, and the
-    /// new members need up to five seconds to connect.
+    /// Time for which a sole voter that runs from an old copy waits for peers. The cluster may have grown since the
+    /// copy was made, and new members need up to five seconds to connect.
     private static let peerWaitMilliseconds = 7_000
 
     private var bootEpochExchange: BootEpochExchange
@@ -68,7 +68,8 @@ final class RollbackDetector {
 
     func onDisconnected(_ peer: NodeID) { bootEpochExchange.onDisconnected(peer.rawValue) }
 
-    /// Whether the sender remembers a boot epoch, a loss or an acknowledgement that this node does not know.
+    /// Whether `report` proves that this node runs from an old copy: the sender remembers a boot epoch, a loss of
+    /// entries or an acknowledgement of this node that the local data lacks.
     private func provesOldCopy(_ report: BootEpochReport) -> Bool {
         if let start = report.bootEpochs.newest(of: directory), !storage.log.bootEpochs.includes(start) { return true }
         let acknowledged = report.acknowledged
@@ -81,7 +82,8 @@ final class RollbackDetector {
     func tick() {
         if context.ticks == 1 { writeBootMarker() }
         if isOldCopy { return learnTerm() }
-        // A copy of a running node has the current boot epoch, so the epoch must also change while the node runs.
+        // Renew the boot epoch periodically. Otherwise, a copy taken from the running node would keep the current boot
+        // epoch, and could not be detected.
         if context.isDue(every: context.settings.bootEpochRenewalMilliseconds) { bootEpochExchange.isRenewalDue = true }
         guard bootEpochExchange.isRenewalDue, consensus.raft.leader != nil, !bootEpochExchange.received.isEmpty,
             bootEpochExchange.durable == storage.log.bootEpochs
@@ -91,9 +93,10 @@ final class RollbackDetector {
     }
 
     private func learnTerm() {
-        // The loss must be durable before a leader lowers its match index, which may be the only proof of it.
+        // Wait until the loss of entries is recorded on disk. A leader's match index for this node may be the only
+        // other evidence, and rejoining lowers it.
         guard bootEpochExchange.durable == storage.log.bootEpochs else { return }
-        // A founder's directory that was formatted again knows no terms, either.
+        // Ignore a peer whose directory was formatted again (term 0): it has forgotten its terms, too.
         var reports = bootEpochExchange.received.filter {
             $0.value.term > 0 || !consensus.members.isUnknownPeer(NodeID($0.key))
         }

@@ -4,19 +4,20 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRecords
 
-/// Reads log entries and parts of them, from memory or the disk. It reports each entry that it cannot read.
+/// Reads log entries and parts of them, from memory or the disk. Reports each unreadable entry for repair.
 ///
-/// Positions tell where entries are in their files. Memory holds the newest ones; the others come from index files.
+/// An entry's *position* is its place in a segment file. The newest positions are in memory; older positions are read
+/// from index files.
 final class LogReader {
-    /// Continues work that has waited for positions. `isFound` is false if they cannot be read now.
+    /// Callback that waits for entry positions to be loaded. `isFound` is false if the positions cannot be read now.
     typealias PositionWaiter = (_ isFound: Bool) -> Void
 
-    /// Approximate number of bytes that one job verifies, so that a large answer does not block the reader thread.
+    /// Approximate number of bytes that one job verifies, so that a large response does not block the reader thread.
     private static let verifyBytes = 4 << 20
 
     /// Called with the index of an entry that may be damaged.
     var onSuspect: (UInt64) -> Void = { _ in }
-    /// Work that waits for all positions of a segment, by the segment's file.
+    /// Callbacks that wait until all entry positions of a segment are loaded, keyed by the segment's file.
     private var positionWaiters: [DiskFile: [PositionWaiter]] = [:]
 
     private let context: ReplicaContext
@@ -50,13 +51,14 @@ final class LogReader {
     func isInMemory(_ index: UInt64) -> Bool { !storage.cache.isEmpty && index >= storage.cache.firstIndex }
 
     /// Finds the bytes of `ranges` for a client: in memory if the entries are recent, otherwise as parts of files.
-    /// Bytes from files are verified before every answer. Damaged entries are not sent, and their repair begins.
+    /// Bytes from files are verified each time before they are sent. Damaged entries are not sent, and their repair
+    /// begins.
     func open(_ ranges: [StoredRange], _ answer: @escaping (StoredRead) -> Void) {
         withPositions(of: uncached(ranges)) { [unowned self] _ in openLocated(ranges, answer) }
     }
 
-    /// Entries whose positions are needed to read `ranges`. If one is needed, all are: the entry cache may drop the
-    /// others while positions are read.
+    /// Log indexes of the entries whose positions must be loaded to read `ranges`; empty if all entries are in memory.
+    /// Otherwise cached entries are included, too, because they may be evicted while the positions are loaded.
     private func uncached(_ ranges: [StoredRange]) -> [UInt64] {
         ranges.contains { !isInMemory($0.index) } ? ranges.map { $0.index } : []
     }
@@ -105,12 +107,14 @@ final class LogReader {
         }
     }
 
-    /// Answers nil if `range` cannot be read now. If it is in memory, `answer` is called before this function returns.
+    /// Reads the bytes of `range`. `answer` gets nil if they cannot be read now. If they are in memory, `answer` is
+    /// called before this function returns.
     func read(_ range: StoredRange, _ answer: @escaping (ByteSlice?) -> Void) {
         withPositions(of: uncached([range])) { [unowned self] _ in readLocated(range, answer) }
     }
 
-    /// Answers with the time at which the entry at `index` was made, in milliseconds since 1970; nil if it is gone.
+    /// Reads the timestamp of entry `index`, in milliseconds since 1970. `answer` gets nil if the entry is deleted or
+    /// unreadable.
     func readTime(ofEntry index: UInt64, _ answer: @escaping (Int64?) -> Void) {
         if let entry = storage.cache.entry(index) { return answer(entry.timestamp) }
         withPositions(of: [index]) { [unowned self] _ in
@@ -119,8 +123,9 @@ final class LogReader {
         }
     }
 
-    /// Like `read`, but takes only `range` from the disk, not its whole entry, which may have batches of many queues.
-    /// The batches' own checksums then vouch for the records, though not for the leader epochs in their headers.
+    /// Like `read`, but reads only `range` from the disk instead of the whole entry, which may hold batches of many
+    /// queues. Only the batch checksums are verified. They cover the records, but not the leader epoch in the batch
+    /// header.
     func readRecords(_ range: StoredRange, _ answer: @escaping (ByteSlice?) -> Void) {
         withPositions(of: uncached([range])) { [unowned self] _ in
             guard storage.cache.entry(range.index) == nil, let location = storage.log.location(of: range.index),
@@ -173,8 +178,8 @@ final class LogReader {
 
     // MARK: Entry positions
 
-    /// Calls `body` when the log can locate the entries `indexes`; at once if it can do so now. The log may change
-    /// meanwhile. See `LogStore.positionLookup` for `followingBytes`.
+    /// Loads the positions of the entries `indexes`, then calls `body`; at once if the positions are in memory. The log
+    /// may change while they are loaded. See `LogStore.positionLookup` for `followingBytes`.
     func withPositions(of indexes: [UInt64], followingBytes: Int = 0, _ body: @escaping PositionWaiter) {
         guard let job = storage.log.positionLookup(of: indexes, followingBytes: followingBytes) else {
             return body(true)
@@ -191,7 +196,7 @@ final class LogReader {
         }
     }
 
-    /// Takes all positions of `segment` back into memory. One job serves all callers.
+    /// Loads all entry positions of `segment` back into memory, then calls `waiter`. Concurrent callers share one job.
     func restorePositions(of segment: ReleasedSegment, then waiter: @escaping PositionWaiter) {
         positionWaiters[segment.file, default: []].append(waiter)
         guard positionWaiters[segment.file]?.count == 1 else { return }
@@ -205,7 +210,7 @@ final class LogReader {
         -> Bool
     {
         guard case .notNeeded = storage.restart else { return false }
-        // The segment may be deleted by now. A failure then means nothing.
+        // If the segment was deleted during the read, a failure of the read is harmless.
         guard storage.log.releasedSegment(of: segment.first)?.file == segment.file else { return true }
         switch result.map({ storage.log.restore($0, of: segment) }) {
         case .success(.done): return true

@@ -1,7 +1,8 @@
 import HoldfastBroker
 import HoldfastLogStore
 
-/// Cache of index rows, which tell where a partition's batches are. Applied entries do not change, nor do their rows.
+/// Cache of offset index rows, which locate a partition's batches in the log. Rows never become stale, because applied
+/// entries do not change.
 struct OffsetIndexCache {
     struct Key: Hashable {
         let first: UInt64
@@ -14,7 +15,7 @@ struct OffsetIndexCache {
     }
 
     private let limit: Int
-    /// When `recent` has grown to half the limit, it becomes `older`, and the former `older` is dropped.
+    /// Newer half of the cache. When it reaches half of `limit`, it replaces `older`, whose rows are dropped.
     private var recent: [Key: OffsetIndexSlices] = [:]
     private var older: [Key: OffsetIndexSlices] = [:]
     private var recentBytes = 0

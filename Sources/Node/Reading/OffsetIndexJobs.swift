@@ -3,10 +3,10 @@ import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
 
-/// Makes a segment's index rows from its entries, outside the event loop.
+/// Job that builds the offset index of a segment from its entries, outside the event loop.
 struct OffsetIndexBuilder: Sendable {
     let segment: StoredSegment
-    /// The finished rows. They are set even if writing them to the index file fails afterwards.
+    /// The finished offset index. It is set even if the index file cannot be written afterwards.
     let offsetIndex = JobResult<SegmentOffsetIndex>()
     /// Log index of the entry that could not be read, if there is one.
     let damage = JobResult<UInt64>()

@@ -2,8 +2,8 @@ import HoldfastBroker
 import HoldfastLogStore
 import HoldfastPorts
 
-/// Index rows of sealed segments: which of them are still in memory, which have an index file, and who waits for rows
-/// that are being read. A row tells where in the log some batches of a partition are stored.
+/// Tracks the offset indexes of sealed segments: which are still in memory, which have a file, and which reads wait for
+/// them. An offset index consists of rows, each of which locates some batches of a partition in the log.
 struct OffsetIndexes {
     /// The applied entries of a segment. If the segment is not sealed, more entries may follow.
     struct Range: Hashable {
@@ -48,7 +48,8 @@ struct OffsetIndexes {
 
     // MARK: Making an index
 
-    /// Adds a waiter. Returns true for the first one: the caller must then begin to read the rows.
+    /// Adds a request for the index rows of `range`. Returns true for the first request: the caller must then start to
+    /// load the rows.
     mutating func add(_ waiter: OffsetIndexWaiter, for range: Range) -> Bool {
         waiters[range, default: []].append(waiter)
         return waiters[range]?.count == 1

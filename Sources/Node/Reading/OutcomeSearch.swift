@@ -4,8 +4,9 @@ import HoldfastLogStore
 import HoldfastRaft
 import HoldfastRecords
 
-/// Searches a partition for a record of an idempotent producer, from the newest batch to the oldest. Epochs and
-/// sequences of a producer ascend, so the search can end at a batch that was sent before the record.
+/// Searches a partition for a record of an idempotent producer, from the newest batch to the oldest. A producer's
+/// epochs and sequence numbers only grow, so the search stops at the first batch that the producer sent before the
+/// record.
 final class OutcomeSearch {
     enum Result {
         case found(offset: Int64, entry: Position)
@@ -106,7 +107,8 @@ final class OutcomeSearch {
                 return conclude(offset, range.index)
             case .older:
                 if isWhole(from: header.lastOffset + 1) { return answer(.absent(offset: header.baseOffset)) }
-                // Compaction may have removed the record, which came after this batch. `step` answers `.deleted`.
+                // Compaction may have removed the record, so its absence proves nothing. The next `step` reports
+                // `.deleted`.
                 offset = header.baseOffset
                 return loop.next()
             case .goOn: break
@@ -143,7 +145,7 @@ final class OutcomeSearch {
             return header.producerEpoch < name.producer.epoch ? .older : .goOn
         }
         let distance = Sequence.distance(from: header.baseSequence, to: name.sequence)
-        // If the batch was compacted, the record may be gone now, but it was committed.
+        // The batch covers the sequence number, so the record was committed, even if compaction has removed it since.
         if distance <= header.lastOffsetDelta { return .record(offset: header.baseOffset + Int64(distance)) }
         return Sequence.isAhead(name.sequence, of: header.baseSequence) ? .older : .goOn
     }

@@ -1,8 +1,8 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// Position in a partition. It locates the stored batches there, loads their part of the index if that is only on
-/// disk, and reads them. Each function answers at once if memory has what it needs.
+/// Cursor that locates and reads the stored batches of a partition from an offset on. It loads the needed part of the
+/// offset index from disk. Each function calls its callback at once if everything is in memory.
 final class PartitionCursor {
     enum Location {
         /// Ranges of the log with the batches from the offset on; never empty.
@@ -52,8 +52,8 @@ final class PartitionCursor {
         return ranges.first
     }
 
-    /// Reads `ranges` one after the other. Answers nil if one is deleted or unreadable now. For `needsOnlyRecords`, see
-    /// `LogReader.readRecords`.
+    /// Reads `ranges` one after the other. `answer` gets nil if a range is deleted or unreadable now. For
+    /// `needsOnlyRecords`, see `LogReader.readRecords`.
     func read(_ ranges: [StoredRange], needsOnlyRecords: Bool = false, _ answer: @escaping ([ByteSlice]?) -> Void) {
         let entries = reader.entries
         var pieces: [ByteSlice] = []

@@ -4,14 +4,15 @@ import HoldfastRecords
 
 /// Batches that were read for an operator.
 package struct BrowsedBatches: Sendable {
-    /// Offsets that the batches cover. The first and the last batch may have further ones.
+    /// Requested offsets that these batches cover. The first and the last batch may also hold offsets outside this
+    /// range.
     package let offsets: Range<Int64>
     let stretch: RangeReader.Stretch
 
     /// Log entry that has the first batch.
     package var firstIndex: UInt64? { stretch.ranges.first?.index }
 
-    /// The batches in the order of their offsets; nil if the bytes are not batches.
+    /// The batches in the order of their offsets; nil if a batch is malformed.
     package func split() -> [(bytes: ByteSlice, header: RecordBatchHeader)]? {
         var batches: [(ByteSlice, RecordBatchHeader)] = []
         return stretch.forEachBatch { batches.append(($0, $1)) } ? batches : nil
@@ -19,12 +20,14 @@ package struct BrowsedBatches: Sendable {
 }
 
 extension PartitionReader {
-    /// Maximum size of one read, in bytes, and its maximum number of ranges.
+    /// Maximum size of one read, in bytes.
     private static let browsedBytes = 256 << 10
+    /// Maximum number of stored ranges in one read.
     private static let browsedRanges = 128
 
-    /// Reads the first or the last batches of `offsets`, which must not be empty: enough for `count` offsets, unless
-    /// that is too much for one read. Answers nil if they are deleted or cannot be read now.
+    /// Reads the batches for the first `count` offsets of the non-empty range `offsets`; with `fromEnd`, for the last
+    /// `count`. The size limit of one read may shorten the result. `answer` gets nil if the batches are deleted or
+    /// cannot be read now.
     package func browse(
         _ key: PartitionKey, _ offsets: Range<Int64>, fromEnd: Bool, count: Int,
         _ answer: @escaping (BrowsedBatches?) -> Void
@@ -43,7 +46,8 @@ extension PartitionReader {
         }
     }
 
-    /// Collects the ranges for one read. Stops where the index in memory ends, so that a read loads it at most once.
+    /// Collects the stored ranges for one `browse` call. Stops where the loaded part of the offset index ends, so that
+    /// one call reads the index from disk at most once.
     private static func collect(
         _ offsets: Range<Int64>, fromEnd: Bool, count: Int, _ cursor: PartitionCursor
     ) -> (ranges: [StoredRange], covered: Range<Int64>) {

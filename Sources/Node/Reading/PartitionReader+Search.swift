@@ -41,8 +41,8 @@ extension PartitionReader {
         }
     }
 
-    /// Searches from offset `start` on. `held` are rows that were just read from an index file. `latest` is the largest
-    /// timestamp in the index files searched so far; `answer` gets its final value.
+    /// Searches for `timestamp` from offset `start` on. `held` is the part of the offset index that was just loaded.
+    /// `latest` is the largest timestamp in the index files searched so far; `answer` gets its final value.
     private func search(
         _ key: PartitionKey, reaching timestamp: Int64, from start: Int64, latest: Int64?, held: OffsetIndex? = nil,
         _ answer: @escaping (SearchOutcome, Int64?) -> Void

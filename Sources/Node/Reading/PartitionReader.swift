@@ -4,7 +4,8 @@ import HoldfastLogStore
 import HoldfastPorts
 
 package enum LocateOutcome {
-    /// At least one range was appended. `isCut` means that more ranges follow, although `maximumBytes` is not reached.
+    /// At least one range was appended. `isCut` is true if the search stopped early, so that more batches may follow
+    /// although `maximumBytes` is not reached.
     case found(isCut: Bool)
     case atEnd
     /// The positions of the batches (index rows) must first be read from a file: call `loadOffsetIndex`, then `locate`
@@ -17,7 +18,8 @@ package enum LocateOutcome {
 /// Finds and reads the record batches of partitions, on any node.
 ///
 /// An index row tells where in the log some batches of a partition are stored. For each sealed segment, a background
-/// job writes the rows to an index file, and memory drops them. They are read again for older records.
+/// job writes the rows to an index file, after which they are dropped from memory. Reading older records loads the rows
+/// from that file.
 package final class PartitionReader {
     private var offsetIndex: OffsetIndexes
 
@@ -47,10 +49,12 @@ package final class PartitionReader {
         entries.open(ranges, answer)
     }
 
-    /// Answers nil if `range` cannot be read now. If it is in memory, `answer` is called before this function returns.
+    /// Reads the bytes of `range`. `answer` gets nil if they cannot be read now. If they are in memory, `answer` is
+    /// called before this function returns.
     package func read(_ range: StoredRange, _ answer: @escaping (ByteSlice?) -> Void) { entries.read(range, answer) }
 
-    /// Answers with the time at which the entry at `index` was made, in milliseconds since 1970; nil if it is gone.
+    /// Reads the timestamp of entry `index`, in milliseconds since 1970. `answer` gets nil if the entry is deleted or
+    /// unreadable.
     package func readTime(ofEntry index: UInt64, _ answer: @escaping (Int64?) -> Void) {
         entries.readTime(ofEntry: index, answer)
     }
@@ -63,7 +67,8 @@ package final class PartitionReader {
 
     // MARK: Letting go of rows
 
-    /// Called after a snapshot of the broker's state, with its index rows, was loaded into memory.
+    /// Drops the index rows that are already in index files. Called after the broker's state was loaded from a
+    /// snapshot.
     func onStateLoaded() {
         offsetIndex.reset(
             sealedThrough: (machine.broker.lowestUnsealedIndex ?? machine.appliedIndex + 1) - 1, storage.log)
@@ -142,7 +147,8 @@ package final class PartitionReader {
         return cachedOffsetIndex(of: key, &search)
     }
 
-    /// Advances `search` as far as the cache has its segments.
+    /// Continues `search` through the segments whose index rows are cached. Returns the rows for its offset; nil if the
+    /// cache does not have them.
     private func cachedOffsetIndex(of key: PartitionKey, _ search: inout SegmentSearch) -> OffsetIndex? {
         while let segment = search.next.flatMap(storedSegment), segment.isSealed,
             let found = offsetIndex.cache.offsetIndex(.init(segment, key))
@@ -153,7 +159,7 @@ package final class PartitionReader {
         return nil
     }
 
-    /// Reads the index rows that cover `place.offset`. Answers nil if they are deleted or cannot be read now.
+    /// Reads the index rows that cover `place.offset`. `answer` gets nil if the rows are deleted or cannot be read now.
     package func loadOffsetIndex(
         _ key: PartitionKey, at place: SealedIndexLocation, _ answer: @escaping (OffsetIndex?) -> Void
     ) {

@@ -16,12 +16,14 @@ package final class RangeReader {
         var byteCount: Int { ranges.reduce(0) { $0 + $1.length } }
     }
 
-    /// Maximum number of offsets in a stretch of several ranges: `ProduceItem` has only 32 bits to count them.
+    /// Maximum number of offsets that one read of several ranges may span, because `ProduceItem` counts offsets in 32
+    /// bits.
     static let maximumSpan: Int64 = 1 << 30
 
     private let cursor: PartitionCursor
     let end: Int64
-    /// Whether the batches are only decoded, not stored again or sent as they are. See `LogReader.readRecords`.
+    /// True if the caller only decodes the records, and neither stores nor forwards the batches. This allows smaller
+    /// disk reads; see `LogReader.readRecords`.
     package var needsOnlyRecords = false
 
     package init(_ reader: PartitionReader, _ key: PartitionKey, from offset: Int64, to end: Int64) {
@@ -42,7 +44,8 @@ package final class RangeReader {
     /// Continues at a later offset. The next read may still return some batches before it.
     func skip(to offset: Int64) { cursor.offset = max(cursor.offset, offset) }
 
-    /// Reads about `maximumBytes`, but at least one range. Answers nil if the batches are deleted or unreadable now.
+    /// Reads about `maximumBytes`, but at least one range. `answer` gets nil if the batches are deleted or unreadable
+    /// now.
     package func next(maximumBytes: Int, maximumRanges: Int = .max, _ answer: @escaping (Stretch?) -> Void) {
         cursor.locate(before: end, maximumBytes: maximumBytes) { [self] location in
             guard case .found(let ranges) = location else { return answer(nil) }
@@ -61,7 +64,7 @@ package final class RangeReader {
 }
 
 extension RangeReader.Stretch {
-    /// Calls `body` for each batch that begins before `nextOffset`. False if the bytes are not batches.
+    /// Calls `body` for each batch that begins before `nextOffset`. Returns false if a batch is malformed.
     package func forEachBatch(_ body: (ByteSlice, RecordBatchHeader) -> Void) -> Bool {
         for piece in bytes {
             var rest = piece

@@ -9,13 +9,13 @@ package enum RecordOutcome: Hashable, Sendable {
     /// Not committed yet. The outcome is known when log entry `entry` is applied. If `entry` is nil, this leader does
     /// not have the record, but would accept it.
     case pending(entry: UInt64?)
-    /// Not committed, and the leader would refuse it.
+    /// The record is not committed and never will be: the leader would refuse it.
     case never
     /// Neither the broker's state nor a search of the log shows whether the record was committed.
     case unknown(SearchEnd)
 }
 
-/// Why a search of the log ended without an answer, and at which offset.
+/// Why a search of the log ended without a result, and at which offset.
 package enum SearchEnd: Hashable, Sendable {
     /// Records below this offset are deleted, or compaction may have removed them.
     case deleted(logStart: Int64)
@@ -26,7 +26,7 @@ package enum SearchEnd: Hashable, Sendable {
 }
 
 package enum OutcomeAnswer: Hashable, Sendable {
-    /// The answer takes into account at least everything committed up to entry `commit`.
+    /// The record's outcome, based on at least all entries through log index `commit`.
     case known(RecordOutcome, commit: UInt64)
     case unknownPartition
     case notLeading

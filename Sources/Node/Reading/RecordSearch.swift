@@ -13,15 +13,18 @@ package struct TimestampedOffset: Equatable, Sendable {
     }
 }
 
-/// Finds a record by timestamp in stored batches. Skips records before offset `start`: they are deleted. Decompression
-/// takes milliseconds, so do not call this on the event loop. If a batch is unreadable, or its header has a
-/// later timestamp than its records, the result is its first offset: a consumer that starts there misses nothing.
+/// Finds a record by timestamp in stored batches. Records before offset `start` are deleted, and are skipped.
+/// Decompression takes milliseconds, so do not search on the event loop.
+///
+/// If a batch is unreadable, or no record has the timestamp that its header claims, the search returns the batch's
+/// first offset. A consumer that starts there misses nothing.
 enum RecordSearch {
     private struct Batch {
         let header: RecordBatchHeader
         let bytes: ByteSlice
 
-        /// Returns false if the records cannot be read. `body` returns whether to continue.
+        /// Calls `body` for each record from offset `start` on, until `body` returns false. Returns false if the
+        /// records cannot be decoded.
         func forEachRecord(from start: Int64, _ body: (TimestampedOffset) -> Bool) -> Bool {
             do {
                 let stored = try Compression.records(of: bytes, header)

@@ -1,19 +1,22 @@
 import HoldfastBroker
 import HoldfastLogStore
 
-/// Chooses the segments in whose index files to look for the row of an offset. A checkpoint may cover many segments.
+/// Chooses the segments whose index files may have the row for an offset. Memory only holds a checkpoint for old rows,
+/// which may span many segments.
 ///
-/// If batches of the partition were ever replaced, the newest segment with the offset counts, so the search goes back
-/// segment by segment. Otherwise offsets ascend with the log, and the search is binary.
+/// Normally offsets ascend with the log, so the search is binary. If batches of the partition were ever moved or
+/// compacted, the newest copy counts. The search then goes backwards, segment by segment.
 struct SegmentSearch {
     let offset: Int64
     private let isAscending: Bool
-    /// Log entries that may still have the row.
+    /// Index of the first log entry that may still have the row.
     private var low: UInt64
+    /// Index of the last log entry that may still have the row.
     private var high: UInt64
     /// Entry to look at next.
     private var probe: UInt64 = 0
-    /// First entry after the segments that were looked at since the last halving; nil before the first of them.
+    /// Lower bound for the binary search if the offset turns out to be in a later segment. Set only while the search
+    /// steps backwards over segments without batches of the partition.
     private var above: UInt64?
 
     init(_ place: SealedIndexLocation, isAscending: Bool, in log: LogStore) {
@@ -25,7 +28,7 @@ struct SegmentSearch {
     /// An entry of the next segment to look at; nil if none is left.
     var next: UInt64? { low <= high ? probe : nil }
 
-    /// Called when `slices`, the partition's rows in `segment`, lack the offset.
+    /// Narrows the search after a miss: `slices`, the partition's index rows in `segment`, do not have the offset.
     mutating func missed(_ slices: OffsetIndexSlices, in segment: StoredSegment) {
         let above = above ?? segment.last + 1
         if !isAscending || slices.firstEnd.map({ $0 > offset }) == true {
@@ -33,7 +36,8 @@ struct SegmentSearch {
         } else if slices.firstEnd != nil || segment.first <= low {
             low = above
         } else {
-            // A segment without batches of the partition tells no direction, so the one before it must.
+            // This segment has no batches of the partition, so it does not show which half to search. Try the previous
+            // segment.
             (probe, self.above) = (segment.first - 1, above)
             return
         }

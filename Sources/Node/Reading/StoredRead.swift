@@ -20,9 +20,11 @@ package enum StoredBytes {
 package final class StoredRead {
     private let ranges: [StoredRange]
     private var found: [StoredBytes] = []
-    /// For each range, the end of its elements in `found`. A range without elements was deleted or is damaged.
+    /// For each range, the array index in `found` after its last piece. A range without pieces was deleted or is
+    /// damaged.
     private var ends: [Int] = []
-    /// Entries on disk that must be verified before the answer, each only once.
+    /// Locations of the entries on disk whose checksums must be verified before the response is sent; without
+    /// duplicates.
     var entries: [EntryLocation] = []
     /// Entries on disk that cannot be sent: they are damaged, or were deleted meanwhile.
     var unreadable: Set<UInt64> = []
@@ -56,7 +58,8 @@ package final class StoredRead {
 
     func appendNothing() { ends.append(found.count) }
 
-    /// The bytes of the ranges at `positions`, up to the first range that cannot be sent. Nil if nothing can be sent.
+    /// Bytes of the ranges with the array indexes `positions`, up to the first range that cannot be sent. Nil if the
+    /// very first range cannot be sent.
     package func pieces(of positions: Range<Int>) -> [StoredBytes]? {
         var pieces: [StoredBytes] = []
         for position in positions {

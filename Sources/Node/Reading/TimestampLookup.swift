@@ -23,7 +23,8 @@ package final class TimestampLookup {
     /// Record with the largest timestamp so far, if that is what the client asks for.
     private var latest: TimestampedOffset?
 
-    /// `schedule` limits how many ranges are read at the same time, because each may decompress much data.
+    /// Creates a lookup. `schedule` limits how many ranges are read at the same time, because each range may decompress
+    /// much data.
     package init(
         _ replica: Replica, _ key: PartitionKey, reaching timestamp: Int64?, schedule: @escaping Scheduler = { $0 {} },
         _ answer: @escaping (Outcome) -> Void

@@ -14,7 +14,7 @@ final class LogRepair {
     var onRepaired: () -> Void = {}
 
     private var repair = Repair()
-    /// Number of entries that are being read a second time, because the first read found damage.
+    /// Number of entries that are being read again, to confirm suspected damage.
     private var pendingRechecks = 0
 
     private let context: ReplicaContext
@@ -43,7 +43,7 @@ final class LogRepair {
         recovery.onFetched(fetched, isRepairWriting: repair.isWriting)
     }
 
-    /// Called after each write to the disk.
+    /// Continues a replacement of the log that waits for pending writes. Called after each write to the disk.
     func onDiskProgress() { recovery.replaceLogIfPossible() }
 
     // MARK: Finding damage
@@ -88,7 +88,8 @@ final class LogRepair {
 
     /// Tells Raft which entries are damaged now.
     func onDamageChanged() {
-        // While the log is being replaced, Raft still has the old log. So it is not told yet that the damage is gone.
+        // While a snapshot replaces the log, Raft still works with the old, damaged log. So do not report the damage as
+        // gone yet.
         if consensus.raft.isReceivingSnapshot, storage.log.damagedRanges.isEmpty { return }
         repair.follow(storage.log)
         let answer = consensus.leaderID.flatMap { repair.answer(of: $0) }
@@ -158,8 +159,8 @@ final class LogRepair {
         readCopies(of: first...last, [], byteCount: 0, for: peer)
     }
 
-    /// Reads the wanted entries that follow `copies`, segment by segment, and then sends all. If not all fit into one
-    /// answer, the peer asks again for the others.
+    /// Reads the `wanted` entries segment by segment, and sends them to `peer`. `copies` are the entries read so far.
+    /// If the reply reaches its size limit, the peer requests the remaining entries again.
     private func readCopies(of wanted: ClosedRange<UInt64>, _ copies: [LogEntry], byteCount: Int, for peer: NodeID) {
         let next = wanted.lowerBound + UInt64(copies.count)
         let ahead =
@@ -192,8 +193,8 @@ final class LogRepair {
     // MARK: Repairing
 
     func onAnswer(first: UInt64, _ answer: PeerFrame.RepairAnswer, from peer: NodeID) {
-        // Answers do not count if the peer's data directory is not the one that the configuration names for this peer.
-        // But the leader's answers always count, because this node's configuration may be damaged or outdated.
+        // Replies do not count if the peer's data directory is not the one that the configuration names for this peer.
+        // But the leader's replies always count, because this node's configuration may be damaged or outdated.
         if consensus.members.isUnknownPeer(peer), peer != consensus.leaderID { return }
         if recovery.isProof(answer, first: first, from: peer) { return }
         guard let request = repair.request(from: first) else { return }
@@ -218,8 +219,8 @@ final class LogRepair {
         }
     }
 
-    /// Writes the copies if they fit the chain checksums in this log. One of these checksums may be in `found`, the
-    /// header of the entry after the damage; empty if the disk cannot read it.
+    /// Writes the copies if they match the chain checksums in this log. `found` is the header of the entry after the
+    /// damage, which may supply such a checksum. `found` is empty if the disk cannot read that header.
     private func write(_ copies: [LogEntry], from peer: NodeID, to site: LogStore.RepairSite, found: ByteSlice) {
         let range = site.range
         switch storage.log.repair(site, found: found, with: copies) {
@@ -249,8 +250,8 @@ final class LogRepair {
         repaired(range, matchesRecovery: matchesRecovery)
     }
 
-    /// Called when the segment was written to a new file, because the copies did not fit into the old one. If the
-    /// segment has changed meanwhile, the new file is removed.
+    /// Switches to a rebuilt segment file, and restarts the process. A rebuild is needed if the copies do not fit into
+    /// the old file. If the segment has changed meanwhile, the new file is removed instead.
     private func segmentRebuilt(_ job: RebuildJob) {
         let (operations, isInPlace) = storage.log.onRebuilt(job)
         guard isInPlace else { return storage.submit(operations) { [unowned self] in repair.endWriting() } }

@@ -1,7 +1,7 @@
 import HoldfastLogStore
 
-/// Whether the process will end and start again, because a repair replaces the log or the state on its disk. So Raft
-/// keeps the same log as long as it runs.
+/// State of a process restart after a repair that replaces the log or the broker's state on disk. The restart spares
+/// Raft from handling a log that changes underneath it.
 enum ProcessRestart {
     case notNeeded
     /// The whole log will be replaced as soon as no write is in progress. Until then, Raft gets no messages.
@@ -14,6 +14,6 @@ enum ProcessRestart {
     /// Whether the log on disk is no longer the one that Raft knows.
     var hasReplacedLog: Bool { if case .writing(replacesLog: true) = self { true } else { false } }
 
-    /// Whether messages and ticks are ignored.
+    /// Whether the replica ignores Raft messages and ticks, because its log is being replaced.
     var ignoresMessages: Bool { if case .waiting = self { true } else { hasReplacedLog } }
 }

@@ -3,7 +3,7 @@ import HoldfastPorts
 import HoldfastRaft
 
 /// Repair of the first damaged range of the log. In each attempt, this node asks all members for copies, and collects
-/// answers for a second. Attempts are repeated until no copy is missing. Copies may come in several answers, in order.
+/// replies for a second. Attempts are repeated until no copy is missing. Copies may come in several replies, in order.
 struct Repair {
     private static let attemptMilliseconds = 1_000
     /// Number of attempts with the result `.lost` (no copy is left) after which the node stops. `.safe` resets the
@@ -17,7 +17,8 @@ struct Repair {
         case absent(base: LogPoint)
         case damaged(first: UInt64, last: UInt64)
 
-        /// Whether the member's log lacks the damaged entries. If the member leads, its entries may replace them.
+        /// Whether the member's log lacks the entries that are damaged here. If that member is the leader, its own
+        /// entries may overwrite the damaged entries.
         var lacksEntries: Bool { if case .damaged = self { false } else { true } }
     }
 
@@ -45,7 +46,7 @@ struct Repair {
     enum Step: Equatable {
         case wait
         case ask
-        /// The timeout has passed: evaluate the answers, then ask all members again.
+        /// The timeout has passed: evaluate the replies, then ask all members again.
         case evaluate
     }
 
@@ -63,7 +64,7 @@ struct Repair {
     func answer(of member: NodeID) -> Answer? { request?.answers[member] }
     func isAbsent(at member: NodeID) -> Bool { if case .absent = answer(of: member) { true } else { false } }
 
-    /// Forgets the copies and answers if the damaged range has changed, because it was repaired, cut or deleted.
+    /// Forgets the copies and replies if the damaged range has changed, because it was repaired, truncated or deleted.
     mutating func follow(_ log: LogStore) {
         guard let range = request?.range, log.damagedRange(at: range.first) != range else { return }
         state = isWriting ? .writing(Request(range)) : .idle
@@ -83,7 +84,8 @@ struct Repair {
         }
     }
 
-    /// Called before each new attempt. Keeps the copies so far, unless every member has refused to send the rest.
+    /// Resets the replies and the timeout for a new attempt. Keeps the copies received so far, unless every member has
+    /// replied without sending the rest (`hasAllAnswers`).
     mutating func beginAttempt(hasAllAnswers: Bool) {
         update { request in
             if hasAllAnswers { request.copies = [] }
@@ -105,7 +107,7 @@ struct Repair {
         return false
     }
 
-    /// Finds the request for entries from `first` on; nil if no request waits for an answer about them.
+    /// The pending request whose next missing entry is `first`; nil if there is no such request.
     func request(from first: UInt64) -> Request? {
         guard case .asking(let request) = state, request.next == first else { return nil }
         return request
@@ -147,7 +149,7 @@ extension PeerFrame {
     enum RepairAnswer {
         case entries([LogEntry])
         case absent(base: LogPoint)
-        /// Some wanted entries are damaged on the answering member, too: its damaged range is `first ... last`.
+        /// Some wanted entries are damaged on the replying member, too: its damaged range is `first ... last`.
         case damaged(first: UInt64, last: UInt64)
     }
 }

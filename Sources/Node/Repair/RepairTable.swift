@@ -5,7 +5,8 @@ import HoldfastPorts
 /// no partition needs records from them any more.
 struct DamageState {
     enum Copies: Equatable {
-        /// Copies of the damaged entries may still come: a member has not answered yet, or must repair its own first.
+        /// Copies of the damaged entries may still come: a member has not replied yet, or must first repair its own
+        /// log.
         case possible
         /// `peer` has no copies of the damaged entries. Its log begins after the entry `base`.
         case deleted(peer: NodeID, base: LogPoint)
@@ -15,31 +16,34 @@ struct DamageState {
     var copies: Copies
     /// Last entry of the damaged segment; nil unless the segment is completely applied and no partition needs it.
     var obsoleteSegmentEnd: UInt64?
-    /// The entry after which a peer's log begins, if this log can begin there, too, to leave out the damage. Nil if
-    /// this node has not applied that entry, or if the damage reaches beyond it.
+    /// Entry after which a peer's log begins, if this log can begin there, too, and so drop the damage. Nil if this
+    /// node has not applied that entry, or if the damage extends beyond that entry.
     var sharedBase: LogPoint?
     /// The entry after which this log could begin, to leave out the damage. Nil unless this node has applied that
     /// entry, and no partition needs records from it or from earlier entries.
     var obsoletePoint: LogPoint?
-    /// Last entry to be deleted, to leave out the damage; nil if unknown. Partitions may still need records up to it.
+    /// Last entry that must be deleted to drop the damage; nil if unknown. Partitions may still need records from the
+    /// deleted entries.
     var end: UInt64?
 }
 
 enum DamageDecision: Equatable {
     case retry
-    /// Let another member lead, because this one cannot get past the damaged entries now.
+    /// Give up leadership, because this node cannot apply or replicate the damaged entries.
     case resignLeadership
-    /// Delete the log through this entry, the last one of the damaged segment. The other members have deleted it, too.
+    /// Delete the log through this entry, the last one of the damaged segment. The other members have already deleted
+    /// the damaged entries.
     case deleteSegment(through: UInt64)
     case beginLog(after: LogPoint)
-    /// Fetch the state of `peer`. It shows whether a partition still needs records from the entries up to `through`.
+    /// Fetch a snapshot from `peer`. The snapshot shows whether a partition still needs records from the entries up to
+    /// `through`.
     case fetchState(through: UInt64, peer: NodeID, base: LogPoint)
 }
 
 /// Properties of a peer's snapshot that was fetched because of damage in this log.
 struct FetchedSnapshotState {
     enum History: CaseIterable {
-        /// The snapshot covers the same entries as this log has.
+        /// The snapshot was taken from the same history of entries as this log.
         case same
         case other
         /// This log may match the snapshot. The sender can prove it by sending this log's last entry.
@@ -73,9 +77,9 @@ enum FetchedSnapshotDecision: Equatable {
     case resetLog
 }
 
-/// Whether damaged entries are permanently lost, according to the answers of the other members.
+/// Whether damaged entries are permanently lost, according to the replies of the other members.
 enum DataLossStatus: Equatable {
-    /// Unknown, because a member has not answered, or because the voters are not known.
+    /// Unknown, because a member has not replied, or because the voters are not known.
     case open
     /// No entry is damaged on a majority of the voters. So committed entries are not lost.
     case safe
@@ -83,8 +87,8 @@ enum DataLossStatus: Equatable {
     case lost(first: UInt64, last: UInt64)
 }
 
-/// Decides what a node does with damaged entries if nobody sends copies. An entry that may be committed and needed is
-/// never given up, except that a leader's log may replace it.
+/// Decides what a node does with damaged entries if nobody sends copies. A node never drops an entry that may be
+/// committed and still needed, unless the leader's log replaces that entry.
 enum RepairTable {
     static func decide(_ facts: DamageState) -> DamageDecision {
         switch (
@@ -113,7 +117,7 @@ enum RepairTable {
     }
 
     /// Decides whether entries of the damaged `range` are lost: a majority of the voters, this node included, must have
-    /// damage in the same entry. `answers` has one element for each other member: nil if that member has not answered.
+    /// damage in the same entry. `answers` has one element for each other member: nil if that member has not replied.
     static func evaluate(_ range: ClosedRange<UInt64>, _ answers: [Repair.Answer?], voters: Int) -> DataLossStatus {
         if voters == 0 || answers.contains(nil) { return .open }
         var lost = 1

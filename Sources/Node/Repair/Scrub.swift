@@ -4,7 +4,8 @@ import HoldfastPorts
 /// State of the scrubber, which reads the whole log repeatedly to find damage, and compares it with other voters' logs.
 struct Scrub {
     private(set) var next: UInt64 = 0
-    /// Last entry to check in this pass over the log. Newer entries must wait, or the pass might never end.
+    /// Last entry to check in this pass over the log. Newer entries are left to the next pass, or the pass might never
+    /// end.
     private var end: UInt64 = 0
     var isBusy = false
     /// Voters whose chain checksum differed from this node's when the two were last compared.

@@ -88,7 +88,7 @@ final class Scrubber {
         }
     }
 
-    /// Checks the file with term and vote, and the newest snapshot. Both can be written again from memory.
+    /// Checks the `term-and-vote` file and the newest snapshot for damage. A damaged file is written again from memory.
     func checkMetadataFiles() {
         if scrub.isBusy { return }
         scrub.isBusy = true

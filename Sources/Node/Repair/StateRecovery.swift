@@ -114,7 +114,8 @@ final class StateRecovery {
         return nil
     }
 
-    /// Whether this log has entry `base`. Without its checksum, the index is enough: all nodes apply the same entry.
+    /// Whether this log has entry `base`. If the local chain checksum is unavailable, the index is enough: the entry is
+    /// committed, so it is the same on all nodes.
     private func isInLocalLog(_ base: LogPoint) -> Bool {
         if let chain = storage.log.chain(at: base.index) { return chain == base.chain }
         return storage.log.releasedSegment(of: base.index) != nil
@@ -142,9 +143,8 @@ final class StateRecovery {
         }
     }
 
-    /// Transfers leadership to the member with the longest log. But if that log ends within the damage, the member
-    /// would wait for entries that this node cannot send. Then this node only steps down, and the others elect a
-    /// leader.
+    /// Transfers leadership to the voter with the longest log. If that voter lacks damaged entries, this node could
+    /// never complete its log. In that case this node only steps down, and the other voters elect a leader.
     private func resignLeadership(because range: DamagedRange) {
         let voters = consensus.raft.membership.voters.filter { $0 != context.node.rawValue }
         let matched = { (member: MemberID) in self.consensus.raft.progress(of: member)?.matched ?? 0 }
@@ -165,7 +165,8 @@ final class StateRecovery {
         use(fetched, through: end, base: base, mayReplaceLog: !isRepairWriting)
     }
 
-    /// Decides what to do with a peer's snapshot. It should cover entry `end`. The peer's log begins after `base`.
+    /// Decides what to do with a peer's snapshot, which was fetched to drop the damaged entries through `end`. The
+    /// peer's log begins after `base`.
     private func use(_ fetched: FetchedSnapshot, through end: UInt64, base: LogPoint, mayReplaceLog: Bool) {
         let (snapshot, state, peer) = (fetched.metadata, fetched.state, fetched.peer)
         let range = storage.log.damagedRanges.first
@@ -197,19 +198,21 @@ final class StateRecovery {
     /// Compares the last entry of `snapshot` with this log. Nil if that entry is damaged or missing here.
     private func history(before snapshot: SnapshotMetadata) -> FetchedSnapshotState.History? {
         guard snapshot.index <= storage.log.lastIndex else { return nil }
-        // Both the snapshot and a released segment hold committed entries only.
+        // A released segment has no chain checksums in memory. But its entries are committed, so they match any
+        // snapshot.
         if storage.log.releasedSegment(of: snapshot.index) != nil { return .same }
         return storage.log.chain(at: snapshot.index).map { $0 == snapshot.chain ? .same : .other }
     }
 
-    /// Asks the sender of the snapshot for this log's last entry. If the sender has the same one, both logs are equal
-    /// up to it. The entries that the snapshot covers are then committed in this log, too.
+    /// Asks the sender of the snapshot for this log's last entry. If the sender has the same entry, both logs are equal
+    /// up to that entry. The entries that the snapshot covers are then committed in this log, too.
     private func requestProof(of candidate: Candidate) {
         self.candidate = candidate
         consensus.send(.repairRead(first: storage.log.lastIndex, last: storage.log.lastIndex), to: candidate.peer)
     }
 
-    /// Whether `answer` is the reply to `requestProof`. If it has this log's last entry, the snapshot is adopted.
+    /// Handles a peer's reply to `requestProof`: adopts the snapshot if the peer has the same last entry as this log.
+    /// Returns false if `answer` belongs to another request.
     func isProof(_ answer: PeerFrame.RepairAnswer, first: UInt64, from peer: NodeID) -> Bool {
         guard case .entries(let entries) = answer, let candidate, candidate.peer == peer,
             first == storage.log.lastIndex, let entry = entries.first
@@ -263,7 +266,7 @@ final class StateRecovery {
     // MARK: Missing state
 
     func fetchMissingState() {
-        // A node that knows no other members asks the leader. The leader may be missing only in this node's list.
+        // If no other member is known, ask the leader: this node's list of members may be outdated.
         guard consensus.raft.lacksState, context.ticks >= nextFetch, !transfers.isReplacingLog, !transfers.isActive,
             let peer = nextSource(of: consensus.otherMembers) ?? consensus.leaderID
         else { return }
@@ -271,12 +274,13 @@ final class StateRecovery {
         transfers.fetch(.replaceState(asOf: storage.log.firstIndex - 1), from: peer)
     }
 
-    /// The member whose state is fetched next. The choice is round-robin, because some may be down or damaged, too.
+    /// Member whose snapshot is fetched next. Members take turns, because some may be down or have damage, too.
     private func nextSource(of peers: [NodeID]) -> NodeID? {
         peers.isEmpty ? nil : peers[Int(transfers.count % UInt64(peers.count))]
     }
 
-    /// Adopts a peer's snapshot if it covers the same entries as this log. If this is unknown, the peer must prove it.
+    /// Adopts a peer's snapshot in place of the lost state, if the snapshot matches this log. If that cannot be checked
+    /// locally, requests a proof from the peer first.
     private func replaceState(with snapshot: SnapshotMetadata, from peer: NodeID) {
         guard consensus.raft.lacksState else { return }
         switch history(before: snapshot) {

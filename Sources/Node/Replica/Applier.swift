@@ -8,27 +8,28 @@ final class Applier {
     /// Reason why committed entries are not applied at once.
     enum State {
         case idle
-        /// The budget of this turn of the event loop is spent. `resume` continues.
+        /// The work budget for this turn of the event loop is used up. `resume` continues in the next turn.
         case paused
         /// Entries are read back from the disk, because memory no longer holds them.
         case reading
-        /// The read has found damage, so each of its entries is read again, alone.
+        /// A read from disk has found damage. Its entries are being read again one by one, to find the damaged entry.
         case rechecking
     }
 
     var state = State.idle
-    /// Called after each entry, with the broker's answer; nil if the entry has no command.
+    /// Called after each applied entry, with the broker's result. The result is nil if the entry has no command.
     var onEntry: (LogEntry, ApplyResult?) -> Void = { _, _ in }
-    /// Called after one or more entries.
+    /// Called once after a series of entries was applied.
     var onProgress: () -> Void = {}
-    /// Whether this node is a leader that takes requests. It has proposed its entries within the work budget of each
-    /// turn, so it need not pause. A node that catches up must pause, to answer its peers.
+    /// Whether this node is a leader that serves requests. A leader applies entries without pausing, because it has
+    /// proposed them within its work budget. Any other node pauses after each budget, so that it can reply to its
+    /// peers.
     var isLeading = false
 
     /// Entries from the disk that wait for the next turn to be applied.
     private var pausedRead: (entries: [LogEntry], run: EntryRun)?
     /// Whether an entry that was just applied has changed metadata. The leader then sends the new commit index at once,
-    /// so that followers apply the entry soon: clients ask them for metadata, too.
+    /// so that followers apply the entry soon: clients also request metadata from followers.
     private var hasAppliedMetadata = false
 
     private let context: ReplicaContext

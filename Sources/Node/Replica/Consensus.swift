@@ -43,12 +43,12 @@ final class Consensus {
 
     // MARK: Peers
 
-    /// Whether the peer belongs to another cluster with the same id. No frame passes between the two.
+    /// Whether the peer belongs to another cluster with the same cluster id. No frames are exchanged with such a peer.
     func isForeign(_ peer: NodeID) -> Bool {
         !members.otherClusterPeers.isEmpty && members.otherClusterPeers.contains(peer)
     }
 
-    /// Sends a frame, or drops it if the link is down. Raft repeats the messages that matter.
+    /// Sends a frame, or drops it if the link is down. Raft retries lost messages itself.
     func send(_ frame: PeerFrame, to peer: NodeID) {
         if isForeign(peer) { return }
         transport.send(frame.encode(group: context.group), to: peer)

@@ -2,7 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
 
-/// The newest log entries, in memory without gaps: all that are not flushed, and older ones if they fit.
+/// Cache of the newest log entries, without gaps. It holds all unflushed entries, and as many older entries as fit.
 package struct EntryCache {
     private var entries = Deque<LogEntry>()
     /// Index of the first entry held; undefined while the cache is empty.
@@ -48,13 +48,14 @@ package struct EntryCache {
         (bytes, queueBytes) = (0, 0)
     }
 
-    /// Part of `limit` that applied entries may fill now. Entries of queues count four times, so they get at most a
-    /// quarter. A queue message is consumed either at once, or too late for any cache.
+    /// Cache size in bytes that applied entries may use now, out of `limit`. Queue entries count four times, so they
+    /// fill at most a quarter of `limit`. More would not help: queue messages are consumed either at once or much
+    /// later.
     package func share(of limit: Int) -> Int { max(limit - 3 * queueBytes, limit / 4) }
 
     /// Drops the oldest entries while more than `limit` bytes are held, but none after entry `index`.
     package mutating func evict(through index: UInt64, downTo limit: Int) {
-        // A small entry takes about a kilobyte with its buffers, far more than its payload.
+        // Limit the number of entries, too: even a tiny entry takes about a kilobyte of memory with its buffers.
         let maximumEntries = max(limit / 1024, 1024)
         while bytes > limit || entries.count > maximumEntries, !isEmpty, firstIndex <= index {
             count(entries.removeFirst(), sign: -1)

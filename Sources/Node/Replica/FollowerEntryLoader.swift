@@ -53,7 +53,8 @@ final class FollowerEntryLoader {
         }
     }
 
-    /// Reads entries that followers wait for, after a repair. If they were deleted, Raft offers a snapshot instead.
+    /// Resumes the loads for followers that were postponed because of damage. If the entries were deleted meanwhile,
+    /// Raft offers a snapshot instead.
     func resumeLoads() {
         if postponed.isEmpty { return }
         let readable = postponed.filter { storage.log.damagedRange(at: $0.value.first) == nil }
@@ -75,7 +76,8 @@ final class FollowerEntryLoader {
         storage.readEntries(run) { [unowned self] in onRead($0, of: run, for: peer) }
     }
 
-    /// The last entry in memory that fits into `maximumBytes`, and the total size up to it. The first one always fits.
+    /// Last index and total payload size of the cached entries for `request` that fit into its `maximumBytes`. The
+    /// first entry is always included.
     private func cachedExtent(of request: EntryRequest) -> (last: UInt64, bytes: Int) {
         var end = request.first
         var bytes = 0

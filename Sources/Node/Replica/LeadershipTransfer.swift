@@ -35,7 +35,8 @@ final class LeadershipTransfer {
         consensus.drain()
     }
 
-    /// Called when this leader was removed from the cluster, and Raft has told another member to take over.
+    /// Starts to hold clients' requests. Called when this leader was removed from the cluster, and Raft has told
+    /// another member to take over.
     func onRemoved() { ticks = 0 }
 
     func onRoleChange() {

@@ -61,8 +61,8 @@ final class LogAppender {
         write(entries, through: Position(index: last.index, term: last.term))
     }
 
-    /// Removes the entries after `index` from the log. This node must not have applied them. Raft's commit index cannot
-    /// be used to check this: it may already count new entries from the same message.
+    /// Removes the entries after `index` from the log. Aborts if one of them is applied. The check uses `applied`,
+    /// because Raft's commit index may already include new entries from the same message.
     func truncate(after index: UInt64, applied: UInt64) {
         guard index >= min(applied, consensus.raft.lastPosition.index) else {
             fatalError("truncation after \(index) below applied \(applied)")
@@ -73,7 +73,7 @@ final class LogAppender {
         reportLoss()
     }
 
-    /// Tells Raft if the log was cut or replaced while entries were damaged: acknowledged ones may then be lost.
+    /// Tells Raft if acknowledged entries may be lost, because a truncation or a reset has removed damaged entries.
     func reportLoss() {
         let count = storage.log.lossCount
         if count > consensus.raft.lossCount { consensus.raft.onLoss(lossCount: count) }
@@ -100,7 +100,8 @@ final class LogAppender {
         if isSynced { return submitFlush(operations, through: position, bytes: bytes) }
         let generation = consensus.raft.logGeneration
         storage.submit(operations) { [unowned self] in
-            // The sync of the next tick delays all later writes, so written entries cannot pile up.
+            // Count the bytes as flushed already. The backlog is still bounded, because later writes queue after the
+            // next tick's sync.
             unflushedBytes -= bytes
             consensus.raft.onWritten(position, generation: generation)
         }

@@ -3,7 +3,7 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
-/// Frames from and to the other members.
+/// Handling of the frames that this replica exchanges with the other members.
 extension Replica {
     /// Handles a decoded frame of this group. The transport has identified `peer`.
     func onFrame(_ frame: PeerFrame, from peer: NodeID) {
@@ -48,9 +48,9 @@ extension Replica {
         incoming = []
     }
 
-    /// Whether a message counts even if the log records another data directory for the sender's id. The directory may
-    /// have been replaced while this node was down, and the sender may be the only node that can lead. Replies never
-    /// count, because they could be votes or acknowledgements.
+    /// Whether `message` is accepted from a peer whose data directory differs from the one in the log. Requests are
+    /// accepted: the peer may have been replaced while this node was down, and may be the only possible leader. Replies
+    /// are not accepted, because they could count as votes or acknowledgements.
     private static func isAcceptedFromUnknownPeers(_ message: RaftMessage) -> Bool {
         switch message {
         case .append, .heartbeat, .timeoutNow, .preVoteRequest, .voteRequest: true
@@ -58,7 +58,7 @@ extension Replica {
         }
     }
 
-    /// Whether the peer belongs to another cluster with the same id. No frame passes between the two.
+    /// Whether the peer belongs to another cluster with the same cluster id. No frames are exchanged with such a peer.
     package func isForeign(_ peer: NodeID) -> Bool { consensus.isForeign(peer) }
 
     func send(_ message: RaftMessage, to peer: MemberID) {

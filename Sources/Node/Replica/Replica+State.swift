@@ -31,7 +31,8 @@ extension Replica {
     package var raft: Raft { _read { yield consensus.raft } }
     package var log: LogStore { _read { yield storage.log } }
     package var broker: Broker { machine.broker }
-    /// The last applied entry. It may be above the log's end while the leader still sends entries that a snapshot has.
+    /// Index of the last applied entry. After a snapshot was installed, it may exceed the log's last index until the
+    /// leader has sent the entries that the snapshot covers.
     package var appliedIndex: UInt64 { machine.appliedIndex }
 
     package var term: UInt64 { consensus.raft.term }
@@ -39,13 +40,15 @@ extension Replica {
     package var lastTerm: UInt64 { consensus.raft.lastPosition.term }
     /// Whether this leader has chosen a successor, and waits for it to take over.
     package var hasTransferTarget: Bool { consensus.raft.transferTarget != nil }
-    /// Whether Raft has elected this node. `leader` follows when the first entry of the term is applied.
+    /// Whether Raft has elected this node. The property `leader` is set later, when the first entry of the term is
+    /// applied.
     package var isLeader: Bool { consensus.isLeader }
     /// The leader that this node knows, which may be itself.
     package var leaderID: NodeID? { consensus.leaderID }
     /// Whether this node has lost the state before its log's first entry, and waits for a peer's snapshot.
     package var lacksState: Bool { consensus.raft.lacksState }
-    /// Whether this node ignores Raft's messages, because it may have forgotten terms and votes.
+    /// Whether this node runs from an older copy of its data. It may have forgotten terms and votes, so it ignores
+    /// Raft's messages.
     package var isOldCopy: Bool { storage.log.isOldCopy }
     package var savedBootEpochs: BootEpochs { rollback.savedBootEpochs }
     /// The newest cluster level in the log, committed or not.
@@ -75,8 +78,8 @@ extension Replica {
         leader.readBarrier(answer)
     }
 
-    /// Changes the members. `record` has the member's new details, `level` the new cluster level; nil keeps the old
-    /// ones. `answer` is called once, with the outcome.
+    /// Proposes a membership change. `record` has new details of a member, and `level` is a new cluster level; nil
+    /// leaves either unchanged. `answer` is called once, with the outcome.
     package func change(
         _ change: MembershipChange, record: MemberRecord? = nil, level: ClusterLevel? = nil,
         _ answer: @escaping (ChangeOutcome) -> Void

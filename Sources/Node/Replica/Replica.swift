@@ -4,9 +4,9 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
-/// One Raft group on one node. It owns the parts that do the work, and passes ticks, disk completions, frames and
-/// Raft's outputs on to them. It runs on the event loop, so no method blocks. A part knows only the parts that its
-/// initialiser gets; `connect` sets all callbacks in the other direction.
+/// One Raft group on one node. The replica owns the components that do the work, and passes ticks, disk completions,
+/// frames and Raft's outputs to them. It runs on the event loop, so no method blocks. Each component calls only the
+/// components that its initialiser gets; `connect` sets the callbacks for the opposite direction.
 package final class Replica {
     /// Number of bindings of deleted queues and exchanges that one tick frees.
     package static let bindingsSweptPerTick = 1_000
@@ -142,12 +142,12 @@ package final class Replica {
             reader.forgetFailures()
             backups.expireSessions()
         }
-        // An entry that is being rechecked may need its position for a repair.
+        // Keep the entry positions in memory while suspected damage is rechecked: a repair needs them.
         maintenance.tick(mayReleasePositions: !repair.isRechecking)
     }
 
     /// Whether this node must not campaign: its id belongs to another data directory, it is an old copy, or its log
-    /// lacks applied entries. Such a log may lack the newest configuration, and so count votes wrongly.
+    /// lacks applied entries. The node may then have an outdated list of voters, and could win without a true majority.
     private var mustNotCampaign: Bool {
         consensus.members.hasIncarnationMismatch || isOldCopy || machine.appliedIndex > storage.log.lastIndex
     }
@@ -166,7 +166,7 @@ package final class Replica {
             snapshotTransfers.restartLogIfPossible()
             repair.onDiskProgress()
         case .failed(_, let failure): context.stop(.disk(failure))
-        // The results belong to a log that was replaced.
+        // Ignore the results of reads and jobs that began before the log was replaced.
         case _ where storage.restart.hasReplacedLog: return
         case .read(let token, let bytes): storage.onRead(token, bytes)
         case .readFailed(let token, _): storage.onRead(token, nil)
@@ -181,7 +181,7 @@ package final class Replica {
     /// Writes to disk that the last entries of the log are durable; see `LogMaintenance.saveFlushedMark`.
     package func saveFlushedMark() { maintenance.saveFlushedMark() }
 
-    /// Forgets all waiters, and does not answer them. Called when a simulated process has ended.
+    /// Drops all waiters without notifying them. Called when a simulated process has ended.
     func abandon() {
         endLeadership(answers: false)
         storage.abandon()
@@ -247,7 +247,7 @@ package final class Replica {
         slowDisk.onRoleChange()
         transfer.onRoleChange()
         endLeadership(answers: true)
-        // A new leader runs its queues only when it knows the clocks of a majority.
+        // Report this node's clock at once: a new leader starts its queues only when it knows the clocks of a majority.
         if level >= .queues { clusterClock.report() }
         context.callbacks.onRoleChange?(change)
     }

@@ -35,7 +35,8 @@ final class ReplicaContext {
 
     func countTick() { ticks += 1 }
 
-    /// Whether periodic work is due in this tick. With `atOnce`, it is due for the first time in the first tick.
+    /// Whether work that repeats every `milliseconds` is due in this tick. With `atOnce`, the first run is in the first
+    /// tick, not after the first interval.
     func isDue(every milliseconds: Int, atOnce: Bool = false) -> Bool {
         let period = max(milliseconds / settings.tickMilliseconds, 1)
         return ticks % period == (atOnce ? 1 % period : 0)
@@ -53,7 +54,8 @@ package final class ReplicaCallbacks {
     package var onApplied: ((BrokerChanges) -> Void)?
     /// Called when an entry that this leader proposed was applied, with the time since the proposal.
     package var onOwnCommit: ((Duration) -> Void)?
-    /// Called once, with the fault that stopped this replica; at once if it has stopped already.
+    /// Called once, with the fault that stopped this replica. If the replica has already stopped, setting the callback
+    /// calls it at once.
     package var onFault: ((NodeError) -> Void)? {
         didSet { if let fault { onFault?(fault) } }
     }

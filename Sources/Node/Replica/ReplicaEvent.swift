@@ -28,11 +28,13 @@ package enum ReplicaEvent {
     case unknownPeerRefused(NodeID)
     /// The peer belongs to another cluster with the same id. All its messages are ignored.
     case otherClusterRefused(NodeID)
-    /// Free space on this node's disk has fallen below `minimumFreeBytes`, or is well above it again.
+    /// Free space on this node's disk has fallen below `minimumFreeBytes`.
     case diskLow(DiskSpace)
+    /// This node's disk has enough free space again.
     case diskHasCapacity(DiskSpace)
-    /// This leader refuses records because the disks of these voters are low, or accepts records again.
+    /// This leader refuses records, because the voters in `low` are low on disk space.
     case writesBlocked(low: [NodeID])
+    /// This leader accepts records again.
     case writesUnblocked
     case transferringForSpace(to: NodeID)
     /// This leader's disk is much slower than the disks of a majority.
@@ -43,12 +45,13 @@ package enum ReplicaEvent {
     case rewritten(bytes: Int)
     /// Batches of these partitions were not moved or compacted, because they were deleted or replaced meanwhile.
     case replacementRefused([PartitionKey])
-    /// This node has again all entries that it had acknowledged and then lost, for example in a crash of its machine.
+    /// This node has recovered all entries that it had acknowledged and then lost, for example in a crash of its
+    /// machine.
     case rejoined
-    /// The peer remembers a boot epoch or an acknowledgement that this node does not know, so this node's data is an
-    /// older copy. `isLate`: the node has already worked with a leader, which it may have helped to elect.
+    /// This node runs from an older copy of its data: the peer remembers a boot epoch or an acknowledgement that the
+    /// data lacks. `isLate` is true if the node has already followed a leader, which it may have helped to elect.
     case oldCopy(knownBy: NodeID, isLate: Bool)
-    /// This old copy has learned the cluster's term, and rejoins the cluster.
+    /// This node, which runs from an old copy of its data, has learned the current term and rejoins the cluster.
     case termLearned(UInt64)
     /// A follower's log ends before the last entry that it has acknowledged.
     case followerLostEntries(NodeID, acknowledged: UInt64, last: UInt64)

@@ -3,7 +3,8 @@ import HoldfastBroker
 /// The broker's state on this node, and the index of the last applied entry.
 final class StateMachine {
     var broker: Broker
-    /// The last applied entry. It may be above the log's end while the leader still sends entries that a snapshot has.
+    /// Index of the last applied entry. After a snapshot was installed, it may exceed the log's last index until the
+    /// leader has sent the entries that the snapshot covers.
     var appliedIndex: UInt64
     /// Changes by applied entries that `ReplicaCallbacks.onApplied` has not reported yet.
     var changes = BrokerChanges()

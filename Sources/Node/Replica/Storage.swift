@@ -11,7 +11,8 @@ final class Storage {
     var log: LogStore
     var cache = EntryCache()
     var restart = ProcessRestart.notNeeded
-    /// Replacement of the log after a received snapshot. It waits for a free file, and for the writes in progress.
+    /// Pending reset of the log after a snapshot was received. The reset waits for a spare file, and for all writes in
+    /// progress.
     var pendingRestart: LogRestart?
 
     private let disk: any DiskQueue
@@ -32,7 +33,7 @@ final class Storage {
         disk.submit(operations, token: work.addBatch(completed))
     }
 
-    /// Writes `operations`, then stops the process with `fault`. After such a fault, the process starts again at once.
+    /// Runs `operations`, then stops the node with `fault`, which must be an error that makes the process restart.
     func restartProcess(_ fault: NodeError, after operations: [DiskOperation], replacesLog: Bool = false) {
         restart = .writing(replacesLog: replacesLog || restart.hasReplacedLog)
         submit(operations) { [context] in context.stop(fault) }

@@ -9,7 +9,7 @@
 /// Work on queues in one turn of the event loop.
 package struct TurnWork: Sendable {
     package private(set) var steps = 0
-    /// Whether a budget was spent, so that work may be left. The event loop should take another turn at once.
+    /// Whether the work stopped because its budget ran out. The event loop should then begin another turn at once.
     package internal(set) var isCutShort = false
 
     package init(steps: Int = 0, isCutShort: Bool = false) {

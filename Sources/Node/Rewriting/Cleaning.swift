@@ -103,7 +103,8 @@ final class Cleaning: RewriteTask {
         proceed()
     }
 
-    /// Proposes the new batches. The last one stays even without records: consumers may still ask for its offsets.
+    /// Proposes the compacted batches. The last batch is kept even if it has no records left, so that consumers can
+    /// still advance past its offsets.
     private func propose(_ part: ReplacementStep.OpenPart) {
         var part = part
         if part.rows.last?.nextOffset != part.nextOffset, let lastBatch, lastBatch.nextOffset == part.nextOffset {
@@ -146,7 +147,7 @@ struct CleanedBatches: Sendable {
     /// Offset up to which batches were compacted: the end of the input, or less if `limit` bytes were reached before.
     private(set) var nextOffset: Int64
 
-    /// Compacts the batches of `stretch` that end at or after `start`. Nil if the bytes are not batches.
+    /// Compacts the batches of `stretch` that end at or after `start`. Nil if a batch is malformed.
     init?(_ stretch: RangeReader.Stretch, from start: Int64, limit: Int, _ cleaner: BatchCleaner) {
         var cleaner = cleaner
         var rows: [RewrittenRow] = []
@@ -179,8 +180,8 @@ struct CleanedBatches: Sendable {
 }
 
 extension RangeReader.Stretch {
-    /// Adds the keys of all batches that end at or after `start` to `keys`, until these take more than `limit` bytes.
-    /// Returns the offset after the last added batch; nil if the bytes are not batches.
+    /// Adds the keys of all batches that end at or after `start` to `keys`, until the map takes more than `limit`
+    /// bytes. Returns the offset after the last added batch; nil if a batch is malformed.
     fileprivate func addKeys(from start: Int64, in keys: KeyMap, limit: Int, _ rules: CleaningRules) -> Int64? {
         var mappedEnd = start
         var isFull = false

@@ -15,19 +15,21 @@ final class Relocation: RewriteTask {
     private var step = ReplacementStep()
     private var reader: RangeReader?
     private var generation: UInt64 = 0
-    /// Offsets of the reader's partition whose records need not be kept. Settled messages never become unsettled.
+    /// Offsets in the current partition whose queue messages are settled, and need not be moved. The set cannot become
+    /// wrong, because settling is final.
     private var disposable = OffsetRanges()
     private var part: ReplacementStep.OpenPart?
     private var movedBytes = 0
 
-    /// Moves all batches out of the entries up to `end`, so that their segments can be deleted.
+    /// Creates a task that moves all live batches out of the entries up to `end`, so that their segments can be
+    /// deleted.
     static func emptyingSegments(through end: UInt64, _ rewriter: Rewriter, _ replica: Replica) -> Relocation {
         let broker = replica.broker
         let keys = broker.topicNumbers.flatMap { broker.partitions(ofTopic: $0, within: end) }
         return Relocation(rewriter, replica, keys) { $0.movable($1, within: end) }
     }
 
-    /// Moves batches of fragmented partitions, so that they have fewer runs.
+    /// Creates a task that defragments partitions: it moves their scattered runs of batches together.
     static func merging(_ keys: [PartitionKey], _ rewriter: Rewriter, _ replica: Replica) -> Relocation {
         Relocation(rewriter, replica, keys) { $0.mergeable($1) }
     }
@@ -68,8 +70,7 @@ final class Relocation: RewriteTask {
         let limit = min(reader.end, start + RangeReader.maximumSpan)
         reader.skip(to: min(disposable.firstAbsent(from: start), limit))
         guard reader.offset < limit else {
-            // The result comes from another thread, like that of a read. Direct calls would recurse once for each
-            // partition.
+            // Continue asynchronously, as after a read. A direct call would recurse once for each partition.
             return replica.compute({ [RewrittenRow(emptyBefore: limit)] }) { [self] rows in
                 if rewriter.epoch == epoch { take(rows, from: start, to: limit, lastIndex: 0) }
             }
@@ -106,7 +107,7 @@ final class Relocation: RewriteTask {
         proceed()
     }
 
-    /// Skips this partition until the next `RewriteScanner`, because its batches were deleted or cannot be read now.
+    /// Skips the current partition until the next scan, because its batches were deleted or cannot be read now.
     private func skipPartition() {
         part = nil
         reader = nil
@@ -132,8 +133,8 @@ final class Relocation: RewriteTask {
 }
 
 extension RangeReader.Stretch {
-    /// The batches that end at or after `start`, unchanged, except those with only `disposable` offsets. If the last
-    /// one is left out, an empty batch takes its place. Nil if the bytes are not batches.
+    /// Rows for the batches that end at or after `start`, without the batches that have only `disposable` offsets. If
+    /// the last batch is dropped, an empty batch replaces it. Nil if a batch is malformed.
     fileprivate func rows(from start: Int64, without disposable: OffsetRanges) -> [RewrittenRow]? {
         var isLastLeftOut = false
         var rows: [RewrittenRow] = []

@@ -1,7 +1,8 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// Builds one `Replacement`: a log entry with batches that replace others, in a part for each partition.
+/// Builds one `Replacement`: a log entry whose record batches replace stored batches. The entry has one part for each
+/// partition.
 struct ReplacementStep {
     /// Part of the replacement for one partition, while it is being built.
     struct OpenPart {

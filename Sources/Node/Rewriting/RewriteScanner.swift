@@ -3,7 +3,7 @@ import HoldfastLogStore
 
 /// Scans a few partitions in each tick. Counts their live bytes in old segments, and finds partitions to compact.
 struct RewriteScanner {
-    /// Maximum number of batch groups that one tick scans.
+    /// Maximum number of batch groups (runs of a partition's batches in the offset index) that one tick scans.
     private static let batchGroupsPerTick = 10_000
     /// Fixed cost of scanning a partition, even an empty one, in batch groups.
     private static let batchGroupsPerPartition = 8
@@ -15,10 +15,11 @@ struct RewriteScanner {
     private let topics: [UInt32]
     private var topic = 0
     private var partition = 0
-    /// Time for compaction, in milliseconds since 1970. If nil, nothing is compacted.
+    /// Cluster time that decides which records may be compacted, in milliseconds since 1970. If nil, nothing is
+    /// compacted.
     private let time: Int64?
     private(set) var cleanings: [Broker.CleaningPlan] = []
-    /// Partitions that are fragmented into too many runs.
+    /// Partitions whose moved batches are scattered over too many runs in the log (see `MovedRun`).
     private(set) var fragmented: [PartitionKey] = []
 
     init(_ replica: Replica) {
@@ -29,7 +30,7 @@ struct RewriteScanner {
         time = replica.settings.isSpool ? nil : replica.clusterClock.agreedMilliseconds
     }
 
-    /// Does the work of one tick. True when all partitions are done.
+    /// Scans the next partitions, as many as one tick allows. Returns true when the scan is complete.
     mutating func step(_ replica: Replica) -> Bool {
         var left = Self.batchGroupsPerTick
         while topic < topics.count, left > 0 {

@@ -14,7 +14,7 @@ final class Rewriter: CommitWaiter {
     /// Work that the last search has found, in order.
     private var plans: [Plan] = []
     private var current: (any RewriteTask)?
-    /// Number of the current task. An answer with another number belongs to an earlier task, and is ignored.
+    /// Id of the current task. A callback that carries another value belongs to an earlier task, and is ignored.
     private(set) var epoch: UInt64 = 0
     /// Whether the current task is throttled: it has exceeded its rate, or producers are under backpressure.
     private var isThrottled = false
@@ -126,8 +126,8 @@ final class Rewriter: CommitWaiter {
 }
 
 protocol RewriteTask: AnyObject {
-    /// Called at the beginning, and when the task may read again.
+    /// Starts the task, or continues it after it was throttled.
     func proceed()
-    /// Called when the proposed batches have replaced the old ones. In `refused` partitions, the old ones stay.
+    /// Called when the proposed replacement is applied. The partitions in `refused` keep their old batches.
     func replaced(refused: [PartitionKey])
 }

@@ -1,7 +1,8 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// Consecutive batches that get a common row in the partition's index. `nextOffset` follows their last offset.
+/// Consecutive batches that share one row in the partition's offset index. `nextOffset` is the offset after the last
+/// batch.
 struct RewrittenRow: Sendable {
     var pieces: [ByteSlice]
     var byteCount: Int
@@ -20,7 +21,7 @@ struct RewrittenRow: Sendable {
 }
 
 extension [RewrittenRow] {
-    /// Adds a row, or joins it to the last one if both are small.
+    /// Appends `row`, or merges it into the last row if the result stays small.
     mutating func add(_ row: RewrittenRow) {
         if isEmpty || !self[count - 1].join(row) { append(row) }
     }

@@ -6,7 +6,8 @@ import HoldfastRaft
 
 /// The parts of a snapshot file that the log store does not interpret: the configurations and the broker's state.
 enum SnapshotCodec {
-    /// Configuration count u16. Each configuration: index u64, then the payload of its entry.
+    /// Encodes configurations. Layout: count u16, then for each configuration its index u64 and the payload of its
+    /// entry.
     static func encode(_ entries: [ConfigurationLog.Entry]) -> ByteSlice {
         var writer = ByteWriter()
         writer.uint16(UInt16(entries.count))

@@ -27,8 +27,9 @@ struct SnapshotTransfer {
     let peer: NodeID
     /// The last entry that the snapshot covers; nil until the first chunk has arrived.
     fileprivate(set) var source: Position?
-    /// Number of bytes stored so far. The whole file has `total`.
+    /// Number of bytes stored so far.
     fileprivate(set) var received: UInt64 = 0
+    /// Size of the whole snapshot file, in bytes.
     fileprivate(set) var total: UInt64 = 0
     fileprivate var isStoring = false
     /// False if the transfer was aborted. Its state is kept, because the next transfer may resume it.
@@ -36,7 +37,7 @@ struct SnapshotTransfer {
     /// Ticks since the last chunk was asked for.
     fileprivate var waiting = 0
 
-    /// The snapshot must cover at least this entry.
+    /// Lowest log index that an acceptable snapshot must cover.
     var minimumIndex: UInt64 {
         switch purpose {
         case .restart(let offer, _): offer.position.index
@@ -56,7 +57,7 @@ struct SnapshotDownload {
         case abort(NodeID)
     }
 
-    /// Timeout for one chunk: a peer may never answer, although its link is up.
+    /// Timeout for one chunk: a peer may never reply, although its link is up.
     private static let timeoutMilliseconds = 5_000
 
     private let chunkBytes: UInt32
@@ -91,7 +92,7 @@ struct SnapshotDownload {
 
     mutating func onPart(_ part: SnapshotPart, from peer: NodeID) -> Action? {
         guard var current = transfer, current.isActive, current.peer == peer, !current.isStoring else { return nil }
-        // This chunk is stored already. It was asked for twice, because the first answer was late.
+        // This chunk is stored already. It was requested twice, because the first reply was late.
         if current.source == part.source, part.offset < current.received { return nil }
         let isExpected = current.source == nil || current.source == part.source
         guard part.total > 0, isExpected, part.offset == current.received, part.source.index >= current.minimumIndex,

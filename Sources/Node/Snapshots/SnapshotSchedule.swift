@@ -10,10 +10,10 @@ struct SnapshotSchedule {
     private static let firstChunkTimeoutMilliseconds = 200
     /// Maximum number of snapshot intervals by which a peer's download delays the next snapshot.
     private static let servingIntervals = 10
-    /// The log grows by this many times the size of a snapshot before the next one is due. A larger factor would save
-    /// few writes, and a start would have to apply more entries.
+    /// Log growth between two snapshots, as a multiple of the last snapshot's size. A larger factor would save few
+    /// writes, and would make a restart replay more entries.
     private static let sizeFactor = 8
-    /// Maximum size in bytes of a snapshot that does not lengthen the interval to the next one.
+    /// Size in bytes up to which a snapshot is exempt from `sizeFactor`, and so does not delay the next snapshot.
     private static let smallBytes: UInt64 = 1 << 20
     /// Space that an entry takes in the log besides its payload, in bytes.
     private static let entryBytes = 96
@@ -23,14 +23,15 @@ struct SnapshotSchedule {
     private let tickMilliseconds: Int
 
     private(set) var isWriting = false
-    /// A state whose last entries are not durable here yet. It is written as a snapshot when they are.
+    /// Broker state that waits to be written as a snapshot until the entries through `index` are durable on this node.
     var ahead: (index: UInt64, state: Broker)?
     /// Payload bytes applied since the newest snapshot was taken.
     private var bytesSince = 0
     private var lastIndex: UInt64
     /// File size of the newest snapshot, in bytes; 0 if there is no intact one.
     var newestBytes: UInt64
-    /// Peers that have begun to fetch the snapshot at `index`, and whether its file was checked for damage since.
+    /// Peers that have started to download the snapshot at `index`. `isChecked` is true once a repeated download has
+    /// triggered a check of the file.
     private var begun: (index: UInt64, peers: Set<NodeID>, isChecked: Bool) = (0, [], false)
     /// Tick until which the newest snapshot is kept for a peer that fetches it.
     private var servedUntil = 0
@@ -47,7 +48,8 @@ struct SnapshotSchedule {
 
     mutating func onApplied(payloadBytes: Int) { bytesSince += payloadBytes }
 
-    /// Marks the interval as elapsed. A large snapshot, or a peer that fetches it, still delays the next one.
+    /// Makes the next snapshot due early. It is still delayed if the last snapshot was large, or if a peer is fetching
+    /// that snapshot.
     mutating func expedite() { bytesSince = max(bytesSince, intervalBytes) }
 
     func isDue(applied: UInt64, tick: Int) -> Bool {
@@ -55,7 +57,8 @@ struct SnapshotSchedule {
         return hasGrown(times: 1, applied: applied) && !isServing(applied: applied, tick: tick)
     }
 
-    /// Whether the log has grown by `times` the amount that the newest snapshot's size requires (`sizeFactor`).
+    /// Whether the log has grown by at least `times * sizeFactor` times the newest snapshot's size. Always true after a
+    /// small snapshot.
     private func hasGrown(times: Int, applied: UInt64) -> Bool {
         guard newestBytes > Self.smallBytes else { return true }
         return bytesSince + Int(applied - lastIndex) * Self.entryBytes >= Int(newestBytes) * Self.sizeFactor * times
@@ -86,14 +89,16 @@ struct SnapshotSchedule {
             && (applied - lastIndex) / UInt64(Self.servingIntervals) < intervalEntries
     }
 
-    /// Keeps the newest snapshot for some more time, unless the peer asks only for the first chunk repeatedly.
+    /// Postpones the next snapshot, because a peer has requested the chunk at `offset`. Repeated requests for the first
+    /// chunk do not extend the delay.
     mutating func onServed(from offset: UInt64, tick: Int) {
         if offset == 0, tick < servedUntil { return }
         let time = offset == 0 ? Self.firstChunkTimeoutMilliseconds : Self.fetchTimeoutMilliseconds
         servedUntil = tick + time / tickMilliseconds
     }
 
-    /// Returns true if the snapshot should be checked: `peer` has begun to fetch it before, and may have found damage.
+    /// Records that `peer` starts to download the snapshot at `index`. Returns true, once per snapshot, if a peer
+    /// starts over: the file may be damaged, and should be checked.
     mutating func onBegun(_ index: UInt64, by peer: NodeID) -> Bool {
         if begun.index != index { begun = (index, [], false) }
         guard !begun.peers.insert(peer).inserted, !begun.isChecked else { return false }

@@ -62,13 +62,14 @@ final class SnapshotTransfers {
     var isActive: Bool { download.isActive }
     /// Number of fetches that have begun.
     var count: UInt64 { download.count }
-    /// Whether the log is being replaced by one that begins with a received snapshot.
+    /// Whether a received snapshot is about to replace the log.
     var isReplacingLog: Bool { consensus.raft.isReceivingSnapshot || storage.pendingRestart != nil }
 
     // MARK: Sending
 
-    /// Sends a chunk of the newest snapshot. For the first chunk, this snapshot must cover entry `wanted`, or a new one
-    /// is taken. For later chunks, the snapshot's last entry must be `wanted`, so that all are from the same snapshot.
+    /// Sends a chunk of the newest snapshot. For the first chunk, the snapshot must cover entry `wanted`; otherwise
+    /// this node takes a new snapshot. For later chunks, the snapshot must end exactly at `wanted`, so that all chunks
+    /// come from one file.
     func serve(_ wanted: UInt64, offset: UInt64, length: UInt32, to peer: NodeID) {
         guard let newest = storage.log.newestSnapshot, offset <= newest.fileSize,
             offset == 0 ? newest.index >= wanted : newest.index == wanted
@@ -83,7 +84,7 @@ final class SnapshotTransfers {
                 scrubber.checkMetadataFiles()
                 return sendNoSnapshot(to: peer)
             }
-            // The read may have taken long. So the time for which the snapshot is kept for this peer begins again.
+            // The read may have been slow, so restart the time for which the snapshot is kept for this peer.
             snapshots.onServed(from: offset)
             let source = Position(index: newest.index, term: newest.term)
             let part = PeerFrame.snapshotPart(
@@ -106,6 +107,7 @@ final class SnapshotTransfers {
         consensus.drain()
     }
 
+    /// Starts to install the offered snapshot. Fetches it, unless this node's own snapshot covers the offered entry.
     /// Called when Raft has accepted the offer.
     func receive(_ offer: SnapshotOffer, from leader: NodeID) {
         guard storage.pendingRestart == nil else {

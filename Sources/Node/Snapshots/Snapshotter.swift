@@ -4,7 +4,7 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
-/// Takes snapshots, and deletes the segments that are not needed any more because of them.
+/// Takes snapshots, and deletes the segments that a snapshot has made obsolete.
 final class Snapshotter {
     private static let renewalIntervalMilliseconds = 60_000
     private static let lowSpaceIntervalMilliseconds = 5_000
@@ -49,8 +49,8 @@ final class Snapshotter {
         if canTake { take() } else { takeWhenFlushed() }
     }
 
-    /// Keeps the current state, and writes it as a snapshot when all its entries are durable here. On a slow disk, the
-    /// newest state may never be durable while records keep arriving.
+    /// Sets the current state aside, and writes it as a snapshot once all its entries are durable here. Waiting for the
+    /// newest state to be durable could take forever on a slow disk, while records keep arriving.
     private func takeWhenFlushed() {
         guard machine.appliedIndex > consensus.raft.flushedIndex, !consensus.raft.lacksState, !schedule.isWriting,
             storage.pendingRestart == nil
@@ -92,7 +92,7 @@ final class Snapshotter {
     }
 
     /// Takes a new snapshot for a peer with damaged entries that this node has deleted. The snapshot proves to the peer
-    /// that no partition needs them. Waits while another peer is fetching the current snapshot.
+    /// that no partition needs those entries. Waits while another peer is fetching the current snapshot.
     func renewForDamagedPeer() {
         guard consensus.leaderID == nil || consensus.isLeader && context.ticks >= schedule.nextRenewal, canTake,
             !schedule.isServing(applied: machine.appliedIndex, tick: context.ticks),
@@ -127,7 +127,8 @@ final class Snapshotter {
     /// Keeps the newest snapshot for some more time, because a peer has asked for the chunk at `offset`.
     func onServed(from offset: UInt64) { schedule.onServed(from: offset, tick: context.ticks) }
 
-    /// Returns true if `peer` begins to fetch the same snapshot again, so that it may have found damage in it.
+    /// Records that `peer` starts to download the snapshot at `index`. Returns true if the peer starts over, which
+    /// suggests that the file is damaged.
     func onFetchBegun(_ index: UInt64, by peer: NodeID) -> Bool { schedule.onBegun(index, by: peer) }
 
     // MARK: Deleting segments
@@ -164,7 +165,8 @@ final class Snapshotter {
         guard let snapshot = storage.log.newestSnapshot else { return }
         var keep = min(
             machine.broker.lowestLiveIndex ?? UInt64.max, min(snapshot.index, consensus.raft.appliedIndex) + 1)
-        // A backup must not fill the disk. If its entries are deleted, it continues with a newer state.
+        // Keep entries for running backups, unless the disk is low. A backup whose entries are deleted continues from a
+        // newer state.
         if !diskSpace.isLow(context.node) { keep = min(keep, backups.firstNeeded) }
         if consensus.isLeader {
             for member in consensus.raft.membership.voters + consensus.raft.membership.learners {
@@ -181,7 +183,7 @@ final class Snapshotter {
         // A peer with damage in the deleted entries needs a newer snapshot, so the next one may be taken at once.
         schedule.nextRenewal = 0
         let base = storage.log.base
-        // Raft may have only a guess of a damaged entry's term. Then the process must start again.
+        // If the base entry was damaged, Raft may have guessed its term wrongly. The process must then restart.
         guard consensus.raft.term(at: base.index) == base.term else {
             return storage.restartProcess(.damageSkipped(through: base.index), after: operations)
         }

@@ -4,12 +4,12 @@ import HoldfastPorts
 /// Compares the leader's clock with the clocks of the other voters. The leader gives each log entry its timestamp. If
 /// its clock is behind, records could expire too early (see `ClockCommand`).
 struct ClockCheck {
-    /// Maximum lag of the leader's clock behind the other clocks, in milliseconds. Their readings arrive only once a
-    /// second.
+    /// Maximum tolerated lag of the leader's clock, in milliseconds. It is generous, because the other voters report
+    /// their clocks only once a second.
     private static let tolerance: Int64 = 10_000
 
-    /// Largest timestamp of an applied entry when this check last verified the leader's clock; nil if it never did. If
-    /// the clock falls behind, all later timestamps are unconfirmed.
+    /// The broker's time (largest applied timestamp) when the leader's clock was last found correct; nil if it never
+    /// was. If the clock later lags, timestamps after this time are reported as unconfirmed.
     private var lastVerifiedTime: Int64?
     /// Whether the last proposed command has no outcome yet.
     var isProposing = false

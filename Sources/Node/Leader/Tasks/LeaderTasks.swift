@@ -20,7 +20,8 @@ package struct LeaderTaskSettings: Sendable {
     package init() {}
 }
 
-/// Times of the leader's next scans. They outlive a term, so that a series of elections does not repeat the scans.
+/// Times of the leader's next periodic scans. The schedule is kept across terms, so that repeated elections do not
+/// cause repeated scans.
 final class TaskSchedule {
     var retention = Instant.zero
     var offsetExpiry = Instant.zero
@@ -44,7 +45,7 @@ final class LeaderTasks: CommitWaiter {
     private var retention = RetentionScanner()
     private var timeouts = TransactionTimeouts()
 
-    /// Tickets that tell `onCommitOutcome` what was proposed. The outcome of `other` is ignored.
+    /// Kinds of proposals, passed as the ticket to `onCommitOutcome`. The outcome of `.other` is ignored.
     private enum Ticket: UInt64 {
         case clockCheck, transactionEnd, other
     }

@@ -1,13 +1,14 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// Aborts transactions that exceed their timeout. The epoch rises, so that late batches of the producer are refused.
+/// Aborts transactions that exceed their timeout. An abort bumps the producer's epoch, which fences its late batches.
 /// After a change of leader, the whole timeout begins again.
 struct TransactionTimeouts {
     /// Time after which the abort is proposed again, if the transaction is still open.
     private static let retryDelay = Duration.seconds(10)
-    /// Maximum numbers of transactions that one call of `due` checks and aborts.
+    /// Maximum number of transactions that one call of `due` checks.
     private static let maximumChecksPerCall = 1_000
+    /// Maximum number of aborts that one call of `due` returns.
     private static let maximumAbortsPerCall = 100
 
     private struct Watch {
@@ -17,10 +18,11 @@ struct TransactionTimeouts {
         var deadline: Instant
     }
 
-    /// Open transactions by transactional id: those that the current pass has seen, and those of the last pass.
+    /// Deadlines of the open transactions that the current scan has seen, by transactional id.
     private var watches: [String: Watch] = [:]
+    /// Deadlines from the previous scan, for the transactions that the current scan has not reached yet.
     private var earlier: [String: Watch] = [:]
-    /// Last transactional id that the current pass has seen.
+    /// Last transactional id that the current scan has seen.
     private var cursor: String?
 
     /// Continues the scan of all open transactions. Returns the aborts that are due.
