@@ -6,17 +6,17 @@ import HoldfastBytes
 package struct BootEpochs: Equatable, Sendable {
     package struct Start: Equatable, Sendable {
         package let number: UInt32
-        /// Random value. A restored copy uses the numbers of its lost boot epochs again, but with other tags.
+        /// Random value that tells apart boot epochs with the same number: a node restored from a copy reuses numbers.
         package let tag: UInt32
     }
 
     struct PeerEpoch: Equatable, Sendable {
-        /// Random number that names the peer's data directory.
+        /// Random id of the peer's data directory.
         let directory: UInt64
         let start: Start
     }
 
-    /// Maximum number of own boot epochs that are kept, and maximum number of peers.
+    /// Maximum length of each of the lists `own` and `peerEpochs`.
     static let capacity = 32
 
     /// This node's latest boot epochs, oldest first.
@@ -35,15 +35,16 @@ package struct BootEpochs: Equatable, Sendable {
     /// Newest known boot epoch of the peer with this data directory; nil if none is known.
     package func newest(of directory: UInt64) -> Start? { peerEpochs.first { $0.directory == directory }?.start }
 
-    /// Adds a boot epoch. `lost` is one that only a peer remembers; afterwards, `includes(lost)` is true.
+    /// Begins a new boot epoch. `lost` is a boot epoch of this node that only a peer remembers. The new epoch is
+    /// numbered after it, so that `includes(lost)` becomes true.
     package mutating func add(tag: UInt64, after lost: Start? = nil) {
         let last = max(newestNumber, lost?.number ?? 0)
         own = lost == nil ? own.suffix(Self.capacity - 1) : []
         own.append(Start(number: last + 1, tag: UInt32(truncatingIfNeeded: tag)))
     }
 
-    /// Remembers the newest boot epoch of a peer. Ignores a peer that runs from an old copy, so that it is detected
-    /// again after a restart.
+    /// Remembers the newest boot epoch of a peer. If the peer runs from an old copy, the remembered epoch is kept, so
+    /// that the copy is detected again after a restart.
     package mutating func remember(_ peer: BootEpochs, of directory: UInt64) {
         guard let start = peer.own.last else { return }
         if let known = newest(of: directory), known == start || !peer.includes(known) { return }

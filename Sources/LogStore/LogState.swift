@@ -17,7 +17,8 @@ struct Truncation: Equatable, Sendable {
 struct LogState: Equatable, Sendable {
     static let slotOffsets: [UInt64] = [0, 4096]
     static let slotSize = 1536
-    /// Zeros that fill the disk block after a slot. If only a part were written, the kernel would first read the block.
+    /// Zeros that fill the rest of a slot's disk block. Writing whole blocks spares the kernel from reading each block
+    /// first.
     static let padding = ByteSlice([UInt8](repeating: 0, count: 4096 - slotSize))
     static let magic: UInt32 = 0x4846_7631
     static let version: UInt32 = 1
@@ -30,7 +31,7 @@ struct LogState: Equatable, Sendable {
     var epoch: UInt32 = 0
     /// Value of `epoch` after the last reset. Segments with a lower one belong to a log that a snapshot has replaced.
     var baseEpoch: UInt32 = 0
-    /// Index of the last snapshot that `reset`, `begin` or `adopt` installed; 0 if none.
+    /// Index of the last snapshot that `LogStore.reset`, `begin` or `adopt` installed; 0 if none.
     var adoptedSnapshot: UInt64 = 0
     /// True while a reset is under way: the first segment of the new log may not exist yet.
     var isResetting = false
@@ -43,7 +44,8 @@ struct LogState: Equatable, Sendable {
     var flushed: LogPoint = .zero
     /// Latest truncations, ascending by `epoch` and by `after`.
     var truncations: [Truncation] = []
-    /// `Disk.cacheIdentity` (one boot of the machine) at the time of unsynced writes; 0 if all entries are synced.
+    /// Id of the machine's boot (`Disk.cacheIdentity`) in which entries were written without a sync; 0 if all entries
+    /// are synced. Another id at startup means that these entries may be lost.
     var unsyncedCacheIdentity: UInt64 = 0
     /// True if the node may have lost entries that it had acknowledged, and has not caught up yet.
     var isRejoining = false
@@ -53,7 +55,8 @@ struct LogState: Equatable, Sendable {
     /// True if no peer has seen the current boot epoch. The next start then reuses it: otherwise, a restart loop would
     /// evict the boot epochs by which peers recognise an old copy.
     var isBootEpochUnseen = false
-    /// `Disk.creationTime` of the state file at the last start; 0 if unknown.
+    /// Creation time of the state file as seen at the last start; 0 if unknown. A different time reveals a restored
+    /// copy.
     var creationTime: UInt64 = 0
     /// True if the directory may be an older copy, and the node has not learned the cluster's term yet.
     var isOldCopy = false
@@ -146,7 +149,8 @@ struct LogState: Equatable, Sendable {
         for _ in 0..<count {
             let truncation = Truncation(epoch: try reader.uint32(), after: try reader.uint64())
             let previous = state.truncations.last
-            // A truncation with an epoch above the current one would also remove the entries that are written next.
+            // Reject a truncation with an epoch above the current epoch: it would make newly written entries stale,
+            // too.
             let follows = previous.map { $0.epoch < truncation.epoch && $0.after < truncation.after } ?? true
             guard follows && truncation.epoch <= state.epoch else {
                 throw .badValue("truncation epoch", Int64(truncation.epoch))

@@ -53,7 +53,7 @@ extension LogStore {
         return saveState()
     }
 
-    /// Records that the saved term is up to date again. The node rejoins until `endRejoining`.
+    /// Clears `isOldCopy`, because the saved term is up to date again. `isRejoining` stays set until `endRejoining`.
     package func endOldCopy() -> [DiskOperation] {
         state.isOldCopy = false
         return saveState()

@@ -1,8 +1,8 @@
 import HoldfastBytes
 import HoldfastPorts
 
-/// Durable log of one Raft group. It belongs to the event loop. After `open` it never touches the disk itself: each
-/// change returns operations, which the owner submits in the same order.
+/// Durable log of one Raft group. Use it only on the event loop. After `open`, the store never touches the disk itself:
+/// each change returns operations, which the owner submits in the same order.
 ///
 /// Invariant: the returned operations, run in order, leave on disk exactly the log that this object describes. If a
 /// crash interrupts them at any point, `open` still recovers every entry that was reported to `onFlushed`.
@@ -32,8 +32,8 @@ package final class LogStore {
     package internal(set) var flushedIndex: UInt64 = 0
     /// Whether the last segment has writes without a sync after them.
     var hasUnsyncedWrites = false
-    /// First index that the latest truncation removed. Nil as soon as a new entry with this index is durable: until
-    /// then, writes from before the truncation may be unfinished.
+    /// Index of the first entry that the latest truncation removed, while writes from before the truncation may still
+    /// be pending. Nil once a new entry with this index is durable.
     var firstTruncatedIndex: UInt64?
 
     init(
@@ -85,7 +85,7 @@ package final class LogStore {
 
     /// Saves the highest durable index in the state file, if it has changed. Call this when the log is idle. The header
     /// of a later entry proves that an entry was durable, but no header follows the last entry. Without the saved
-    /// index, damage to it would look like an interrupted write.
+    /// index, damage to the last entry would look like an interrupted write.
     package func saveFlushedMark() -> [DiskOperation] {
         if state.unsyncedCacheIdentity != 0, flushedIndex == last.index {
             state.unsyncedCacheIdentity = 0

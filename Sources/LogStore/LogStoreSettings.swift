@@ -6,8 +6,8 @@ package struct LogStoreSettings: Sendable {
     package var spareSegments: Int
     /// Payload parts up to this many bytes are copied next to the headers, so that a write has fewer parts.
     package var copyThreshold: Int
-    /// Number of entries before the last segment whose positions stay in memory. The cache for older positions has the
-    /// same capacity.
+    /// Number of entries in sealed segments whose file positions stay in memory. Older positions go through a cache of
+    /// the same capacity.
     package var residentEntries = 200_000
 
     package init(

@@ -5,7 +5,7 @@ package struct EntryIdentity: Equatable, Sendable {
     package let term: UInt64
     package let payloadLength: Int
     package let payloadChecksum: UInt32
-    /// False if only `term` is known. This applies to the last entry after a truncation or a reset.
+    /// False if only `term` is known, as for the last entry after a truncation or a reset of the log.
     package let isKnown: Bool
 
     package init(term: UInt64, payloadLength: Int, payloadChecksum: UInt32, isKnown: Bool) {

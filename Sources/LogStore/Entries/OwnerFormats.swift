@@ -1,8 +1,8 @@
 import HoldfastBytes
 import HoldfastPorts
 
-/// Version checks for the data that the log's owner defines. Each returns a version that this build cannot read; nil if
-/// the version is known or the data is damaged.
+/// Format version checks for data that the log stores but its owner defines. Each check returns the version if this
+/// build cannot read it. It returns nil if the version is supported or the data is damaged.
 package struct OwnerFormats: Sendable {
     /// Checks the first bytes of the state in an intact snapshot.
     package var unknownStateVersion: @Sendable (ByteSlice) -> UInt32? = { _ in nil }

@@ -8,8 +8,8 @@ struct HeaderCandidate {
     let epoch: UInt32
     let previous: EntryIdentity
 
-    /// Total size of the payloads before this header, in bytes, plus a constant. A later entry cannot have a smaller
-    /// value: if it does, its header or the earlier one is misplaced.
+    /// Header offset minus the size of `index` headers: the payload bytes before this header, plus a constant. The
+    /// value never falls from one entry to the next, so a fall reveals a misplaced header.
     fileprivate var payloadBytesBefore: Int64 { Int64(offset) - Int64(index) * Int64(EntryHeader.size) }
 
     /// Selects the headers that are probably not misplaced. A misdirected write may have put a copy of a header at a
@@ -20,9 +20,8 @@ struct HeaderCandidate {
         let order = candidates.indices.sorted {
             (candidates[$1].index, candidates[$0].offset) < (candidates[$0].index, candidates[$1].offset)
         }
-        // `heads[n]` is the first header of the best series of n + 1 headers. In the best series, this header has the
-        // highest `payloadBytesBefore`: only headers with the same or a lower `payloadBytesBefore` can be put in front
-        // of it.
+        // `heads[n]` is the first header of the best series of n + 1 headers found so far. The best series starts with
+        // the highest `payloadBytesBefore`, because the most headers can be put in front of it.
         var heads: [Int] = []
         var next = [Int?](repeating: nil, count: candidates.count)
         for candidate in order {

@@ -141,8 +141,8 @@ extension LogExamination {
         }
     }
 
-    /// Index of the first entry whose position is needed in memory. A snapshot of this log proves that all earlier
-    /// entries are committed: `chooseSnapshot` selects that snapshot or a newer one.
+    /// Index of the first entry whose position must be loaded into memory. Earlier entries are covered by a snapshot of
+    /// this log, so they are committed and cannot be truncated.
     private var firstResident: UInt64 {
         guard !state.isResetting, let active = segments.last,
             let snapshot = snapshots.last(where: { isOwn($0) || isAdopted($0) })
@@ -150,8 +150,8 @@ extension LogExamination {
         return min(snapshot.metadata.index, settings.firstResident(activeFrom: active.header.first))
     }
 
-    /// Reads the segment index; only its summary if `isReleased`. Nil unless the index is consistent with the segment's
-    /// size and the next segment's header.
+    /// Reads the index file of a sealed segment; if `isReleased`, only the summary. Nil unless the file is consistent
+    /// with the segment's size and the next segment's header.
     private func readSegmentIndex(
         _ segment: ExaminedSegment, next: SegmentHeader, isReleased: Bool
     ) throws(LogStoreError) -> SegmentScan? {
@@ -199,9 +199,9 @@ extension LogExamination {
         }
     }
 
-    /// Throws if the entries of `segment` up to `last` would not even fit into the largest segment file. Then `last`
-    /// must be wrong, and recovery would need too much memory for so many entries. The size of this segment's file is
-    /// no limit, because the file may have been cut short.
+    /// Throws if the entries of `segment` up to `last` could not fit into even the largest segment file. Such a `last`
+    /// must be wrong, and would make recovery allocate too much memory. The size of this segment's own file is not
+    /// used, because the file may have lost its end.
     private func requireCapacity(for last: UInt64, in segment: ExaminedSegment, _ path: String) throws(LogStoreError) {
         let size = segments.reduce(LogStoreSettings().segmentBytes) { max($0, $1.size) }
         let capacity = size / UInt64(EntryHeader.size)
@@ -217,12 +217,14 @@ extension LogExamination {
         !snapshot.isReceived && snapshot.metadata.baseEpoch == state.baseEpoch
     }
 
-    /// Whether this is the snapshot that `reset`, `begin` or `adopt` installed last, according to the state file.
+    /// Whether this is the snapshot that `LogStore.reset`, `begin` or `adopt` installed last, according to the state
+    /// file.
     func isAdopted(_ snapshot: ExaminedSnapshot) -> Bool {
         state.adoptedSnapshot > 0 && snapshot.metadata.index == state.adoptedSnapshot
     }
 
-    /// Whether log and snapshot have the same chain checksum at the snapshot's index; nil if the log's is lost.
+    /// Whether log and snapshot have the same chain checksum at the snapshot's index; nil if the log has lost that
+    /// checksum.
     func matchesLog(_ snapshot: SnapshotMetadata) -> Bool? {
         for (number, segment) in segments.enumerated() {
             if snapshot.index + 1 == segment.header.first {
@@ -308,8 +310,8 @@ extension LogExamination {
 }
 
 extension SegmentScan {
-    /// Sets term and chain checksum of the missing last entry to those of `point`, from the state file or a snapshot.
-    /// The chain checksum is 0 if neither has it. A later entry must then verify the copy from a peer.
+    /// Fills in the term and chain checksum of the missing last entry from `point`, which comes from the state file or
+    /// a snapshot. If `point` has no chain checksum (0), a later entry must verify the peer's copy instead.
     mutating func identifyLastEntry(_ point: LogPoint) {
         guard !records.isEmpty, !damage.isEmpty else { return }
         records[records.count - 1].term = point.term

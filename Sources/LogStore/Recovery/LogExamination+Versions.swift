@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastPorts
 
 /// Data with a valid checksum and an unknown version comes from another build. It is not damaged, so recovery must not
-/// repair, cut or remove it.
+/// repair, truncate or remove it.
 extension LogExamination {
     func requireVersion(_ known: UInt32, found: UInt32?, _ path: String) throws(LogStoreError) {
         if let found, found != known { throw .unknownVersion(path: path, field: "format version", found) }

@@ -7,7 +7,7 @@ struct LogRecovery {
     private let store: LogStore
     private var examination: LogExamination
 
-    /// `store` has the examined state, and no segments yet.
+    /// Creates the recovery for `store`, which must have the examined `LogState` and no segments yet.
     init(of store: LogStore, _ examination: LogExamination) {
         self.store = store
         self.examination = examination
@@ -54,7 +54,8 @@ struct LogRecovery {
         for found in examination.segments {
             let path = store.path(FileNames.segment(found.header.first))
             var header = found.header
-            // A segment header that was rebuilt from its first entry does not name the segment before it.
+            // A segment header that was rebuilt from its first entry lacks the fields about the previous segment. Fill
+            // them in.
             if header.previousChain == 0, let before = store.segments.last {
                 header.previousFirst = before.first
                 header.previousChain = chainBefore ?? 0

@@ -9,7 +9,7 @@ package struct LogReplay {
     private let last: UInt64
     private var segmentNumber = 0
     private var window: FileWindow?
-    /// Positions of the segment at `segmentNumber`, if it is released.
+    /// Entry positions of the current segment, loaded from disk; nil if the segment keeps its positions in memory.
     private var loadedPositions: [EntryPosition]?
     package private(set) var nextIndex: UInt64
 
@@ -63,8 +63,8 @@ package struct LogReplay {
         }
     }
 
-    /// Reads what is left of a damaged entry. `positions` has the position of this entry and of the next one, whose
-    /// header repeats length and checksum of this entry's payload.
+    /// Reads what is left of a damaged entry. `positions` locates this entry and the next entry, whose header repeats
+    /// the length and checksum of this entry's payload.
     private static func salvageEntry(
         of index: UInt64, term: UInt64, at positions: [EntryPosition], in window: inout FileWindow
     ) throws(DiskError) -> SalvagedEntry {

@@ -16,15 +16,16 @@ package struct RecoveryFinding: Equatable, Sendable, CustomStringConvertible {
 package struct RecoveredLog {
     package var term: UInt64
     package var vote: UInt32?
-    /// Snapshot in use; nil if there is none. If it covers entries after `last`, the node stopped before the leader had
-    /// sent it all these entries. The entries through `last` are then committed.
+    /// Snapshot in use; nil if there is none. The snapshot may cover entries after `last`, if the node stopped before
+    /// the leader had sent them. In that case, all entries in the log are committed.
     package var snapshot: SnapshotMetadata?
     package var firstIndex: UInt64
     /// Last entry of the log, damaged or not; the entry before `firstIndex` if the log is empty.
     package var last: LogPoint
     /// Terms of entries `firstIndex ... lastIndex`. If an entry's term is lost, the term of the entry before is used.
     package var runs: [LogTermRun]
-    /// Configuration entries, without those in released segments: the snapshot has them.
+    /// Configuration entries of the log. Old segments that recovery does not scan are omitted: the snapshot has their
+    /// configurations.
     package var configurations: [(index: UInt64, payload: ByteSlice)]
     /// Damaged entries. While there are any, the node must not campaign, and must not serve these entries.
     package var damaged: [DamagedRange]

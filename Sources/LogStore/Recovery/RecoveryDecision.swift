@@ -33,7 +33,8 @@ enum RecoveryDecision: Equatable {
     case accept
     /// The log ends before this entry, of which there is no trace.
     case end
-    /// Interrupted write, never acknowledged. The log ends before this entry, and its remains become stale.
+    /// The entry is an interrupted write that was never acknowledged. The log ends before it, and its bytes are marked
+    /// as stale.
     case cut
     /// Keep the entry as damaged. Its header tells where the next entry is.
     case damagedPayload
@@ -54,7 +55,8 @@ enum RecoveryDecision: Equatable {
 /// 7. Entry 5 was never written. A write to a wrong offset has left a copy of header 3 in its place. Remove it.
 /// 8. Entry 5 was never written. Its place holds zeros, or remains of an earlier use. The log ends with entry 4.
 enum RecoveryTable {
-    /// Nil for impossible combinations: an intact header with unknown payload, or a known payload without header.
+    /// Decides how to treat the expected entry. Nil for impossible evidence: an intact header with an unknown payload,
+    /// or a known payload without a header.
     static func decide(
         header: HeaderEvidence, payload: PayloadEvidence, successor: SuccessorEvidence, mark: MarkEvidence
     ) -> RecoveryDecision? {

@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// Entry as read from a disk that may be damaged.
 package struct SalvagedEntry {
-    /// Unless the entry is intact, its payload may be wrong, and its kind, term and time may be guesses.
+    /// The entry. If `isIntact` is false, its payload may be wrong, and its kind, term and timestamp may be guesses.
     package let entry: LogEntry
     package let isIntact: Bool
 

@@ -3,7 +3,7 @@ import HoldfastPorts
 
 struct SegmentScan {
     var records: [EntryRecord] = []
-    /// Replaces `records` if the segment is to be released.
+    /// Summary that is kept instead of `records` for an old segment whose entry positions stay on disk.
     var summary: SegmentSummary?
     var damage: [DamagedRange] = []
     /// Offset for the next entry's header, in bytes.
@@ -40,8 +40,8 @@ struct SegmentScanner {
     private var offset = SegmentHeader.regionSize
     private var expected: UInt64
     private var epoch: UInt32
-    /// Headers found after the first damage: all of them, and those that are probably not misplaced. Nil before any
-    /// damage.
+    /// Entry headers found after the first damage; nil before any damage. `series` is the subset of `all` that is
+    /// probably not misplaced.
     private var candidates: (all: [HeaderCandidate], series: [HeaderCandidate])?
     /// Highest index in the headers that the scan has skipped. All entries up to this index were written once. If the
     /// scan does not find one of them, that entry counts as missing, and the log does not end before it.
@@ -144,8 +144,8 @@ struct SegmentScanner {
         accept(found)
     }
 
-    /// Records the entries before `successor` as damaged. That header repeats term, length and checksum of the last
-    /// one.
+    /// Records the entries before the header `successor` as damaged. `successor` supplies the term, length and checksum
+    /// of the last damaged entry.
     private mutating func recordDamagedHeaders(until successor: HeaderCandidate) {
         let last = successor.index - 1
         scan.damage.append(
@@ -181,8 +181,9 @@ struct SegmentScanner {
         expected += 1
     }
 
-    /// Finds the header with the next higher index, at which the scan can continue. The next header in the file could
-    /// be a misplaced copy of a much later one, and all entries between would then count as lost.
+    /// Finds the header with the next higher index, at which the scan can continue. Simply taking the next header in
+    /// the file is unsafe: it could be a misplaced copy of a much later header, and all entries between would count as
+    /// lost.
     private mutating func findSuccessor() throws(DiskError) -> HeaderCandidate? {
         if candidates == nil {
             let all = try findCandidates()
@@ -198,7 +199,8 @@ struct SegmentScanner {
         return nearest(of: candidates.series) ?? nearest(of: candidates.all)
     }
 
-    /// Header with the lowest index after the expected entry. If there are two copies, the one at the higher offset.
+    /// Candidate with the lowest index after the expected entry. Of two copies of that header, the copy at the higher
+    /// offset is chosen.
     private func nearest(of candidates: [HeaderCandidate]) -> HeaderCandidate? {
         var nearest: HeaderCandidate?
         for candidate in candidates where isAhead(candidate) && !isMisplaced(candidate) {

@@ -18,8 +18,9 @@ package struct DamagedRange: Equatable, Sendable {
     package var offset: UInt64
     /// Size of the range on disk, in bytes; nil if its end is unknown.
     package var byteCount: UInt64?
-    /// Chain checksums of entries `first - 1` and `last`; nil if unknown.
+    /// Chain checksum of entry `first - 1`; nil if unknown.
     package var chainBefore: UInt64?
+    /// Chain checksum of entry `last`; nil if unknown.
     package var chainAfter: UInt64?
     /// Term, length and checksum of entry `last`; nil if unknown.
     package var identity: EntryIdentity?

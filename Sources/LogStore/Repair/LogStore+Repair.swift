@@ -20,8 +20,8 @@ extension LogStore {
         package let byteCount: Int
     }
 
-    /// Records that the durable entry `index` is damaged. Returns false if the log lacks it, or if this was known.
-    /// A released segment must be restored first.
+    /// Records that the durable entry `index` is damaged. Returns false if the log lacks the entry, or if the damage
+    /// was already known. The segment's positions must be in memory; see `restore`.
     package func recordDamage(_ index: UInt64) -> Bool {
         guard index <= flushedIndex, let segment = segment(of: index), !isDamaged(index) else { return false }
         guard !segment.isReleased, let position = position(of: index, in: segment), position.isKnown
@@ -81,8 +81,8 @@ extension LogStore {
         return !isAtEnd && known == range.last + 1 ? range.last : known ?? range.last
     }
 
-    /// Decides how to store copies of damaged entries. `entries` are the copies through `lastIndexToVerify(of:)`.
-    /// `found` has the bytes read at `site`. Nil unless chain checksums prove that the copies are right.
+    /// Decides how to store copies of damaged entries. `entries` are the copies through `lastIndexToVerify(of:)`, and
+    /// `found` has the bytes read at `site`. Returns nil unless chain checksums prove that the copies are right.
     package func repair(_ site: RepairSite, found: ByteSlice, with entries: [LogEntry]) -> RepairOutcome? {
         let range = site.range
         guard repairSite(of: range)?.file == site.file, let segment = segment(of: range.first),
@@ -128,7 +128,8 @@ extension LogStore {
         return next.header.previousChain == last.chain
     }
 
-    /// Epoch for the headers of the copies. It must not be lower than the previous entry's, or recovery ignores them.
+    /// Truncation epoch for the headers of the copies. Recovery ignores a header whose epoch is lower than the epoch of
+    /// the previous entry.
     private func epoch(after range: DamagedRange, _ successor: EntryHeader?, in segment: Segment) -> UInt32 {
         if let successor { return successor.epoch }
         guard let next = self.segment(of: range.last + 1) else { return state.epoch }

@@ -2,7 +2,8 @@ import HoldfastPorts
 
 /// Background checks of the log's files against their checksums.
 extension LogStore {
-    /// Creates a job that checks the durable entries `index ... end` of one segment, but only about `maximumBytes`.
+    /// Creates a job that verifies durable entries from `index` on. The job stops at `end`, at the end of the segment,
+    /// or after about `maximumBytes`. Nil if there is nothing to verify.
     package func scrubJob(from index: UInt64, through end: UInt64, maximumBytes: Int) -> ScrubJob? {
         guard let segment = segment(of: max(index, firstIndex)) else { return nil }
         let first = max(index, firstIndex)

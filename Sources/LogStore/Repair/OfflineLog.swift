@@ -34,7 +34,7 @@ package struct OfflineLog {
     }
 
     /// Ends the log with a no-op of its term, and writes a snapshot of `state` at that entry. The no-op begins a new
-    /// segment, so that all earlier entries get index files: the state may refer to those.
+    /// segment, so that all earlier entries get index files: the broker's state may refer to these files.
     package mutating func finish(timestamp: Int64, membership: ByteSlice, state: [ByteSlice]) throws(LogStoreError) {
         try flush()
         store.segments.last?.mustRoll = true

@@ -6,7 +6,8 @@ import HoldfastPorts
 /// `LogStore.docc`.
 package struct RebuildJob: Sendable {
     package let range: DamagedRange
-    /// File, end and epoch of the segment at the start of the job. If one differs afterwards, the segment has changed.
+    /// The segment's file at the start of the job. `onRebuilt` compares `file`, `end` and `epoch` with their current
+    /// values, to detect that the segment has changed meanwhile.
     let file: DiskFile
     let end: UInt64
     let epoch: UInt32

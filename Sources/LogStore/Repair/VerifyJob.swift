@@ -10,7 +10,8 @@ package struct VerifyJob: Sendable {
     private let result = JobResult<[UInt64]>()
     package let work: @Sendable (any Disk) throws(DiskError) -> Void
 
-    /// Indexes of entries that look damaged; all if the job failed. Check them again: they may be truncated by now.
+    /// Indexes of entries that look damaged; all entries if the job failed. Check them again before a repair: they may
+    /// have been truncated meanwhile.
     package var suspects: [UInt64] { result.value ?? entries.map(\.index) }
 
     package init(_ entries: ArraySlice<EntryLocation>) {
@@ -28,7 +29,8 @@ package struct VerifyJob: Sendable {
         }
     }
 
-    /// End of the entries that one read can fetch, starting at `entries[first]`: they are adjacent in one file.
+    /// Array index after the entries from `entries[first]` on that are adjacent in one file, so that one read fetches
+    /// them.
     private static func endOfRun(from first: Int, in entries: ArraySlice<EntryLocation>) -> Int {
         var end = first + 1
         while end < entries.endIndex, entries[end].file == entries[first].file,

@@ -1,4 +1,4 @@
-/// Offset, length and chain checksum of an entry in its segment. Takes 16 bytes until the segment is released.
+/// Offset, length and chain checksum of an entry in its segment. Takes 16 bytes of memory.
 struct EntryPosition {
     /// Offset of the header in units of `EntryHeader.alignment`; `unknown` if the header is damaged.
     var alignedOffset: UInt32

@@ -1,19 +1,20 @@
 import HoldfastPorts
 
-/// Bounded cache of the entry positions of released segments, in pages. It is emptied when it is full.
+/// Bounded cache of entry positions for released segments, whose positions are otherwise on disk only. It stores whole
+/// pages, and is emptied when it is full.
 struct EntryPositionCache {
     private static let minimumPages = 8
 
     private let maximumPages: Int
     private var cached: [EntryPositionPage: [EntryPosition]] = [:]
 
-    /// `capacity` is a number of positions.
+    /// Creates a cache for about `capacity` positions.
     init(capacity: Int) { maximumPages = max(capacity / SegmentIndex.entriesPerPage, Self.minimumPages) }
 
     /// Number of cached positions. Each page counts as full.
     var count: Int { cached.count * SegmentIndex.entriesPerPage }
 
-    /// Position of a segment's entry, by its `number` in the segment, from 0; nil if it is not cached.
+    /// Position of the entry with the zero-based index `number` within the segment `file`; nil if it is not cached.
     subscript(number: Int, in file: DiskFile) -> EntryPosition? {
         let page = EntryPositionPage(file: file, number: number / SegmentIndex.entriesPerPage)
         return cached[page]?[number % SegmentIndex.entriesPerPage]

@@ -1,13 +1,14 @@
 import HoldfastPorts
 
-/// Page of positions in the segment index of a released segment.
+/// Identifies one page of entry positions in a segment's index file.
 struct EntryPositionPage: Hashable {
     /// File of the segment.
     let file: DiskFile
     let number: Int
 }
 
-/// Job that reads some positions of released segments. Run `read` with `DiskQueue.lookUp`, then call `onPositionsRead`.
+/// Job that reads some entry positions from the index files of old segments. Run `read` with `DiskQueue.lookUp`, then
+/// call `LogStore.onPositionsRead`.
 package struct EntryPositionLookup: Sendable {
     package struct Found: Sendable {
         var pages: [(page: EntryPositionPage, positions: [EntryPosition])] = []
@@ -20,7 +21,7 @@ package struct EntryPositionLookup: Sendable {
 
     private var parts: [(segment: ReleasedSegment, pages: [Range<Int>])] = []
 
-    /// Adds pages. Call this in ascending order of the entries.
+    /// Adds pages of `segment` to the job. Calls must come in ascending order of log index.
     mutating func add(_ pages: Range<Int>, of segment: ReleasedSegment) {
         if parts.last?.segment.file != segment.file { parts.append((segment, [])) }
         var pages = pages

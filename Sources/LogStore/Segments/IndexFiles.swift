@@ -37,7 +37,8 @@ struct IndexFiles {
         }
     }
 
-    /// Records the end of the job for the segment that began at index `first`. `segment` is nil if it has changed.
+    /// Records the end of the index job for the segment with first index `first`. `segment` is nil if the segment has
+    /// changed meanwhile; the new index file is then removed.
     mutating func onWriteDone(_ segment: Segment?, first: UInt64, isWritten: Bool) {
         isWriting = false
         if let segment {
@@ -56,8 +57,8 @@ struct IndexFiles {
 
     mutating func scheduleRemoval(of path: String) { outdated.append(path) }
 
-    /// Job that removes the outdated files; nil if there are none, or while such a job runs. `DiskQueue.submit` could
-    /// run the removal too late, when a new index file already has the same name.
+    /// Job that removes the outdated files; nil if there are none, or while such a job runs. A job is used because
+    /// `DiskQueue.submit` could run too late, and remove a new index file with the same name.
     mutating func takeRemovalJob() -> MaintenanceJob? {
         if outdated.isEmpty || isRemoving { return nil }
         let (paths, directory) = (outdated, directory)

@@ -17,7 +17,8 @@ extension LogStore {
         segments.reduce(positionCache.count) { $0 + $1.positions.count }
     }
 
-    /// Releases old segments that end below `index`. Entry `index` must be committed and applied.
+    /// Drops from memory the entry positions of old segments that end before `index`. Entry `index` must be committed
+    /// and applied.
     package func releasePositions(before index: UInt64) {
         let limit = min(index, settings.firstResident(activeFrom: segments[segments.count - 1].first))
         var followsDamage = false
@@ -38,7 +39,8 @@ extension LogStore {
         segment.positions = []
     }
 
-    /// Segment with entry `index`, if it is released. The entry is then committed.
+    /// Segment with entry `index`, if its entry positions are on disk only; otherwise nil. All entries of such a
+    /// segment are committed.
     package func releasedSegment(of index: UInt64) -> ReleasedSegment? { segment(of: index)?.released }
 
     /// Position of entry `index`; nil if it must be looked up first.
@@ -49,13 +51,13 @@ extension LogStore {
 
     // MARK: Reading some positions
 
-    /// Creates a job that reads the positions of the entries `indexes`; nil if all are in memory. After each of these
-    /// entries, it includes about `followingBytes` of the same segment.
+    /// Creates a job that reads the positions of the entries `indexes`; nil if all are in memory. The job reads ahead:
+    /// it also covers about `followingBytes` of entries after each index, within the same segment.
     package func positionLookup(of indexes: [UInt64], followingBytes: Int = 0) -> EntryPositionLookup? {
         positionCache.lookup(of: indexes, followingBytes: followingBytes) { segment(of: $0) }
     }
 
-    /// Caches the positions that a lookup has read, at least until the next call.
+    /// Caches the positions that a lookup has read. They stay cached at least until the next call of this function.
     package func onPositionsRead(_ found: EntryPositionLookup.Found) {
         positionCache.insert(found)
     }

@@ -75,7 +75,8 @@ extension LogStore {
     /// Whether the log still has all entries of `run`. The last chain checksum is enough, because it covers the others.
     package func holds(_ run: [LogEntry]) -> Bool {
         guard let first = run.first, let last = run.last, first.index >= firstIndex else { return false }
-        // Entries with equal index and term are equal (Raft paper §5.3). The terms of a released segment are certain.
+        // A released segment has no chain checksums in memory, but its terms are reliable. Entries with equal index and
+        // term are equal (Raft paper §5.3).
         if segment(of: last.index)?.isReleased == true { return term(at: last.index) == last.term }
         return chain(at: last.index) == last.chain
     }

@@ -2,7 +2,8 @@ import HoldfastPorts
 
 /// Offset indexes (`.rows`) of sealed segments. The log's owner builds and reads these files; the log removes them.
 extension LogStore {
-    /// Segment with entry `index`, up to its last durable and applied entry. Nil if `index` is above that entry.
+    /// Description of the segment with entry `index`, limited to its durable and applied entries. Nil if entry `index`
+    /// is not durable and applied, or is not in the log.
     package func storedSegment(of index: UInt64, applied: UInt64) -> StoredSegment? {
         guard index <= min(flushedIndex, applied), let segment = segment(of: index) else { return nil }
         return stored(segment, applied: applied)
@@ -49,7 +50,7 @@ extension LogStore {
     package func onSegmentIndexDamaged(first: UInt64) {
         guard let segment = segment(of: first) else { return }
         segment.hasSegmentIndex = false
-        // A damaged segment gets no new file that would replace this one.
+        // Remove the file explicitly: if the segment is damaged, too, no new index file will overwrite it.
         indexFiles.scheduleRemoval(of: path(FileNames.segmentIndex(segment.first)))
     }
 

@@ -9,7 +9,7 @@ package struct ReleasedSegment: Sendable {
         let isFromSegmentIndex: Bool
     }
 
-    /// Open file of the segment. No later segment gets the same id.
+    /// Open file of the segment. Its id is never reused, so it also identifies the segment.
     package let file: DiskFile
     let segmentIndex: SegmentIndex
     let state: LogState

@@ -7,7 +7,7 @@ final class Segment {
     var header: SegmentHeader
     /// Positions of the entries, from entry `header.first` on. Empty while the segment is released.
     var positions: [EntryPosition]
-    /// Set while the positions are on disk only; see `LogStore.releasePositions`.
+    /// Non-nil while the entry positions are on disk only; see `LogStore.releasePositions`.
     var released: ReleasedSegment?
     /// Offset for the next entry's header, in bytes.
     var end: UInt64

@@ -27,7 +27,7 @@ struct SegmentIndex: Sendable {
     var path: String { directory + "/" + FileNames.segmentIndex(header.first) }
     var pages: Range<Int> { 0..<(count + Self.entriesPerPage - 1) / Self.entriesPerPage }
 
-    /// Offset of a page in the file; for the page after the last one, offset of the runs.
+    /// File offset of page `page`. One past the last page gives the offset of the term runs, which follow the pages.
     private func offset(ofPage page: Int) -> Int {
         Self.headerSize + min(page * Self.entriesPerPage, count) * EntryRecord.size + page * 4
     }

@@ -3,7 +3,8 @@ package struct StoredSegment: Sendable {
     /// Positions of the entries `first ... last`.
     enum Positions {
         case resident(ArraySlice<EntryPosition>)
-        /// The range has the numbers of the entries in the segment, from 0.
+        /// The positions must be read from disk. The range selects entries by their zero-based index within the
+        /// segment.
         case released(ReleasedSegment, Range<Int>)
     }
 

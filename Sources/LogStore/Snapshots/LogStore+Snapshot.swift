@@ -1,11 +1,14 @@
 import HoldfastBytes
 import HoldfastPorts
 
-/// Taking a snapshot: `snapshotWriteJob`, `onSnapshotWritten`. Sending one: `snapshotReadJob` for each part. Receiving
-/// one: `snapshotReceiveJob` for each part, `snapshotInstallJob`, then `reset(to:base:)`, `begin` or `adopt`.
+/// Snapshot jobs, in the order of their use:
+///
+/// - Take: `snapshotWriteJob`, then `onSnapshotWritten`.
+/// - Send: `snapshotReadJob` for each chunk.
+/// - Receive: `snapshotReceiveJob` for each chunk, `snapshotInstallJob`, then `reset(to:base:)`, `begin` or `adopt`.
 extension LogStore {
     /// Creates a job that writes a snapshot of the state after entry `index`. That entry must be durable, because
-    /// recovery takes the snapshot as proof of that. The job calls `state` on another thread.
+    /// recovery takes the snapshot as proof of its durability. The job calls `state` on another thread.
     package func snapshotWriteJob(
         index: UInt64, membership: ByteSlice, state: @escaping @Sendable () -> [ByteSlice]
     ) -> SnapshotJob<SnapshotMetadata> {
@@ -16,7 +19,8 @@ extension LogStore {
         return snapshots.writeJob(at: point, baseEpoch: self.state.baseEpoch, membership: membership, state: state)
     }
 
-    /// Switches to a new snapshot. Removes it instead if the log was reset or has received a newer snapshot meanwhile.
+    /// Makes a newly written snapshot the current one. If the log was reset or has received a newer snapshot meanwhile,
+    /// the new file is removed instead.
     package func onSnapshotWritten(_ newer: SnapshotMetadata) -> [DiskOperation] {
         snapshots.onWritten(newer, baseEpoch: state.baseEpoch)
     }
@@ -25,8 +29,9 @@ extension LogStore {
         snapshots.readJob(metadata, offset: offset, count: count)
     }
 
-    /// Stores a part of a peer's snapshot at entry `index`. A part at offset 0 begins a new file. A part that would
-    /// leave a gap is not written. The result is the number of bytes stored so far: the offset of the next part.
+    /// Creates a job that stores a chunk of a peer's snapshot, which ends at entry `index`. A chunk at offset 0 begins
+    /// a new file. A chunk that would leave a gap is not written. The job's result is the number of bytes stored so
+    /// far, which is the offset of the next chunk.
     package func snapshotReceiveJob(index: UInt64, offset: UInt64, bytes: ByteSlice) -> SnapshotJob<UInt64> {
         snapshots.receiveJob(index: index, offset: offset, bytes: bytes)
     }
@@ -37,7 +42,8 @@ extension LogStore {
         snapshots.installJob(index: index, term: term)
     }
 
-    /// Switches to a peer's snapshot, in place of a lost one. The caller has checked that it matches the log.
+    /// Makes a peer's snapshot the current one, after this node has lost its own snapshot. The caller has checked that
+    /// the snapshot matches the log.
     package func adopt(_ snapshot: SnapshotMetadata) -> [DiskOperation] {
         guard snapshots.current == nil && snapshot.index + 1 >= firstIndex else {
             fatalError("LogStore: adopting \(snapshot.path), the log begins at \(firstIndex)")

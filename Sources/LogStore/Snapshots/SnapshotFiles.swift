@@ -29,7 +29,9 @@ struct SnapshotFiles {
         return unused.isEmpty ? [] : unused.sorted().map { .remove($0) } + [.syncDirectory(directory)]
     }
 
-    /// Switches to `newer` and removes the previous snapshot, unless `newer` is outdated. `baseEpoch` is the log's.
+    /// Makes `newer` the current snapshot, and removes the previous snapshot. If `newer` is outdated, it is removed
+    /// instead. `baseEpoch` is the current `LogState.baseEpoch`; a snapshot with another value predates a reset of the
+    /// log.
     mutating func onWritten(_ newer: SnapshotMetadata, baseEpoch: UInt32) -> [DiskOperation] {
         let older = current
         let isUpToDate = older.map { newer.baseEpoch == baseEpoch && newer.index >= $0.index } ?? true

@@ -5,7 +5,8 @@ package struct SnapshotMetadata: Equatable, Sendable {
     package var index: UInt64
     package var term: UInt64
     package var chain: UInt64
-    /// Value of `LogState.baseEpoch` on the node that wrote the file, at that time. Each reset of the log raises it.
+    /// Value of `LogState.baseEpoch` when the snapshot was written. Each reset of the log raises that value, so it
+    /// tells which log the snapshot belongs to.
     package var baseEpoch: UInt32
     /// Encoded members of the group after entry `index`. This module does not interpret them.
     package var membership: ByteSlice

@@ -9,11 +9,12 @@ extension LogStore {
         return indexFiles.takeWriteJob(for: segment, state: state)
     }
 
-    /// False while outdated index files are still to be removed, because a new one could have the same name.
+    /// Whether index files may be written now. False while a truncation or the removal of outdated index files is
+    /// pending, because either could remove a new file with the same name.
     package var mayWriteIndexes: Bool { firstTruncatedIndex == nil && !indexFiles.hasOutdatedFiles }
 
-    /// Records that `job` has ended. The returned operations remove the file that it prepared, if that is not needed
-    /// any more. If the job failed, the log works without the file until `retryMaintenance` permits another attempt.
+    /// Records that `job` has ended. The returned operations remove the job's file if it is no longer needed. If the
+    /// job failed, the log works without the file until `retryMaintenance` permits another attempt.
     package func onMaintenanceDone(_ job: MaintenanceJob, failure: DiskError?) -> [DiskOperation] {
         switch job.kind {
         case .spare(let name, let result): return spares.onPrepared(failure == nil ? result.value : nil, name: name)

@@ -47,9 +47,9 @@ extension LogStore {
         return operations + snapshots.removeUnused([older?.path])
     }
 
-    /// Entry after which the log can begin, so that it excludes the damaged `range`. This entry needs an intact header,
-    /// so it may come after `range`. Nil if no entry would remain. The caller checks that nobody needs the excluded
-    /// entries.
+    /// Entry after which the log can begin in order to drop the damaged `range`; nil if no entry would remain. The
+    /// entry needs an intact header, so it may lie after `range`. The caller checks that the dropped entries are no
+    /// longer needed.
     package func pointAfter(_ range: DamagedRange) -> LogPoint? {
         guard let number = damage.firstIndex(of: range) else { return nil }
         var index = range.kind == .payload ? range.last : range.last + 1
@@ -86,8 +86,9 @@ extension LogStore {
         damage.removeAll { $0.last < start }
     }
 
-    /// Replaces the whole log of a follower by an empty one that begins after `base`. The snapshot is durable and
-    /// covers `base`. If it ends later, the leader still sends the entries after `base`: consumers need their records.
+    /// Replaces the whole log of a follower by an empty one that begins after `base`. The snapshot must be durable and
+    /// cover `base`. Even if the snapshot covers later entries, the leader still sends the entries after `base`:
+    /// consumers need their records.
     ///
     /// All earlier operations must be finished. Changes nothing, and returns nil, if the new log cannot get a file:
     /// there is no spare file, and every segment is damaged or was partly sent to consumers. Try again after
@@ -121,7 +122,8 @@ extension LogStore {
         return operations + saveState() + snapshots.removeUnused([older?.path])
     }
 
-    /// Takes a file for the new log's first segment: a spare one or, if there is none, a segment of the old log.
+    /// Takes a file for the new log's first segment: a spare file or, if there is none, a recycled segment of the old
+    /// log.
     private func takeFileForReset(_ operations: inout [DiskOperation]) -> SpareFile? {
         if let ready = spares.take() { return ready }
         for number in segments.indices.reversed() {
@@ -134,7 +136,8 @@ extension LogStore {
         return nil
     }
 
-    /// Replaces all segments by an empty one. Removes the old files durably first, because one may have the same name.
+    /// Replaces all segments by one empty segment. The old files are removed durably first, because an old file may
+    /// have the new segment's name.
     private func replaceSegments(in spare: SpareFile) -> [DiskOperation] {
         var operations = spares.recycleOrRemove(segments, .shared)
         operations.append(.syncDirectory(directory))

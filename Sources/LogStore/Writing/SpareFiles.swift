@@ -43,7 +43,8 @@ struct SpareFiles {
         return FileNames.spare(lastNumber)
     }
 
-    /// Opens the spare files that recovery has found. Blocking. Returns the names of too small and of surplus files.
+    /// Opens the spare files that recovery has found. Blocking. Returns the names of the files that are too small or
+    /// not needed.
     mutating func adopt(_ files: [DirectoryEntry]) throws(LogStoreError) -> [String] {
         var unused: [String] = []
         for entry in files {
@@ -125,7 +126,8 @@ struct SpareFiles {
     }
 
     /// Turns a segment's file into a spare file, without adding it to the pool. Nil if the segment is damaged, or if
-    /// the kernel was asked to send parts of the file to consumers: they could receive the new contents.
+    /// the kernel was asked to send parts of the file to consumers: a pending `sendfile` could then deliver the new
+    /// contents.
     mutating func recycle(_ segment: Segment, _ use: FileUse, _ operations: inout [DiskOperation]) -> SpareFile? {
         guard !segment.isDamaged else { return nil }
         var file = segment.file

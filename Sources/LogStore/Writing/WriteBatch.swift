@@ -12,7 +12,8 @@ struct WriteBatch {
     private var writer: ByteWriter
     private let copyThreshold: Int
 
-    /// Page size, in bytes. Writes at the log's end fill whole pages, or the kernel would read the last page first.
+    /// Page size, in bytes. Writes at the log's end are padded to whole pages, so that the kernel need not read the
+    /// last page first.
     private static let page: UInt64 = 4096
     private static let zeroPage = ByteSlice([UInt8](repeating: 0, count: Int(page)))
 
@@ -35,7 +36,7 @@ struct WriteBatch {
 
     mutating func append(_ header: EntryHeader, payload: [ByteSlice]) {
         header.encode(into: &writer)
-        // The event loop would stall while it copies the thousands of small slices of a very large entry.
+        // In a very large entry, copy only tiny slices: copying thousands of slices would stall the event loop.
         let threshold = header.payloadLength > 2 << 20 ? min(copyThreshold, 256) : copyThreshold
         for slice in payload {
             if slice.count <= threshold {
@@ -50,8 +51,8 @@ struct WriteBatch {
         length += span
     }
 
-    /// Returns the write and, if `isSynced`, its sync and the operations in `renameOperations`. `isAtEnd` means that
-    /// only unused space follows in the file. The rest of the last page is then filled with zeros.
+    /// Returns the operations that write the batch. With `isSynced`, a sync and `renameOperations` follow the write.
+    /// With `isAtEnd`, only unused space follows in the file, so the write is padded with zeros to a whole page.
     mutating func finish(isAtEnd: Bool = true, isSynced: Bool = true) -> [DiskOperation] {
         if isEmpty { return [] }
         flushCopied()
