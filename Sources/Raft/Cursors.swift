@@ -1,4 +1,4 @@
-/// Progress of this member's log entries. For each step, the index of the last entry that has completed it.
+/// Progress of this member's log. Each property is the index of the last entry that has reached that stage.
 package struct Cursors: Hashable, Sendable {
     package var accepted: LogIndex
     /// Last entry that Raft has passed to its caller, which writes it to disk.

@@ -1,5 +1,5 @@
-/// Terms of the log's entries, and how far the entries are written and flushed. Their bytes are not here. The log has
-/// the entries `base.index + 1 ... last`; `base` is the entry just before them.
+/// Raft's view of the log: the terms of the entries, and how far they are written and flushed, but no payloads. The log
+/// has the entries `base.index + 1 ... last`; `base` is the entry just before them.
 package struct LogView: Hashable, Sendable {
     package private(set) var base: Position
     /// Terms of the entries, ascending. Each run is a series of consecutive entries with the same term.
@@ -7,7 +7,7 @@ package struct LogView: Hashable, Sendable {
     /// Last entry that this member has accepted into its log, on disk or not.
     package private(set) var last: LogIndex
     package private(set) var submitted: LogIndex
-    /// Last entry that the operating system has. It survives a crash of the process, but not of the machine.
+    /// Last entry that was written to the page cache. It survives a crash of the process, but not of the machine.
     package private(set) var written: LogIndex
     package private(set) var flushed: LogIndex
     /// Number of times that entries were removed from the end of the log. Shows whether the report of a finished write
@@ -62,7 +62,8 @@ extension LogView {
         return index == base.index ? base : nil
     }
 
-    /// First index in `start ... end` where this log has no entry, or one with another term than `other`; nil if none.
+    /// First index in `start ... end` at which this log has no entry, or a different term than the runs `other`. Nil if
+    /// the log matches throughout.
     package func firstDifference(from start: LogIndex, through end: LogIndex, _ other: [TermRun]) -> LogIndex? {
         var index = start
         for (number, run) in other.enumerated() {

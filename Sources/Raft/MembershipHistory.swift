@@ -1,4 +1,4 @@
-/// All memberships in the log. The newest one applies, committed or not (thesis §4.1), until a truncation removes it.
+/// All memberships in the log. The newest membership is in effect, even if it is not committed yet (thesis §4.1).
 struct MembershipHistory: Hashable, Sendable {
     /// Membership before the first of `entries`.
     private(set) var base: Membership

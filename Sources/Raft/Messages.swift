@@ -13,7 +13,7 @@ package enum RaftMessage: Hashable, Sendable {
     case timeoutNow(TimeoutNow)
 }
 
-/// RequestVote (paper §5.2) and PreVote (thesis §9.6). In a PreVote, `term` is the one after the sender's own term.
+/// RequestVote (paper §5.2) and PreVote (thesis §9.6). In a PreVote, `term` is the sender's current term plus 1.
 package struct VoteRequest: Hashable, Sendable {
     package var term: Term
     /// Position of the sender's last log entry.
@@ -89,13 +89,14 @@ package struct AppendReply: Hashable, Sendable {
     package var outcome: Outcome
     /// With `.flushed`: index of the last of the leader's entries that the follower has written, synced or not.
     package var written: LogIndex
-    /// Like `written`, but also counts damaged entries. The leader uses it only to choose the entries to send next.
+    /// Like `written`, but also counts entries that are damaged on the follower. The leader uses this index only to
+    /// choose the entries to send next.
     package var arrived: LogIndex
     /// Number of times that the follower has lost entries (`RestoredState.lossCount`). Entries that it reported as
     /// written before the last loss may be gone.
     package var lossCount: UInt64
 
-    /// `written` defaults to the flushed index, `arrived` to `written`.
+    /// Creates a reply. `written` defaults to the flushed index, and `arrived` defaults to `written`.
     package init(
         term: Term, outcome: Outcome, written: LogIndex? = nil, arrived: LogIndex? = nil, lossCount: UInt64 = 0
     ) {

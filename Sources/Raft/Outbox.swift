@@ -30,7 +30,8 @@ struct Outbox: Hashable, Sendable {
         return outputs
     }
 
-    /// Adds a `.saveHardState`. If the caller has not taken the last one yet, replaces that one, to save a disk write.
+    /// Queues a `.saveHardState` output. If the caller has not taken the previous save yet, the new save replaces it,
+    /// which avoids a disk write.
     mutating func save(term: Term, vote: MemberID?) {
         let state = HardState(term: term, vote: vote)
         if let queuedSavePosition {
@@ -57,7 +58,8 @@ struct Outbox: Hashable, Sendable {
         if isSaved { outputs.append(.send(message, to: receiver)) } else { hold(message, for: receiver) }
     }
 
-    /// Keeps only the newest message of each kind for each receiver, so that the outbox does not grow on a slow disk.
+    /// Holds a message back until term and vote are saved. Only the newest message of each kind is kept for each
+    /// receiver, so that the outbox does not grow on a slow disk.
     private mutating func hold(_ message: RaftMessage, for receiver: MemberID) {
         let envelope = Envelope(message: message, receiver: receiver)
         held.removeAll { $0.receiver == receiver && $0.message.kind == message.kind }

@@ -16,11 +16,11 @@ package enum RaftOutput: Hashable, Sendable {
     case receiveSnapshot(SnapshotOffer, from: MemberID)
     /// All entries through this index are committed. Apply them in order.
     case commit(LogIndex)
-    /// The read that was requested with this `id` may be answered as soon as the entries through `index` are applied.
+    /// The read that was requested with this `id` may be served as soon as the entries through `index` are applied.
     case readReady(id: UInt64, index: LogIndex)
-    /// The read that was requested with this `id` cannot be answered here, because this member no longer leads.
+    /// The read that was requested with this `id` cannot be served here, because this member no longer leads.
     case readFailed(id: UInt64)
-    /// This member has recovered its lost entries. Save this fact. Otherwise, it must catch up again after a restart.
+    /// This member has recovered its lost entries. Persist this, or the member must catch up again after a restart.
     case rejoined
     case role(RoleChange)
 }

@@ -19,32 +19,34 @@ package struct Progress: Hashable, Sendable {
     package private(set) var next: LogIndex
     package private(set) var state: State = .probe
     package private(set) var inflight = Inflight()
-    /// True in state `probe` if an append was sent and not answered yet. No other append may be sent until then.
+    /// True in state `probe` if an append awaits its reply. No other append may be sent until the reply arrives.
     package private(set) var isProbeSent = false
     /// True in state `probe` if `next` is only a guess. An empty append then checks it before entries are loaded.
     package private(set) var isGuess = false
     /// Commit index that the follower will know when it has received all messages sent so far.
     package private(set) var commitSent: LogIndex = 0
-    /// True if the follower has answered since the last `Raft.checkQuorum`.
+    /// True if the follower has replied since the last `Raft.checkQuorum`.
     package var isActive = false
     /// Value of `isActive` that the last `Raft.checkQuorum` found, before it cleared the flag.
     package var wasActive = false
-    /// Highest heartbeat round (`Heartbeat.round`) that the follower has answered.
+    /// Highest heartbeat round (`Heartbeat.round`) that the follower has acknowledged.
     package var confirmedRound: UInt64 = 0
     /// In state `snapshot`: position of the snapshot that was offered last.
     package private(set) var offered: Position = .zero
-    /// Value of `written` at the last periodic heartbeat, to detect lost appends; nil if all were answered then.
+    /// Value of `written` when the last periodic heartbeat was sent; nil if no append was outstanding then. If
+    /// `written` is unchanged when the heartbeat's reply arrives, an append may be lost.
     private var stalledAt: LogIndex?
 
     package init(next: LogIndex) { self.next = next }
 }
 
 extension Progress {
-    /// Handles an `AppendReply` with outcome `.flushed(index)`. `end` is the reply's field `written`.
+    /// Handles an `AppendReply` with outcome `.flushed(index)`. `end` and `arrived` are the reply's fields `written`
+    /// and `arrived`.
     package mutating func acknowledge(_ index: LogIndex, written end: LogIndex = 0, arrived: LogIndex = 0) {
         stalledAt = nil
         // An index below `matched` means that the reply is an old duplicate, or that the follower has found damage
-        // since. After damage, only `arrived` shows whether this is the answer to the current probe.
+        // since. After damage, only `arrived` shows whether this is the reply to the current probe.
         let answersProbe = index >= matched || arrived + 1 >= next
         matched = max(matched, index)
         written = max(written, end, matched)
@@ -58,8 +60,8 @@ extension Progress {
         }
     }
 
-    /// Handles a rejection: the follower does not have the leader's entry at index `rejected`. The logs are probably
-    /// equal up to `guess`, and certainly if `isCertain`. Returns false if the reply is outdated.
+    /// Handles a rejection: the follower does not have the leader's entry at index `rejected`. `guess` is the last
+    /// index at which both logs may match; `isCertain` says that they do. Returns false if the reply is outdated.
     ///
     /// A follower that has lost entries may reject an append that begins right after `matched`. The leader then lowers
     /// `matched` and sends the lost entries again. If it ignored the reply, the follower would never catch up.
@@ -138,8 +140,8 @@ extension Progress {
         }
     }
 
-    /// Pauses replication until the follower has answered a heartbeat. Used if the leader has neither the next entries
-    /// nor a snapshot that covers them.
+    /// Pauses replication until the follower has replied to a heartbeat. Used if the leader has neither the next
+    /// entries nor a snapshot that covers them.
     package mutating func pauseProbe() {
         becomeProbe(keepingNext: next)
         isProbeSent = true
@@ -148,13 +150,14 @@ extension Progress {
     package mutating func recordCommitSent(_ commit: LogIndex) { commitSent = max(commitSent, commit) }
 
     /// Records that a periodic heartbeat was sent. Messages arrive in order, so its reply should come after the replies
-    /// to all earlier appends. If it comes first, an append was lost, or the follower is still writing to its disk.
+    /// to all earlier appends. If the heartbeat's reply comes first, an append was lost, or the follower is still
+    /// writing to its disk.
     package mutating func recordHeartbeatSent() {
         let isWaiting = state == .probe ? isProbeSent : state == .replicate && written < next - 1
         stalledAt = isWaiting ? written : nil
     }
 
-    /// Handles the reply to a heartbeat. Returns true if an append sent before the heartbeat is still unanswered.
+    /// Handles the reply to a heartbeat. Returns true if an append sent before the heartbeat still has no reply.
     package mutating func takeUnansweredAppend() -> Bool {
         defer { stalledAt = nil }
         guard stalledAt == written else { return false }

@@ -22,11 +22,11 @@ package enum Quorum {
     }
 }
 
-/// Votes of one election. Only voters count, each with its first answer.
+/// Votes of one election. Only voters count, each with its first reply.
 ///
 /// A voter that may have lost acknowledged entries marks its vote as rejoining. A candidate needs a majority of
-/// unmarked votes, or the votes of all voters. Otherwise, it could win although its voters have all lost a committed
-/// entry. `RelaxedCommit.md` has an example.
+/// unmarked votes, or the votes of all voters. Otherwise, a candidate without a committed entry could win, with the
+/// votes of members that have lost that entry. `RelaxedCommit.md` has an example.
 package struct VoteTally: Hashable, Sendable {
     package enum Outcome: Hashable, Sendable {
         case pending

@@ -1,8 +1,8 @@
 // How a leader commits entries (paper §5.3, §5.4.2).
 
 extension Raft {
-    /// Highest index up to which a majority of the voters has written the entries. For most entries, a voter reports
-    /// this only when they are on disk; see `onWritten`.
+    /// Highest index up to which a majority of the voters has written the entries. Normally an entry counts as written
+    /// only after its sync. See `onWritten` for the exception.
     private var quorumWritten: LogIndex {
         return Quorum.reached(by: membership.voters) { voter in
             voter == id ? localWrittenIndex : progress(of: voter)?.written ?? 0
@@ -20,7 +20,7 @@ extension Raft {
 
     package func isConnected(_ member: MemberID) -> Bool { !disconnected.contains(member) }
 
-    /// True for this leader, and for connected voters that have answered within the last one or two election timeouts.
+    /// True for this leader, and for connected voters that have replied within the last one or two election timeouts.
     package func isRecentlyActive(_ voter: MemberID) -> Bool {
         guard role == .leader else { return false }
         if voter == id { return true }
@@ -40,7 +40,7 @@ extension Raft {
         let isFirst = machine.committed < noop
         commit(through: index)
         if isFirst { startWaitingReads() }
-        // Followers learn the commit index from their next append, or as `RaftSettings.commitUpdate` says.
+        // Followers learn the commit index from their next append, or from a heartbeat (`RaftSettings.commitUpdate`).
         replicateToAll()
         leaveIfRemoved()
     }

@@ -20,7 +20,8 @@ extension Raft {
         return isEligible && receiving == nil && damagedFrom == nil && !lacksState && !mustNotCampaign
     }
 
-    /// False if the last entry's term is only a guess after damage. Votes depend on this term, so none is granted then.
+    /// Whether the term of the last entry is known, and not guessed after damage. Without that term, this member cannot
+    /// compare logs, and grants no vote.
     private var knowsLastTerm: Bool { !isGuess(log.last) }
 
     private var localPosition: Position {
@@ -58,7 +59,8 @@ extension Raft {
         announce()
     }
 
-    /// Enters a new term. `verified` is reset, because the log of the new leader may differ.
+    /// Enters a new term, and saves term and vote. Resets `verified`, because the new leader's log may differ from this
+    /// log.
     mutating func enterTerm(_ newTerm: Term, vote newVote: MemberID?) {
         term = newTerm
         vote = newVote
@@ -73,9 +75,10 @@ extension Raft {
 
     // MARK: Roles
 
-    /// Makes this member a follower. A higher term alone does not restart the election timer (paper §5.2): a candidate
-    /// that cannot win could keep the others from campaigning. The timer restarts if the new leader is known, or if
-    /// this member was leader or candidate: two candidates that tried again at once would split every vote.
+    /// Makes this member a follower. A higher term alone does not restart the election timer (paper §5.2). Otherwise, a
+    /// candidate that cannot win could keep the other members from campaigning. The timer does restart if the new
+    /// leader is known. It also restarts on a former leader or candidate, so that two candidates do not split the vote
+    /// again at once.
     mutating func becomeFollower(term newTerm: Term, leader newLeader: MemberID?) {
         if role == .leader { resign() }
         if newTerm > term { enterTerm(newTerm, vote: nil) }
@@ -119,8 +122,8 @@ extension Raft {
         for voter in otherVoters { send(.voteRequest(request), to: voter) }
     }
 
-    /// Makes this member the leader. It appends an empty entry: as soon as this one is committed, all earlier entries
-    /// are committed, too (paper §8).
+    /// Makes this member the leader, and appends a no-op entry. Committing the no-op also commits all earlier entries
+    /// (paper §8).
     mutating func becomeLeader() {
         role = .leader
         leader = id
@@ -150,7 +153,7 @@ extension Raft {
 
     // MARK: Votes
 
-    /// Answers whether this member would vote for the sender. The answer is no promise: term and vote do not change.
+    /// Tells the sender whether this member would vote for it. The reply is not binding: term and vote do not change.
     mutating func stepPreVoteRequest(_ request: VoteRequest, from sender: MemberID) {
         let isFree = request.term > term || canVote(for: sender)
         let isGranted = isFree && isUpToDate(request.last) && knowsLastTerm

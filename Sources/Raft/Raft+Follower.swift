@@ -12,7 +12,7 @@ extension Raft {
             || request.previous.index == committed && isGuess(committed)
         guard isPreviousCommitted || isPreviousKnown else {
             let hint = hint(for: request.previous)
-            // A guessed term does not show whether both logs have the same entry. So this member does not answer until
+            // A guessed term does not show whether both logs have the same entry. So this member does not reply until
             // the damage is repaired, or until the leader's log is known to lack the damaged entries.
             if isGuess(request.previous.index) && !isDamageReplaceable || isGuess(hint.index) { return }
             return reject(request, hint: hint, to: sender)
@@ -76,7 +76,8 @@ extension Raft {
         send(.appendReply(AppendReply(term: term, outcome: outcome, lossCount: lossCount)), to: sender)
     }
 
-    /// Tells the leader up to which index this member has its entries on disk. One reply may answer several appends.
+    /// Tells the leader up to which index this member has the leader's entries on disk. One reply may acknowledge
+    /// several appends.
     mutating func acknowledge() {
         guard role == .follower, let leader else { return }
         let index = min(verified, intactIndex)
@@ -87,8 +88,9 @@ extension Raft {
         send(.appendReply(reply), to: leader)
     }
 
-    /// Handles a heartbeat. Its commit index counts only if this log provably has the leader's entry there. After a
-    /// loss, the log may be shorter than the leader believes. An older copy may even have other entries.
+    /// Handles a heartbeat. Its commit index is adopted only if this log provably has the leader's entry at that index.
+    /// After a loss of entries, the log may be shorter than the leader believes. A log restored from an older copy may
+    /// even have different entries.
     mutating func stepHeartbeat(_ beat: Heartbeat, from sender: MemberID) {
         let isLeadersEntry = beat.commit <= verified || log.term(at: beat.commit) == term && !isGuess(beat.commit)
         if beat.commit <= log.written, isLeadersEntry { commit(through: beat.commit) }
@@ -96,8 +98,8 @@ extension Raft {
         send(.heartbeatReply(HeartbeatReply(term: term, round: beat.round)), to: sender)
     }
 
-    /// Reports that all entries through `position` are on disk. Without `generation`, the caller must never report the
-    /// write of an entry that was removed from the log during the write.
+    /// Reports that all entries through `position` are on disk. This variant does not detect outdated reports: do not
+    /// call it for a write that began before a truncation.
     package mutating func onFlushed(_ position: Position) {
         onFlushed(position, generation: log.generation)
     }

@@ -1,11 +1,11 @@
 // Membership changes, one member at a time (thesis §4.1).
 
 extension Raft {
-    /// Appends an entry that makes `change`, unless `refusal(of:)` has a reason against it. The caller must then write
-    /// the entry, as after `propose`. The new membership applies at once, committed or not.
+    /// Appends an entry that makes `change`, unless `refusal(of:)` rejects the change. The caller must then write the
+    /// entry, as after `propose`. The new membership applies at once, committed or not.
     ///
-    /// A leader must first commit an entry of its own term (Ongaro, raft-dev, July 2015). Otherwise, an earlier
-    /// leader's change that it does not know could take effect, too, and each membership could have its own majority.
+    /// A leader must first commit an entry of its own term (Ongaro, raft-dev, July 2015). Otherwise, an uncommitted
+    /// change by an earlier leader could take effect, too, and the two memberships could have disjoint majorities.
     package mutating func change(_ change: MembershipChange) -> ChangeResult {
         defer { finishInput() }
         if let refusal = refusal(of: change) { return .refused(refusal) }

@@ -1,6 +1,6 @@
 // Linearizable reads without a log entry: ReadIndex (thesis §6.4).
 
-/// Reads that a leader has not answered yet. First, a majority must confirm in a heartbeat round that this member still
+/// Reads that a leader has not served yet. First, a majority must confirm in a heartbeat round that this member still
 /// leads. A round is one heartbeat to each follower, all with the same number.
 struct ReadQueue: Hashable, Sendable {
     struct Barrier: Hashable, Sendable {
@@ -28,8 +28,8 @@ struct ReadQueue: Hashable, Sendable {
 }
 
 extension Raft {
-    /// Asks when a linearizable read may be answered. `id` must be unique among unanswered reads. The output
-    /// `.readReady` follows when a majority has confirmed that this member still leads.
+    /// Requests a linearizable read. `id` must be unique among pending reads. The output `.readReady` follows when a
+    /// majority has confirmed that this member still leads.
     package mutating func requestRead(id read: UInt64) -> ReadResult {
         defer { finishInput() }
         guard role == .leader else { return .notLeader(leader: leader) }

@@ -7,7 +7,8 @@ extension Raft {
     }
 
     /// Reports that damaged entries were removed from the log, to be replaced by a leader's entries or by a snapshot.
-    /// This member may have acknowledged them. `count` is the number of its losses so far.
+    /// This member may have acknowledged the removed entries, so it must rejoin. `count` is its total number of such
+    /// losses.
     package mutating func onLoss(lossCount count: UInt64) {
         isRejoining = true
         lossCount = count
@@ -28,11 +29,12 @@ extension Raft {
         return own != position.term
     }
 
-    /// Index up to which a follower with lost entries must catch up; nil if it has lost none. Also nil until this
-    /// leader has committed an entry of its own term: earlier leaders may have committed more than it knows.
+    /// Catch-up target for the follower `peers[number]`; nil if the follower has never lost entries. Also nil until
+    /// this leader has committed an entry of its own term, because its commit index may be too low before that.
     func rejoinGoal(of number: Int) -> RejoinGoal? {
         let progress = peers[number].progress
-        // The goal waits for the reply to a probe: until then, this leader may count copies that the follower has lost.
+        // Set no target while the follower is being probed: the leader may still count entries that the follower has
+        // lost.
         guard progress.state == .replicate, let known = progress.lossCount, known > 0, isCommitCurrent else {
             return nil
         }

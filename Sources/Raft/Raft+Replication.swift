@@ -23,7 +23,8 @@ extension Raft {
         }
     }
 
-    /// Steps down if no majority has answered within an election timeout (thesis §6.2): clients need a new leader.
+    /// Steps down if no majority has replied within an election timeout (thesis §6.2), so that clients look for a new
+    /// leader.
     private mutating func checkQuorum() {
         electionElapsed = 0
         let active = membership.voters.count { voter in
@@ -62,7 +63,8 @@ extension Raft {
         send(.heartbeat(beat), to: peers[number].id)
     }
 
-    /// Tells followers the commit index at once, after a change of metadata: clients ask followers for metadata, too.
+    /// Sends the commit index to the followers at once. Called after a metadata change, because clients also request
+    /// metadata from followers.
     package mutating func announceCommit() {
         defer { finishInput() }
         guard role == .leader else { return }
@@ -155,8 +157,8 @@ extension Raft {
 
     // MARK: Loads
 
-    /// Removes an answered request for entries. Returns the follower's position in `peers`, or nil if the entries are
-    /// not needed any more. In that case, replication continues with a new request.
+    /// Removes a completed `.loadEntries` request. Returns the follower's array index in `peers`. Returns nil if the
+    /// entries are no longer needed; replication then continues with a new request.
     private mutating func finishLoad(peer: MemberID, first: LogIndex) -> Int? {
         guard let slot = loads.firstIndex(where: { $0.peer == peer && $0.first == first }) else { return nil }
         let load = loads.remove(at: slot)

@@ -3,8 +3,8 @@
 extension Raft {
     // MARK: Leader
 
-    /// Offers a snapshot to a follower whose next entries the log no longer has. If the snapshot does not cover them
-    /// either, the leader tries again after the next heartbeat.
+    /// Offers a snapshot to a follower that needs entries which the log no longer has. If the snapshot does not cover
+    /// these entries either, the leader tries again after the next heartbeat.
     mutating func startSnapshot(_ number: Int) {
         guard snapshot.index >= peers[number].progress.next else {
             peers[number].progress.pauseProbe()
@@ -13,7 +13,8 @@ extension Raft {
         offerSnapshot(to: number)
     }
 
-    /// Offers the snapshot to a follower, again with every heartbeat until the follower has installed it.
+    /// Offers the snapshot to a follower. The offer is repeated with every heartbeat until the follower has installed
+    /// the snapshot.
     mutating func offerSnapshot(to number: Int) {
         let peer = peers[number].id
         peers[number].progress.becomeSnapshot(offering: snapshot)
@@ -22,8 +23,8 @@ extension Raft {
         send(.snapshot(offer), to: peer)
     }
 
-    /// Handles the answer to an offer. If the follower still needs the snapshot, the next heartbeat offers it again. A
-    /// new offer at once would only get the same answer.
+    /// Handles the reply to a snapshot offer. If the follower still needs the snapshot, the offer is repeated with the
+    /// next heartbeat. An immediate retry would only get the same reply.
     mutating func stepSnapshotReply(_ reply: SnapshotReply, from sender: MemberID) {
         guard role == .leader, let number = peers.firstIndex(where: { $0.id == sender }) else { return }
         guard reply.installed > 0, reply.installed <= log.last else { return }
@@ -70,7 +71,7 @@ extension Raft {
         snapshotMembership = installed
         verified = position.index
         finishRejoining()
-        // If the leader has changed, the new one learns this position from the reply to its next append.
+        // Reply only if the sender still leads. A new leader learns the position from the reply to its next append.
         if role == .follower && leader == incoming.sender { reply(installed: position.index, to: incoming.sender) }
     }
 

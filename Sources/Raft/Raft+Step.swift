@@ -30,7 +30,8 @@ extension Raft {
         role == .leader || (leader != nil && electionElapsed < settings.electionTicks)
     }
 
-    /// Answers with the current term, so that an old leader steps down and an old candidate gives up.
+    /// Replies to a message from an older term with the current term, so that an old leader steps down and an old
+    /// candidate gives up.
     private mutating func rejectStaleTerm(_ message: RaftMessage, from sender: MemberID) {
         switch message {
         case .preVoteRequest: send(.preVoteReply(VoteReply(term: term, isGranted: false)), to: sender)
@@ -42,7 +43,8 @@ extension Raft {
         }
     }
 
-    /// Enters a message's higher term (paper §5.1), except that of a PreVote: the candidate has not entered it yet.
+    /// Enters the higher term of a message (paper §5.1). A PreVote's term is not adopted, because the candidate itself
+    /// has not entered that term yet.
     private mutating func adoptTerm(of message: RaftMessage, from sender: MemberID) {
         switch message {
         case .preVoteRequest: break

@@ -1,8 +1,8 @@
 // Leadership transfer (thesis §3.10).
 
 extension Raft {
-    /// Transfers leadership to `target`. The leader refuses proposals, completes the target's log, and tells it to
-    /// campaign. It gives up after an election timeout.
+    /// Transfers leadership to `target`. The leader refuses proposals, brings the target's log up to date, and tells
+    /// the target to campaign. The transfer is aborted after an election timeout.
     package mutating func transferLeadership(to target: MemberID) -> TransferResult {
         defer { finishInput() }
         guard role == .leader else { return .notLeader(leader: leader) }
@@ -13,8 +13,8 @@ extension Raft {
         return .started
     }
 
-    /// Ends the leadership without a successor. `transferLeadership` would first have to complete the successor's log.
-    /// A leader with damaged entries may be unable to do that.
+    /// Gives up leadership without choosing a successor. Used by a leader with damaged entries, which may be unable to
+    /// bring a successor's log up to date for `transferLeadership`.
     package mutating func stepDown() {
         defer { finishInput() }
         if role == .leader { becomeFollower(term: term, leader: nil) }

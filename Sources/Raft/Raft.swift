@@ -1,5 +1,6 @@
 /// Raft consensus for one member of a group, without I/O; see `Raft.docc/Raft.md`. The caller reports each event with a
-/// method call. `takeOutputs` then returns its work: disk writes, messages, and entries to apply.
+/// method call. `takeOutputs` then returns the work that the caller must do: disk writes, messages, and entries to
+/// apply.
 package struct Raft: ~Copyable, Sendable {
     package let id: MemberID
     package let settings: RaftSettings
@@ -16,7 +17,8 @@ package struct Raft: ~Copyable, Sendable {
     var log: LogView
     var machine: ApplyCursors
     var memberships: MembershipHistory
-    /// Position of the snapshot that a leader offers to followers that need deleted entries. The file may be newer.
+    /// Position that a leader offers to followers that need deleted entries. The snapshot file that is sent may cover
+    /// later entries, too.
     var snapshot: Position
     var snapshotMembership: Membership
     var outbox = Outbox()
@@ -34,7 +36,8 @@ package struct Raft: ~Copyable, Sendable {
 
     /// Index of the first log entry that cannot be read from disk; nil if all are readable. See `Raft+Damage.swift`.
     var damagedFrom: LogIndex?
-    /// True if the leader's log has other entries at the damaged indexes. They may then replace the damaged entries.
+    /// True if the leader's log is known to lack the entries that are damaged here. The leader's entries may then
+    /// overwrite them.
     var isDamageReplaceable = false
     /// Range of the entries whose terms the disk has lost, so that `log` only has guesses; nil if there are none.
     var guessedTerms: ClosedRange<LogIndex>?
@@ -69,7 +72,8 @@ package struct Raft: ~Copyable, Sendable {
     var reads = ReadQueue()
     var transfer: Transfer?
 
-    // Unanswered `.loadEntries` outputs, and members without a connection. A change of role does not clear these lists.
+    // `loads` has the pending `.loadEntries` requests, and `disconnected` the members without a connection. Both lists
+    // survive a change of role.
     var loads: [Load] = []
     var disconnected: [MemberID] = []
 
@@ -104,8 +108,8 @@ struct Peer: Hashable, Sendable {
     var progress: Progress
 }
 
-/// Pending `.loadEntries` request. It outlives the leadership, so that a late answer is not mistaken for the answer to
-/// a newer request.
+/// Pending `.loadEntries` request. It is kept after leadership ends, so that its late result is not mistaken for the
+/// result of a newer request.
 struct Load: Hashable, Sendable {
     let peer: MemberID
     let first: LogIndex
@@ -160,7 +164,8 @@ extension Raft {
 // MARK: - Inputs that concern every role
 
 extension Raft {
-    /// Returns the work for the caller, in order. New entries then count as submitted, committed ones as being applied.
+    /// Returns the work for the caller, in order. Afterwards, new entries count as submitted to the disk, and committed
+    /// entries count as being applied.
     package mutating func takeOutputs() -> [RaftOutput] {
         log.submit()
         machine.submit()
@@ -190,7 +195,7 @@ extension Raft {
         machine.apply(through: index)
     }
 
-    /// Appends `count` entries, which the caller must write. Entries that change the membership need `change` instead.
+    /// Appends `count` entries, which the caller must write. To change the membership, call `change` instead.
     package mutating func propose(count: Int) -> ProposeResult {
         defer { finishInput() }
         guard count > 0 else { fatalError("nothing proposed: \(description)") }

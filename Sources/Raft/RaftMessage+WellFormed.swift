@@ -2,8 +2,8 @@ extension RaftMessage {
     /// Upper bound of all terms and indexes. No real group reaches it, and sums of smaller numbers cannot overflow.
     package static let limit: UInt64 = 1 << 62
 
-    /// Whether `term` is more than 2^32 ahead of `known`. No cluster has so many elections. A member that entered such
-    /// terms could reach `limit`, after which nobody can be elected.
+    /// Whether `term` is more than 2^32 ahead of `known`. No cluster has so many elections, so such a term is corrupt.
+    /// Accepting it could push the term to `limit`, after which nobody can be elected.
     package static func isTooFar(_ term: Term, aheadOf known: Term) -> Bool { term > known && term - known > 1 << 32 }
 
     package var term: Term {
@@ -22,7 +22,7 @@ extension RaftMessage {
         }
     }
 
-    /// Number that differs for each kind of message. `Outbox` keeps only the newest waiting message of each kind.
+    /// Distinct id for each kind of message. `Outbox` uses it to keep only the newest waiting message of each kind.
     var kind: Int {
         switch self {
         case .preVoteRequest: 0
@@ -46,7 +46,8 @@ extension RaftMessage {
         }
     }
 
-    /// False if no correct member sends such a message. The check protects the other code of `Raft` from overflows.
+    /// Whether the message's fields are consistent and within `limit`. `Raft` ignores other messages, so that its
+    /// arithmetic cannot overflow.
     package var isWellFormed: Bool {
         guard term > 0, term < Self.limit else { return false }
         switch self {

@@ -28,7 +28,8 @@ package enum MembershipChange: Hashable, Sendable {
     case promote(MemberID)
     /// Removes a voter or a learner; the leader may remove itself.
     case remove(MemberID)
-    /// Keeps voters and learners, but writes a new entry, in which the caller changes other data, such as addresses.
+    /// Writes a new membership entry with the same voters and learners, so that the caller can change other data in it,
+    /// such as addresses.
     case restate
 }
 

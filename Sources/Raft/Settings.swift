@@ -15,7 +15,7 @@ package struct RaftSettings: Hashable, Sendable {
 
     package enum CommitUpdate: Hashable, Sendable {
         case atOnce
-        /// Sends the commit index with the next tick. Sequential requests are 10 % faster than with `atOnce`, which
+        /// Sends the commit index with the next tick. This makes sequential requests 10 % faster than `atOnce`, which
         /// wakes all followers at every commit.
         case atNextTick
     }
