@@ -56,20 +56,21 @@ package enum OpenMode: Sendable {
 /// Blocking calls for files below one root directory. The event loop must use `DiskQueue` instead. A write survives a
 /// crash of the machine only after `sync`. A new, renamed or removed file also needs `syncDirectory`.
 package protocol Disk: AnyObject, Sendable {
-    /// Id that changes whenever the machine restarts, because writes without a sync may then be lost. Never 0.
+    /// Id of the machine's current boot; never 0. A new id means that writes without a sync may have been lost.
     var cacheIdentity: UInt64 { get }
     /// Returns the entries of `directory`, sorted by name.
     func list(_ directory: String) throws(DiskError) -> [DirectoryEntry]
     func open(_ path: String, _ mode: OpenMode) throws(DiskError) -> DiskFile
     func close(_ file: DiskFile)
-    /// Gives an open file a new id before it is overwritten, so that holders of the old id cannot read the new bytes.
-    /// Returns nil if the kernel was asked to send parts of the file directly to clients: they could get the new bytes.
-    /// Also nil if somebody has removed the file.
-    /// Never blocks. Call it on the event loop, after all operations with the old id have finished.
+    /// Gives an open file a new id before the file is reused, so that holders of the old id cannot read the new
+    /// contents. Call it on the event loop, after all operations with the old id have finished. Never blocks.
+    ///
+    /// Returns nil if the file must not be reused: it was removed, or a pending `sendfile` could still send its new
+    /// contents to a client.
     func renumber(_ file: DiskFile) -> DiskFile?
     func size(_ file: DiskFile) throws(DiskError) -> UInt64
-    /// Time at which the file was created, in nanoseconds; 0 if the file system does not store it. A copy has another
-    /// time.
+    /// Time at which the file was created, in nanoseconds; 0 if the file system does not store it. A copy of the file
+    /// has a different creation time, which reveals a restored backup.
     func creationTime(_ file: DiskFile) -> UInt64
     /// Reads `count` bytes, or fewer if the file ends earlier.
     func read(_ file: DiskFile, offset: UInt64, count: Int) throws(DiskError) -> ByteSlice
@@ -103,7 +104,7 @@ package enum DiskOperation: Sendable {
     /// Calls `fdatasync`. If several waiting batches sync the same file, one call may serve them all.
     case sync(DiskFile)
     case rename(from: String, to: String)
-    /// Frees the name at once; the contents may be deleted later. A file that is already gone is no error.
+    /// Removes a file. Its name disappears at once, but its space may be freed later. A missing file is no error.
     case remove(String)
     case syncDirectory(String)
     case close(DiskFile)

@@ -10,8 +10,8 @@ package enum TransportEvent: Sendable {
 }
 
 /// Network links to the other nodes, at most one to each. Frames arrive in order, but a broken link can lose some. The
-/// transport reopens broken links, and resets a link with too many queued bytes. A node never slows down a sender by
-/// reading later, because this would also delay heartbeats. Instead, a leader limits the bytes of entries that a
+/// transport reopens broken links, and resets a link with too many queued bytes. A receiver never applies backpressure
+/// by pausing its reads, because this would also delay heartbeats. Instead, a leader limits the bytes of entries that a
 /// follower has not acknowledged yet (`RaftSettings.maximumInflightBytes`).
 package protocol Transport: AnyObject {
     /// Sends `pieces` as one frame, without copying them. Returns false if there is no link: the frame is then dropped.

@@ -8,7 +8,8 @@ package struct PowerLoss: Equatable, Sendable {
 
     package init() {}
 
-    /// Summarises a loss. `touched` is the number of sectors in each write, in order; `reached` is the number stored.
+    /// Counts the lost and torn writes. For each write, in order, `touched` has its number of sectors, and `reached`
+    /// has the number of these sectors that survived.
     init(touched: [Int], reached: [Int]) {
         for (touched, reached) in zip(touched, reached) where touched > 0 {
             if reached == 0 { lostWrites += 1 } else if reached < touched { tornWrites += 1 }

@@ -20,7 +20,8 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
     }
 
     package private(set) var cacheIdentity: UInt64 = 1
-    /// Creation time of all files. It changes when they are restored as files, and not as a disk image.
+    /// Creation time of all files. It changes when `restore` copies single files, but not when it restores a disk
+    /// image.
     private var created: UInt64 = 1
     private var tree = SimulatedDiskTree()
     private var handles: [Int64: (file: SimulatedDiskFile, path: String)] = [:]
@@ -31,8 +32,8 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
     package var faults: [Fault] = []
     /// Open files that are being sent to clients, so they must not be overwritten: `renumber` returns nil for them.
     package var filesBeingSent: Set<DiskFile> = []
-    /// Number of changes to the disk until the power fails; 1: it fails during the next change; nil: it does not fail.
-    /// After that, all changes fail until `losePower` or `killProcess` is called.
+    /// Countdown to a power failure, in calls that change the disk. With 1, the power fails during the next such call;
+    /// with nil, it never fails. After the failure, all changes fail until `losePower` or `killProcess` is called.
     package var callsUntilPowerLoss: Int?
     /// Called before each call that changes the disk. If it returns true, the power fails during that call.
     package var losesPower: ((_ operation: String, _ path: String) -> Bool)?
@@ -67,7 +68,8 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
         return copy
     }
 
-    /// Replaces all files by those of `copy`. An image of the whole disk also restores their creation times.
+    /// Replaces all files by those of `copy`. With `asImage`, the files keep the creation times that they have in
+    /// `copy`.
     package func restore(_ copy: SimulatedDisk, asImage: Bool) {
         closeAll()
         tree = copy.tree.duplicate()
@@ -112,7 +114,7 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
         file.damage(change)
     }
 
-    /// Removes a file without a call of the node, as an operator might.
+    /// Removes a file without the node's knowledge, as an operator might.
     package func lose(_ path: String) { tree.remove(path) }
 
     package func flip(_ path: String, byte: Int, mask: UInt8) {
@@ -142,7 +144,8 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
         throw failure(operation, path, fault.errno, fault.reason)
     }
 
-    /// Counts a call that changes the disk. Throws if it must fail at once. Returns true if the power fails during it.
+    /// Counts a call that changes the disk. Throws if the call must fail at once. Returns true if the power fails
+    /// during the call.
     private func beginChange(_ operation: String, _ path: String) throws(DiskError) -> Bool {
         changeCount += 1
         if callsUntilPowerLoss == nil, losesPower?(operation, path) == true { callsUntilPowerLoss = 1 }

@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Contents of one simulated file: as the running system reads them, and as they are on the medium.
+/// Contents of one simulated file, in two versions: the bytes that reads return, and the bytes that are durable.
 final class SimulatedDiskFile {
     static let sectorSize = 512
     static let blockSize = 4096
@@ -48,7 +48,8 @@ final class SimulatedDiskFile {
 
     func isReadable(_ bytes: Range<Int>) -> Bool { unreadable.allSatisfy { !Self.block($0).overlaps(bytes) } }
 
-    /// A write to a part of an unreadable block fails: the system has to read the rest of the block first.
+    /// Whether a write to `bytes` succeeds. It fails if it covers only a part of an unreadable block, because the
+    /// system must read the rest of that block first.
     func isWritable(_ bytes: Range<Int>) -> Bool {
         unreadable.allSatisfy { !Self.block($0).overlaps(bytes) || Self.block($0).clamped(to: bytes) == Self.block($0) }
     }
@@ -89,11 +90,12 @@ final class SimulatedDiskFile {
         clearPending()
     }
 
-    /// Treats all changes as synced, as Linux does even after a failed `fsync`. Reads still return the new bytes, but
-    /// no later sync writes them.
+    /// Forgets the pending changes without making them durable, as Linux does after a failed `fsync`. Reads still
+    /// return the new bytes, but no later sync writes them.
     func clearPending() { pending.removeAll() }
 
-    /// Simulates a power failure. Each sector, and the size, return to the state of some moment since the last sync.
+    /// Simulates a power failure. Each sector reverts to its contents at a random moment since the last sync, and so
+    /// does the file's size.
     func losePower(_ random: inout SimulationRandom) -> PowerLoss {
         guard !pending.isEmpty else {
             // After a failed sync, nothing is pending, but the changes are not durable: the power failure undoes them.
@@ -141,8 +143,9 @@ final class SimulatedDiskFile {
         return lower < upper ? .write(offset: lower, Array(bytes[(lower - offset)..<(upper - offset)])) : nil
     }
 
-    /// Changes the stored bytes, but not un-synced writes, which are still in memory. If the file has grown since the
-    /// last sync, the synced contents stay intact, because `change` may reach beyond their end.
+    /// Applies `change` to the stored bytes, to simulate damage. Unsynced writes are not affected, because they are
+    /// still in memory. If the file has grown since the last sync, the durable version stays intact, because `change`
+    /// may reach beyond its end.
     func damage(_ change: (inout [UInt8]) -> Void) {
         change(&current)
         for case .write(let offset, let bytes) in pending where offset + bytes.count <= current.count {

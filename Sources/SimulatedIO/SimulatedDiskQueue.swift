@@ -56,7 +56,7 @@ package final class SimulatedDiskQueue: DiskQueue {
         onWork?(.jobs)
     }
 
-    /// Computations share the reader's queue: the simulation does not model how long they take.
+    /// Queues a computation with the reads, because the simulation does not model how long computations take.
     package func compute(_ job: @escaping @Sendable () -> Void, token: UInt64) {
         lookUp({ _ in job() }, token: token)
     }

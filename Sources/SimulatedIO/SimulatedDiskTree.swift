@@ -111,7 +111,8 @@ struct SimulatedDiskTree {
         pending.removeAll { $0.parent == directory }
     }
 
-    /// Simulates a power failure. Either the oldest un-synced changes survive, as with a journal, or random ones.
+    /// Simulates a power failure. Of the unsynced changes to names, either a prefix survives, as on a journaling file
+    /// system, or a random subset.
     mutating func losePower(_ random: inout SimulationRandom) -> PowerLoss {
         let isJournal = random.below(2) == 0
         let kept = isJournal ? random.below(pending.count + 1) : pending.count

@@ -30,7 +30,7 @@ package struct SimulationRandom: RandomNumberGenerator {
         return min(below(1 << (1 + below(bits))), bound - 1)
     }
 
-    /// Returns a new generator. Using it does not change the next numbers of this one.
+    /// Returns a new, independent generator, seeded from this generator.
     package mutating func fork() -> SimulationRandom { SimulationRandom(seed: next()) }
 }
 
