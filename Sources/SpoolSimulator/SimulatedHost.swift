@@ -73,9 +73,9 @@ final class SimulatedHost: ForwarderHost, ClientNetwork {
     }
 
     func call(_ body: @escaping @Sendable (Backlog, @escaping () -> Void) -> Void) throws {
-        var isAnswered = false
-        process.soon { [unowned process] in process.backlog.map { body($0) { isAnswered = true } } }
-        if try wait(milliseconds: 20_000, until: { isAnswered }) { return }
+        var isCompleted = false
+        process.soon { [unowned process] in process.backlog.map { body($0) { isCompleted = true } } }
+        if try wait(milliseconds: 20_000, until: { isCompleted }) { return }
         run.simulation.fail("spool: the event loop does not answer its forwarder")
         throw ConnectionError("the spool has ended")
     }

@@ -91,12 +91,12 @@ extension HoldfastAdmin {
             resourceType: 1, resourceName: nil, patternType: 1, principal: nil, host: nil, operation: 1,
             permissionType: 1)
         return try withController("listing the access rules") { () throws(RequestError) in
-            let answer = try self.cluster.exchange(
+            let response = try self.cluster.exchange(
                 DescribeAclsRequest(filter: all), DescribeAclsResponse.self, .controller)
-            if answer.errorCode.isError {
-                throw ClusterClient.failure(answer.errorCode, "the access rules", answer.errorMessage)
+            if response.errorCode.isError {
+                throw ClusterClient.failure(response.errorCode, "the access rules", response.errorMessage)
             }
-            return answer.resources.flatMap { resource in resource.acls.compactMap { AccessRule(resource, $0) } }
+            return response.resources.flatMap { resource in resource.acls.compactMap { AccessRule(resource, $0) } }
         }
     }
 
@@ -104,9 +104,9 @@ extension HoldfastAdmin {
     public func addAccessRule(_ rule: AccessRule) throws(HoldfastError) {
         var mayHaveExecuted = false
         try cluster.retrying("adding an access rule") { attempt throws(RequestError) in
-            let answer = try self.sendToController(
+            let response = try self.sendToController(
                 CreateAclsRequest(creations: [rule.acl]), CreateAclsResponse.self, attempt, &mayHaveExecuted)
-            guard let result = answer.results.first else { throw .failed(.malformed("no outcome for the rule")) }
+            guard let result = response.results.first else { throw .failed(.malformed("no outcome for the rule")) }
             try Self.check(result.errorCode, "the access rule", result.errorMessage, &mayHaveExecuted)
         }
     }
@@ -116,9 +116,9 @@ extension HoldfastAdmin {
     public func removeAccessRule(_ rule: AccessRule) throws(HoldfastError) -> Bool {
         var mayHaveExecuted = false
         return try cluster.retrying("removing an access rule") { attempt throws(RequestError) in
-            let answer = try self.sendToController(
+            let response = try self.sendToController(
                 DeleteAclsRequest(filters: [rule.filter]), DeleteAclsResponse.self, attempt, &mayHaveExecuted)
-            guard let result = answer.filterResults.first else {
+            guard let result = response.filterResults.first else {
                 throw .failed(.malformed("no outcome for the rule"))
             }
             try Self.check(result.errorCode, "the access rule", result.errorMessage, &mayHaveExecuted)

@@ -6,8 +6,8 @@ extension HoldfastAdmin {
         let request = DescribeConfigsRequest(
             resources: [.init(resourceType: 2, resourceName: name, configurationKeys: nil)])
         return try cluster.retrying("reading the settings of topic '\(name)'") { _ throws(RequestError) in
-            let answer = try self.cluster.exchange(request, DescribeConfigsResponse.self, .any)
-            guard let result = answer.results.first(where: { $0.resourceName == name }) else {
+            let response = try self.cluster.exchange(request, DescribeConfigsResponse.self, .any)
+            guard let result = response.results.first(where: { $0.resourceName == name }) else {
                 throw .failed(.malformed("no settings for topic '\(name)'"))
             }
             if result.errorCode.isError {
@@ -32,9 +32,9 @@ extension HoldfastAdmin {
         // This flag is never read: the request is idempotent, so a retry after a lost response is harmless.
         var mayHaveExecuted = false
         try cluster.retrying("changing the settings of topic '\(name)'") { attempt throws(RequestError) in
-            let answer = try self.sendToController(
+            let response = try self.sendToController(
                 request, IncrementalAlterConfigsResponse.self, attempt, &mayHaveExecuted)
-            guard let result = answer.responses.first(where: { $0.resourceName == name }) else {
+            guard let result = response.responses.first(where: { $0.resourceName == name }) else {
                 throw .failed(.malformed("no outcome for topic '\(name)'"))
             }
             // The controller knows every topic, so a retry would not help.

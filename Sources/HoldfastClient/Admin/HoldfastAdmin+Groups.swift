@@ -6,9 +6,9 @@ extension HoldfastAdmin {
     /// All groups, sorted by name.
     public func listGroups() throws(HoldfastError) -> [GroupListing] {
         try withController("listing the groups") { () throws(RequestError) in
-            let answer = try self.cluster.exchange(ListGroupsRequest(), ListGroupsResponse.self, .controller)
-            if answer.errorCode.isError { throw ClusterClient.failure(answer.errorCode, "the groups") }
-            return answer.groups.map {
+            let response = try self.cluster.exchange(ListGroupsRequest(), ListGroupsResponse.self, .controller)
+            if response.errorCode.isError { throw ClusterClient.failure(response.errorCode, "the groups") }
+            return response.groups.map {
                 GroupListing(name: $0.groupId, protocolType: $0.protocolType, state: $0.groupState)
             }.sorted { $0.name < $1.name }
         }
@@ -17,9 +17,9 @@ extension HoldfastAdmin {
     /// State, members and offsets of a group. Throws `refused` (GROUP_ID_NOT_FOUND) if there is no such group.
     public func describeGroup(_ name: String) throws(HoldfastError) -> GroupDescription {
         let group = try withController("describing group '\(name)'") { () throws(RequestError) in
-            let answer = try self.cluster.exchange(
+            let response = try self.cluster.exchange(
                 DescribeGroupsRequest(groups: [name]), DescribeGroupsResponse.self, .controller)
-            guard let group = answer.groups.first(where: { $0.groupId == name }) else {
+            guard let group = response.groups.first(where: { $0.groupId == name }) else {
                 throw .failed(.malformed("no answer for group '\(name)'"))
             }
             if group.errorCode == .groupIdNotFound || !group.errorCode.isError && group.groupState == "Dead" {
@@ -38,9 +38,9 @@ extension HoldfastAdmin {
 
     /// Describes a group of the new consumer protocol (KIP-848). DescribeGroups reports such a group as Dead.
     private func describeConsumerProtocolGroup(_ name: String) throws(RequestError) -> GroupDescription {
-        let answer = try cluster.exchange(
+        let response = try cluster.exchange(
             ConsumerGroupDescribeRequest(groupIds: [name]), ConsumerGroupDescribeResponse.self, .controller)
-        guard let group = answer.groups.first(where: { $0.groupId == name }) else {
+        guard let group = response.groups.first(where: { $0.groupId == name }) else {
             throw .failed(.malformed("no answer for group '\(name)'"))
         }
         if group.errorCode == .groupIdNotFound { throw Self.unknownGroup(name) }
@@ -65,9 +65,9 @@ extension HoldfastAdmin {
     /// Returns the group's committed offsets, by partition. A committed offset is that of the next record to read.
     public func committedOffsets(of name: String) throws(HoldfastError) -> [TopicPartition: Int64] {
         try withController("reading the offsets of group '\(name)'") { () throws(RequestError) in
-            let answer = try self.cluster.exchange(
+            let response = try self.cluster.exchange(
                 OffsetFetchRequest(groups: [.init(groupId: name, topics: nil)]), OffsetFetchResponse.self, .controller)
-            guard let group = answer.groups.first else { throw .failed(.malformed("no answer for group '\(name)'")) }
+            guard let group = response.groups.first else { throw .failed(.malformed("no answer for group '\(name)'")) }
             if group.errorCode.isError { throw ClusterClient.failure(group.errorCode, "group '\(name)'") }
             var offsets: [TopicPartition: Int64] = [:]
             for topic in group.topics {
@@ -89,9 +89,9 @@ extension HoldfastAdmin {
             }.sorted { $0.partitionIndex < $1.partitionIndex })
         }
         try withController("setting the offsets of group '\(name)'") { () throws(RequestError) in
-            let answer = try self.cluster.exchange(
+            let response = try self.cluster.exchange(
                 OffsetCommitRequest(groupId: name, topics: topics), OffsetCommitResponse.self, .controller)
-            for topic in answer.topics {
+            for topic in response.topics {
                 for partition in topic.partitions where partition.errorCode.isError {
                     let code = partition.errorCode
                     // The coordinator returns this code if the group has members, because only members may then commit.
@@ -108,14 +108,14 @@ extension HoldfastAdmin {
         var mayHaveExecuted = false
         try withController("deleting group '\(name)'") { () throws(RequestError) in
             let request = DeleteGroupsRequest(groupsNames: [name])
-            let answer: DeleteGroupsResponse
+            let response: DeleteGroupsResponse
             do throws(RequestError) {
-                answer = try self.cluster.exchange(request, DeleteGroupsResponse.self, .controller)
+                response = try self.cluster.exchange(request, DeleteGroupsResponse.self, .controller)
             } catch {
                 if case .lost = error { mayHaveExecuted = true }
                 throw error
             }
-            guard let result = answer.results.first(where: { $0.groupId == name }) else {
+            guard let result = response.results.first(where: { $0.groupId == name }) else {
                 throw .failed(.malformed("no outcome for group '\(name)'"))
             }
             switch result.errorCode {

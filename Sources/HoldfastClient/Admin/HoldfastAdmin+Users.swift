@@ -14,12 +14,12 @@ extension HoldfastAdmin {
 
     private func describeUsers() throws(HoldfastError) -> [DescribeUserScramCredentialsResponse.Result] {
         try withController("listing the users") { () throws(RequestError) in
-            let answer = try self.cluster.exchange(
+            let response = try self.cluster.exchange(
                 DescribeUserScramCredentialsRequest(users: nil), DescribeUserScramCredentialsResponse.self, .controller)
-            if answer.errorCode.isError {
-                throw ClusterClient.failure(answer.errorCode, "the users", answer.errorMessage)
+            if response.errorCode.isError {
+                throw ClusterClient.failure(response.errorCode, "the users", response.errorMessage)
             }
-            return answer.results
+            return response.results
         }
     }
 
@@ -51,9 +51,9 @@ extension HoldfastAdmin {
     private func alterUser(_ what: String, _ request: AlterUserScramCredentialsRequest) throws(HoldfastError) {
         var mayHaveExecuted = false
         try cluster.retrying(what) { attempt throws(RequestError) in
-            let answer = try self.sendToController(
+            let response = try self.sendToController(
                 request, AlterUserScramCredentialsResponse.self, attempt, &mayHaveExecuted)
-            guard let result = answer.results.first else { throw .failed(.malformed("no outcome for the user")) }
+            guard let result = response.results.first else { throw .failed(.malformed("no outcome for the user")) }
             if result.errorCode == .resourceNotFound, mayHaveExecuted { return }
             try Self.check(result.errorCode, "the user", result.errorMessage, &mayHaveExecuted)
         }

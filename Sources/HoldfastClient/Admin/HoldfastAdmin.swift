@@ -38,8 +38,8 @@ public final class HoldfastAdmin {
         let request = CreateTopicsRequest(topics: [topic], timeoutMs: requestTimeout)
         var mayHaveExecuted = false
         try cluster.retrying("creating topic '\(name)'") { attempt throws(RequestError) in
-            let answer = try self.sendToController(request, CreateTopicsResponse.self, attempt, &mayHaveExecuted)
-            guard let result = answer.topics.first(where: { $0.name == name }) else {
+            let response = try self.sendToController(request, CreateTopicsResponse.self, attempt, &mayHaveExecuted)
+            guard let result = response.topics.first(where: { $0.name == name }) else {
                 throw .failed(.malformed("no outcome for topic '\(name)'"))
             }
             if result.errorCode == .topicAlreadyExists && mayHaveExecuted { return }
@@ -53,8 +53,8 @@ public final class HoldfastAdmin {
         let request = DeleteTopicsRequest(topics: [.init(name: name)], timeoutMs: requestTimeout)
         var mayHaveExecuted = false
         try cluster.retrying("deleting topic '\(name)'") { attempt throws(RequestError) in
-            let answer = try self.sendToController(request, DeleteTopicsResponse.self, attempt, &mayHaveExecuted)
-            guard let result = answer.responses.first(where: { $0.name == name }) else {
+            let response = try self.sendToController(request, DeleteTopicsResponse.self, attempt, &mayHaveExecuted)
+            guard let result = response.responses.first(where: { $0.name == name }) else {
                 throw .failed(.malformed("no outcome for topic '\(name)'"))
             }
             if result.errorCode == .unknownTopicOrPartition {
@@ -101,17 +101,17 @@ public final class HoldfastAdmin {
 
     public func describeCluster() throws(HoldfastError) -> ClusterDescription {
         try cluster.retrying("describing the cluster") { _ throws(RequestError) in
-            let answer = try self.cluster.exchange(
+            let response = try self.cluster.exchange(
                 DescribeClusterRequest(includeClusterAuthorizedOperations: false), DescribeClusterResponse.self, .any)
-            if answer.errorCode.isError {
-                throw ClusterClient.failure(answer.errorCode, "the cluster", answer.errorMessage)
+            if response.errorCode.isError {
+                throw ClusterClient.failure(response.errorCode, "the cluster", response.errorMessage)
             }
-            let brokers = answer.brokers.sorted { $0.brokerId < $1.brokerId }.map {
+            let brokers = response.brokers.sorted { $0.brokerId < $1.brokerId }.map {
                 ClusterDescription.Broker(
                     id: $0.brokerId, address: BrokerAddress(host: $0.host, port: UInt16(clamping: $0.port)))
             }
             return ClusterDescription(
-                clusterID: answer.clusterId, controller: answer.controllerId >= 0 ? answer.controllerId : nil,
+                clusterID: response.clusterId, controller: response.controllerId >= 0 ? response.controllerId : nil,
                 brokers: brokers)
         }
     }

@@ -33,12 +33,12 @@ extension HoldfastAdmin {
     /// All quotas, sorted by owner and name.
     public func listQuotas() throws(HoldfastError) -> [Quota] {
         try withController("listing the quotas") { () throws(RequestError) in
-            let answer = try self.cluster.exchange(
+            let response = try self.cluster.exchange(
                 DescribeClientQuotasRequest(components: []), DescribeClientQuotasResponse.self, .controller)
-            if answer.errorCode.isError {
-                throw ClusterClient.failure(answer.errorCode, "the quotas", answer.errorMessage)
+            if response.errorCode.isError {
+                throw ClusterClient.failure(response.errorCode, "the quotas", response.errorMessage)
             }
-            return (answer.entries ?? []).flatMap { entry in
+            return (response.entries ?? []).flatMap { entry in
                 let owner = QuotaOwner(entry.entity)
                 return entry.values.map { Quota(owner: owner, name: $0.key, value: Double(bitPattern: $0.valueBits)) }
             }.sorted { ($0.owner.order, $0.name) < ($1.owner.order, $1.name) }
@@ -58,8 +58,8 @@ extension HoldfastAdmin {
         // This flag is never read: the request is idempotent, so a retry after a lost response is harmless.
         var mayHaveExecuted = false
         try cluster.retrying("setting quotas") { attempt throws(RequestError) in
-            let answer = try self.sendToController(request, AlterClientQuotasResponse.self, attempt, &mayHaveExecuted)
-            guard let result = answer.entries.first else { throw .failed(.malformed("no outcome for the quotas")) }
+            let response = try self.sendToController(request, AlterClientQuotasResponse.self, attempt, &mayHaveExecuted)
+            guard let result = response.entries.first else { throw .failed(.malformed("no outcome for the quotas")) }
             try Self.check(result.errorCode, "the quotas", result.errorMessage, &mayHaveExecuted)
         }
     }

@@ -69,12 +69,12 @@ final class BrokerConnection {
     private func negotiateVersions(until deadline: Instant) throws(RequestError) {
         // Every broker supports version 0 of ApiVersions.
         versions[ApiKey.apiVersions.rawValue] = 0
-        let answer = try exchange(
+        let response = try exchange(
             ApiVersionsRequest(), ApiVersionsResponse.self, timeoutMilliseconds: milliseconds(until: deadline))
-        if answer.errorCode.isError {
-            throw .failed(.unsupported("\(address) refused to name its API versions: \(answer.errorCode)"))
+        if response.errorCode.isError {
+            throw .failed(.unsupported("\(address) refused to name its API versions: \(response.errorCode)"))
         }
-        for theirs in answer.apiKeys {
+        for theirs in response.apiKeys {
             guard let key = ApiKey(rawValue: theirs.apiKey), key != .apiVersions else { continue }
             let ours = SupportedApis[key]
             let best = min(ours.maximum, theirs.maxVersion)
@@ -163,7 +163,7 @@ final class BrokerConnection {
         _ type: Response.Type, timeoutMilliseconds: Int
     ) throws(RequestError) -> Response {
         try flush()
-        if let answer = try receive(type, timeoutMilliseconds: timeoutMilliseconds) { return answer }
+        if let response = try receive(type, timeoutMilliseconds: timeoutMilliseconds) { return response }
         throw .lost(ConnectionError("\(address) has not answered \(Response.apiKey) within \(timeoutMilliseconds) ms"))
     }
 

@@ -24,10 +24,10 @@ extension ClusterClient {
         _ topic: String, _ partition: Int32, _ timestamp: Int64
     ) throws(RequestError) -> Int64 {
         let wanted = ListOffsetsRequest.Partition(partitionIndex: partition, timestamp: timestamp)
-        let answer = try exchange(
+        let response = try exchange(
             ListOffsetsRequest(replicaId: -1, topics: [.init(name: topic, partitions: [wanted])]),
             ListOffsetsResponse.self, .leader(topic: topic, partition: partition))
-        guard let result = answer.topics.first?.partitions.first, result.partitionIndex == partition else {
+        guard let result = response.topics.first?.partitions.first, result.partitionIndex == partition else {
             throw .failed(.malformed("no offset for \(topic)-\(partition)"))
         }
         if result.errorCode.isError { throw Self.failure(result.errorCode, "\(topic)-\(partition)") }

@@ -49,10 +49,10 @@ final class ClusterClient {
         if case .controller = target, rotating || metadata.controller == nil { try refresh(topics: []) }
         let request = MetadataRequest(
             topics: topics.map { $0.map { MetadataRequest.Topic(name: $0) } }, allowAutoTopicCreation: createsTopics)
-        let answer = try requestMetadata(request, target)
-        if answer.errorCode.isError { throw .retriable("metadata: \(answer.errorCode)") }
-        metadata.update(answer)
-        for topic in answer.topics where topic.errorCode.isError {
+        let response = try requestMetadata(request, target)
+        if response.errorCode.isError { throw .retriable("metadata: \(response.errorCode)") }
+        metadata.update(response)
+        for topic in response.topics where topic.errorCode.isError {
             if topic.errorCode == .unknownTopicOrPartition { throw .unknownTopic(topic.name ?? "?") }
             throw Self.failure(topic.errorCode, "topic '\(topic.name ?? "?")'")
         }
@@ -125,10 +125,10 @@ final class ClusterClient {
         _ request: Request, _ type: Response.Type, on connection: BrokerConnection
     ) throws(RequestError) -> Response {
         do {
-            let answer = try connection.exchange(
+            let response = try connection.exchange(
                 request, type, timeoutMilliseconds: settings.requestTimeoutMilliseconds)
             connection.hasServed = true
-            return answer
+            return response
         } catch {
             // Close the connection: the next bytes on it could be the late response to this request.
             connections[connection.address] = nil

@@ -109,13 +109,13 @@ extension HoldfastConsumer {
     private func receiveResponse(_ channel: ConsumerChannel, timeoutMilliseconds: Int) {
         do throws(RequestError) {
             guard
-                let answer = try channel.connection.receive(
+                let response = try channel.connection.receive(
                     FetchResponse.self, timeoutMilliseconds: timeoutMilliseconds)
             else { return try checkRequestTimeout(channel) }
-            if answer.errorCode.isError { throw ClusterClient.failure(answer.errorCode, "fetching") }
-            for topic in answer.topics {
+            if response.errorCode.isError { throw ClusterClient.failure(response.errorCode, "fetching") }
+            for topic in response.topics {
                 let name = topic.nameText
-                for partition in answer.partitions[topic.partitions] { handle(partition, of: name, channel) }
+                for partition in response.partitions[topic.partitions] { handle(partition, of: name, channel) }
             }
         } catch {
             disconnect(channel, error)
@@ -130,29 +130,29 @@ extension HoldfastConsumer {
         throw .lost(ConnectionError("\(channel.connection.address) has not answered a fetch"))
     }
 
-    private func handle(_ answer: FetchResponse.Partition, of topic: String, _ channel: ConsumerChannel) {
-        guard let requested = channel.requested.first(where: { $0.number == answer.index && $0.topic == topic }),
-            let position = assigned.firstIndex(where: { $0.number == answer.index && $0.topic == topic }),
+    private func handle(_ result: FetchResponse.Partition, of topic: String, _ channel: ConsumerChannel) {
+        guard let requested = channel.requested.first(where: { $0.number == result.index && $0.topic == topic }),
+            let position = assigned.firstIndex(where: { $0.number == result.index && $0.topic == topic }),
             assigned[position].position == requested.offset
         else { return }
-        switch answer.errorCode {
-        case .none: take(answer, at: position)
+        switch result.errorCode {
+        case .none: take(result, at: position)
         case .offsetOutOfRange: resetPosition(position)
         case let code where code.isRetriable || code == .unknownTopicOrPartition:
-            recordError("\(topic)-\(answer.index): \(code)")
-            let isRedirected = answer.currentLeader.map { cluster.metadata.learn(leader: $0, of: topic, answer.index) }
+            recordError("\(topic)-\(result.index): \(code)")
+            let isRedirected = result.currentLeader.map { cluster.metadata.learn(leader: $0, of: topic, result.index) }
             if isRedirected != true { delay(position) }
         case let code:
-            failure = .refused(code: code.rawValue, name: code.name, detail: "fetching \(topic)-\(answer.index)")
+            failure = .refused(code: code.rawValue, name: code.name, detail: "fetching \(topic)-\(result.index)")
             delay(position)
         }
     }
 
-    private func take(_ answer: FetchResponse.Partition, at position: Int) {
+    private func take(_ result: FetchResponse.Partition, at position: Int) {
         pendingError = nil
         assigned[position].failures = 0
-        assigned[position].highWatermark = answer.highWatermark
-        guard case .inline(let bytes) = answer.records, !bytes.isEmpty else { return }
+        assigned[position].highWatermark = result.highWatermark
+        guard case .inline(let bytes) = result.records, !bytes.isEmpty else { return }
         let from = assigned[position].position
         do throws(RecordError) {
             let (length, next) = try Self.wholeBatches(in: bytes, from: from)

@@ -14,15 +14,15 @@ extension HoldfastProducer {
     func receiveResponse(_ channel: ProducerChannel, timeoutMilliseconds: Int) -> Bool {
         do throws(RequestError) {
             guard
-                let answer = try channel.connection.receive(
+                let response = try channel.connection.receive(
                     ProduceResponse.self, timeoutMilliseconds: timeoutMilliseconds)
             else { return false }
-            guard let batch = channel.batches.first, let result = answer.partitions.first,
+            guard let batch = channel.batches.first, let result = response.partitions.first,
                 result.index == partitions[batch.partition].number
             else { throw .lost(ConnectionError("\(channel.connection.address) answered for another partition")) }
             _ = channel.batches.popFirst()
             partitions[batch.partition].removeInFlight(of: batch)
-            for node in answer.nodeEndpoints { cluster.metadata.add(node.nodeId, node.host, node.port) }
+            for node in response.nodeEndpoints { cluster.metadata.add(node.nodeId, node.host, node.port) }
             handle(result, batch)
             return true
         } catch {
@@ -108,9 +108,11 @@ extension HoldfastProducer {
         else { return }
         do throws(RequestError) {
             let request = InitProducerIdRequest(transactionalId: nil, transactionTimeoutMs: Int32.max)
-            let answer = try cluster.exchange(request, InitProducerIdResponse.self, .any)
-            if answer.errorCode.isError { throw ClusterClient.failure(answer.errorCode, "asking for a producer id") }
-            begin(ProducerIdentity(id: answer.producerId, epoch: answer.producerEpoch))
+            let response = try cluster.exchange(request, InitProducerIdResponse.self, .any)
+            if response.errorCode.isError {
+                throw ClusterClient.failure(response.errorCode, "asking for a producer id")
+            }
+            begin(ProducerIdentity(id: response.producerId, epoch: response.producerEpoch))
         } catch {
             lastError = error.reason
             needsMetadata = true

@@ -28,8 +28,8 @@ extension BrokerConnection {
     private func logIn(_ digest: Digest, _ login: LoginSettings, _ deadline: Instant) throws(RequestError) {
         var proof = ScramClient(digest, user: login.user, password: login.password, nonce: newNonce())
         let challenge = try authenticate(proof.firstMessage, login, deadline)
-        let answer = try verifying { () throws(ScramClient.ScramError) in try proof.finalMessage(for: challenge) }
-        let serverFinal = try authenticate(answer, login, deadline)
+        let final = try verifying { () throws(ScramClient.ScramError) in try proof.finalMessage(for: challenge) }
+        let serverFinal = try authenticate(final, login, deadline)
         try verifying { () throws(ScramClient.ScramError) in try proof.verify(serverFinal) }
     }
 
@@ -47,12 +47,12 @@ extension BrokerConnection {
     private func authenticate(
         _ message: ByteSlice, _ login: LoginSettings, _ deadline: Instant
     ) throws(RequestError) -> ByteSlice {
-        let answer = try exchange(
+        let response = try exchange(
             SaslAuthenticateRequest(authBytes: message), SaslAuthenticateResponse.self,
             timeoutMilliseconds: milliseconds(until: deadline))
-        guard answer.errorCode.isError else { return answer.authBytes }
-        let reason = answer.errorMessage.map { ": \($0)" } ?? ""
-        throw refusal(answer.errorCode, "\(address) does not let '\(login.user)' in\(reason)")
+        guard response.errorCode.isError else { return response.authBytes }
+        let reason = response.errorMessage.map { ": \($0)" } ?? ""
+        throw refusal(response.errorCode, "\(address) does not let '\(login.user)' in\(reason)")
     }
 
     private func refusal(_ code: KafkaErrorCode, _ detail: String) -> RequestError {

@@ -46,13 +46,13 @@ struct ScramClient {
         let salted = digest.pbkdf2(ByteSlice(utf8: password), salt: salt, iterations: iterations)
         let clientKey = digest.authenticate(ByteSlice(utf8: "Client Key"), key: salted)
         // "biws" is "n,," in Base64: the login is not tied to a certain TLS connection (no channel binding).
-        let answer = "c=biws,r=\(joined)"
-        let proven = ByteSlice(utf8: "\(opening),\(text),\(answer)")
+        let withoutProof = "c=biws,r=\(joined)"
+        let proven = ByteSlice(utf8: "\(opening),\(text),\(withoutProof)")
         let clientSignature = digest.authenticate(proven, key: digest.hash(clientKey))
         let proof = ByteSlice(zip(clientKey.array, clientSignature.array).map { $0 ^ $1 })
         signature = digest.authenticate(
             proven, key: digest.authenticate(ByteSlice(utf8: "Server Key"), key: salted))
-        return ByteSlice(utf8: "\(answer),p=\(Base64.encode(proof))")
+        return ByteSlice(utf8: "\(withoutProof),p=\(Base64.encode(proof))")
     }
 
     /// Checks the signature in the broker's last message.

@@ -258,8 +258,8 @@ package final class GroupHistory {
         return other.map { "\($0.member) had taken its place as \(instance)" }
     }
 
-    package func onResponse(_ attempt: CommitAttempt, _ answer: Outcome) -> String? {
-        switch answer {
+    package func onResponse(_ attempt: CommitAttempt, _ outcome: Outcome) -> String? {
+        switch outcome {
         case .unknown: nil
         case .refused: refused(attempt)
         case .acknowledged: accepted(attempt) ?? ended(attempt)

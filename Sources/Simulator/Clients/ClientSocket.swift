@@ -42,7 +42,7 @@ final class ClientSocket: ClientConnection {
     struct PendingCall {
         let correlation: Int32
         /// Called with the response frame, without its length prefix, or with nil if the connection closes first.
-        let answer: (ByteSlice?) -> Void
+        let completion: (ByteSlice?) -> Void
     }
 
     init(number: Int, machine: Machine, client: String, simulation: Simulation) {
@@ -114,8 +114,8 @@ final class ClientSocket: ClientConnection {
 
     // MARK: The client's end
 
-    func expect(_ correlation: Int32, _ answer: @escaping (ByteSlice?) -> Void) {
-        calls.append(PendingCall(correlation: correlation, answer: answer))
+    func expect(_ correlation: Int32, _ completion: @escaping (ByteSlice?) -> Void) {
+        calls.append(PendingCall(correlation: correlation, completion: completion))
     }
 
     func isWaiting(for correlation: Int32) -> Bool { calls.contains { $0.correlation == correlation } }
@@ -131,7 +131,7 @@ final class ClientSocket: ClientConnection {
                     "node \(machine + 1) answered request \(frame.int32(at: 0)) of connection \(number) "
                         + "before request \(call.correlation)")
             }
-            call.answer(frame)
+            call.completion(frame)
         }
     }
 
@@ -140,9 +140,9 @@ final class ClientSocket: ClientConnection {
         guard !isClosed else { return }
         isClosed = true
         receiver?.closed()
-        let unanswered = calls
+        let pending = calls
         calls = []
-        for call in unanswered { call.answer(nil) }
+        for call in pending { call.completion(nil) }
     }
 }
 

@@ -59,9 +59,9 @@ final class ConsumerClient: KafkaClient {
         let name = simulation.workload.topics[number].name
         let request = ListOffsetsRequest(replicaId: -1, topics: [.init(name: name, partitions: partitions)])
         call(request, to: leader, as: ListOffsetsResponse.self) { [unowned self] response in
-            for answer in response?.topics.first?.partitions ?? [] where answer.errorCode == .none {
-                let target = Int(answer.partitionIndex)
-                let wrong = targets[target].checkResponse(end: answer.offset, acknowledgedBefore: acknowledged[target])
+            for result in response?.topics.first?.partitions ?? [] where result.errorCode == .none {
+                let target = Int(result.partitionIndex)
+                let wrong = targets[target].checkResponse(end: result.offset, acknowledgedBefore: acknowledged[target])
                 if let wrong { self.simulation.fail(wrong) }
             }
             self.step(after: 1000)

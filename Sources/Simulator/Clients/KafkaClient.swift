@@ -103,9 +103,9 @@ class KafkaClient {
         findLeader { [unowned self] in
             guard let leader = self.leader else { return again() }
             self.call(request, to: leader, version: version, as: type) { [unowned self] response in
-                let answer = response.map(code) ?? .networkException
-                if let response, !answer.isRetriable { return then(response, answer) }
-                if answer != .concurrentTransactions { self.forgetLeader() }
+                let errorCode = response.map(code) ?? .networkException
+                if let response, !errorCode.isRetriable { return then(response, errorCode) }
+                if errorCode != .concurrentTransactions { self.forgetLeader() }
                 again()
             }
         }

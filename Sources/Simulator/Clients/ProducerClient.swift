@@ -217,18 +217,18 @@ final class ProducerClient: KafkaClient {
     }
 
     private func onResponse(
-        _ target: History.Partition, _ batch: Batch, _ answer: ProduceResponse.Partition?, isByLeader: Bool
+        _ target: History.Partition, _ batch: Batch, _ result: ProduceResponse.Partition?, isByLeader: Bool
     ) {
         guard let position = queues.firstIndex(where: { $0.target == target }) else { return }
         queues[position].inFlight -= 1
-        let code = answer?.errorCode ?? .networkException
+        let code = result?.errorCode ?? .networkException
         switch code {
         case .none where isByLeader:
             simulation.coverage[.acknowledgedByLeader] += 1
             for value in batch.values { simulation.history.acknowledgedByLeader(value) }
             queues[position].batches.removeAll { $0.values == batch.values }
         case .none, .duplicateSequenceNumber:
-            acknowledged(batch, code == .none ? answer?.baseOffset : nil)
+            acknowledged(batch, code == .none ? result?.baseOffset : nil)
             queues[position].batches.removeAll { $0.values == batch.values }
             // A partition that has forgotten the producer may accept a batch of the old epoch. That leaves a gap in the
             // new epoch's sequence numbers, so renumber again.

@@ -20,8 +20,8 @@ final class TopicWatcher: KafkaClient {
             topics: topics.map { .init(name: $0.name, partitions: [.init(partitionIndex: 0, timestamp: -1)]) })
         call(request, to: leader, as: ListOffsetsResponse.self) { [unowned self] response in
             if response == nil { self.forgetLeader() }
-            for (answer, (topic, stage)) in zip(response?.topics ?? [], zip(topics, before)) {
-                self.handle(answer.partitions.first?.errorCode, of: topic, stage)
+            for (result, (topic, stage)) in zip(response?.topics ?? [], zip(topics, before)) {
+                self.handle(result.partitions.first?.errorCode, of: topic, stage)
             }
             self.step(after: self.random.between(20_000...400_000))
         }

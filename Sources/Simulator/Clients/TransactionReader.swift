@@ -55,7 +55,7 @@ final class TransactionReader: KafkaClient {
             partitions: positions.enumerated().map {
                 .init(index: Int32($0.offset), fetchOffset: $0.element, maxBytes: maximum)
             })
-        let asked = positions
+        let requested = positions
         let wasFinal = isFinal
         call(request, to: leader, extraTime: 200_000, as: FetchResponse.self) { [unowned self] response in
             guard let response, response.errorCode == .none, wasFinal == self.isFinal else {
@@ -63,17 +63,17 @@ final class TransactionReader: KafkaClient {
                 return self.retryLater { [unowned self] in self.step() }
             }
             var isGood = true
-            for partition in response.partitions where !self.handle(partition, from: asked) { isGood = false }
+            for partition in response.partitions where !self.handle(partition, from: requested) { isGood = false }
             if !isGood { self.forgetLeader() }
             self.simulation.after(isGood ? 1000 : 50_000) { [unowned self] in self.step() }
         }
     }
 
-    private func handle(_ partition: FetchResponse.Partition, from asked: [Int64]) -> Bool {
+    private func handle(_ partition: FetchResponse.Partition, from requested: [Int64]) -> Bool {
         let number = Int(partition.index)
         guard partition.errorCode == .none else {
             if !partition.errorCode.isRetriable {
-                simulation.fail("\(name): fetch at \(asked[number]): \(partition.errorCode.name)")
+                simulation.fail("\(name): fetch at \(requested[number]): \(partition.errorCode.name)")
             }
             return false
         }

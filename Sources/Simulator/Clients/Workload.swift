@@ -136,7 +136,7 @@ final class Workload {
     /// Whether every producer that waits for acknowledgements has received one since `time`.
     func acknowledgements(since time: UInt64) -> Bool {
         producers.allSatisfy { !$0.isAcknowledged || $0.lastAcknowledgement >= time }
-            && queues?.answers(since: time) ?? true
+            && queues?.hasConfirms(since: time) ?? true
     }
 
     /// Starts the final checks: clients read all topics to the end, and compare the contents with what was sent.

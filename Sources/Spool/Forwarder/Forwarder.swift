@@ -122,9 +122,9 @@ package final class Forwarder {
         guard let checkpoints = Checkpoint.decode(progress.checkpoints) else { return false }
         var results: [DeliveryResult] = []
         for checkpoint in checkpoints {
-            let source: SpoolPartition? = try store.call { backlog, answer in
+            let source: SpoolPartition? = try store.call { backlog, completion in
                 let number = backlog.broker.topicNumber(id: checkpoint.topicID)
-                answer(number.flatMap { backlog.source(PartitionKey(topic: $0, partition: checkpoint.partition)) })
+                completion(number.flatMap { backlog.source(PartitionKey(topic: $0, partition: checkpoint.partition)) })
             }
             guard let source, checkpoint.end > source.start else { continue }
             let stored = try store.read([(source, checkpoint.end - 1, 1)], total: 1)[0].chunks.first

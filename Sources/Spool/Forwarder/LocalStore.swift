@@ -21,14 +21,14 @@ final class LocalStore {
     func call<Value: Sendable>(
         _ body: @escaping @Sendable (Backlog, @escaping (Value) -> Void) -> Void
     ) throws -> Value {
-        let answer = Reply<Value>()
+        let reply = Reply<Value>()
         try host.call { backlog, done in
             body(backlog) { value in
-                answer.value.withLock { $0 = .some(value) }
+                reply.value.withLock { $0 = .some(value) }
                 done()
             }
         }
-        guard let value = answer.value.withLock({ $0 }) else { fatalError("a call has ended without its answer") }
+        guard let value = reply.value.withLock({ $0 }) else { fatalError("a call has ended without its answer") }
         return value
     }
 

@@ -132,21 +132,21 @@ final class TopicSender: Sender {
             destinations.removeAll { forbidden.contains($0.destination.topic) }
         }
         guard !destinations.isEmpty else { return }
-        var unanswered: [(batch: Int, destination: Destination)] = []
+        var inFlight: [(batch: Int, destination: Destination)] = []
         for (batch, destination) in destinations {
             for chunk in batches[batch].chunks where batches[batch].refusal == nil {
                 guard chunk.bytes.count <= maximumBatchBytes else {
-                    try receiveResponses(&unanswered, &batches)
+                    try receiveResponses(&inFlight, &batches)
                     let reason = "\(chunk.bytes.count) bytes do not fit into the cluster's max-request-bytes"
                     batches[batch].refusal = batches[batch].refusal ?? .one(among: 1, reason: reason)
                     break
                 }
                 try produce(chunk.bytes, count: chunk.offsets.count, to: destination)
-                unanswered.append((batch, destination))
-                if unanswered.count == Self.window { try receiveResponses(&unanswered, &batches) }
+                inFlight.append((batch, destination))
+                if inFlight.count == Self.window { try receiveResponses(&inFlight, &batches) }
             }
         }
-        try receiveResponses(&unanswered, &batches)
+        try receiveResponses(&inFlight, &batches)
         var progress = RecordBatchBuilder()
         progress.append(key: ByteSlice(utf8: "progress"), value: Checkpoint.encode(batches), timestamp: -1)
         try produce(progress.finish(), count: 1, to: progressDestination)
@@ -205,9 +205,9 @@ final class TopicSender: Sender {
     /// cluster refuses the partition's later batches too (sequence gap), but the earlier batches can still be
     /// committed.
     private func receiveResponses(
-        _ unanswered: inout [(batch: Int, destination: Destination)], _ batches: inout [DeliveryBatch]
+        _ inFlight: inout [(batch: Int, destination: Destination)], _ batches: inout [DeliveryBatch]
     ) throws {
-        for (batch, destination) in unanswered {
+        for (batch, destination) in inFlight {
             let result = try receiveResponse()
             if batches[batch].refusal != nil {
                 if result.errorCode.isError { continue }
@@ -224,6 +224,6 @@ final class TopicSender: Sender {
                 batches[batch].acceptedCount += 1
             }
         }
-        unanswered = []
+        inFlight = []
     }
 }

@@ -23,22 +23,22 @@ extension Backlog {
     private static let maximumWaits = 60
 
     /// Stores the dead letters, then deletes the delivered records. `completion` gets the error, or nil on success.
-    func settle(_ results: [DeliveryResult], waits: Int = 0, _ answer: @escaping (SpoolError?) -> Void) {
+    func settle(_ results: [DeliveryResult], waits: Int = 0, _ completion: @escaping (SpoolError?) -> Void) {
         let letters = results.flatMap(\.deadLetters.batches)
         // Wait for earlier deletions to free disk space. The wait is limited, so a full spool cannot stall forever.
         if !letters.isEmpty, waits < Self.maximumWaits,
             replica.diskSpace.lastReading?.space.free ?? .max < settings.segmentBytes
         {
             loop.after(.milliseconds(100)) { [unowned self] in
-                settle(results, waits: waits + 1, answer)
+                settle(results, waits: waits + 1, completion)
             }
             return
         }
         let deadTopic = broker.topicNumber(named: Self.deadLetterTopic)
         if !letters.isEmpty, deadTopic == nil {
             return hub.propose([deadLetterTopicCreation], deadline: .distantFuture) { [unowned self] outcomes in
-                if broker.topicNumber(named: Self.deadLetterTopic) != nil { return settle(results, answer) }
-                answer(SpoolError("the topic for dead letters cannot be created: \(outcomes[0])", isOutage: false))
+                if broker.topicNumber(named: Self.deadLetterTopic) != nil { return settle(results, completion) }
+                completion(SpoolError("the topic for dead letters cannot be created: \(outcomes[0])", isOutage: false))
             }
         }
         // Dead letters are accepted even if the spool is full: the deletion that follows frees space for them.
@@ -46,13 +46,13 @@ extension Backlog {
             let outcome = replica.leader?.admit(batch, to: PartitionKey(topic: deadTopic ?? 0, partition: 0))
             if case .accepted = outcome { continue }
             let reason = outcome.map { "\($0)" } ?? "the node does not lead"
-            return answer(SpoolError("a dead letter cannot be stored: \(reason)", isOutage: false))
+            return completion(SpoolError("a dead letter cannot be stored: \(reason)", isOutage: false))
         }
         let deletions = results.map { Command.records(.delete($0.key, before: $0.end)) }
         hub.propose(deletions, deadline: .distantFuture) { [unowned self] outcomes in
-            for case .notLeading in outcomes { return answer(SpoolError("the spool's node does not lead")) }
+            for case .notLeading in outcomes { return completion(SpoolError("the spool's node does not lead")) }
             for result in results { count(result) }
-            answer(nil)
+            completion(nil)
         }
     }
 
@@ -66,7 +66,7 @@ extension Backlog {
 
     /// Creates or grows topics to their partition count in the cluster, so that producers map a key to the same
     /// partition in both places. Then resumes the `requests` oldest client requests that wait for a topic.
-    func copy(_ topics: [(name: String, partitions: Int)], for requests: Int, _ answer: @escaping (()) -> Void) {
+    func copy(_ topics: [(name: String, partitions: Int)], for requests: Int, _ completion: @escaping (()) -> Void) {
         var commands: [Command] = []
         for (name, partitions) in topics
         where !name.hasPrefix("holdfast.spool.") && TopicName.invalidReason(of: name) == nil {
@@ -80,7 +80,7 @@ extension Backlog {
         }
         hub.propose(commands, deadline: .distantFuture) { [unowned self] _ in
             proceedWithCreations(requests)
-            answer(())
+            completion(())
         }
     }
 }

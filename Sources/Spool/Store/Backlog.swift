@@ -190,14 +190,14 @@ package final class Backlog {
 
     /// Calls the completion handler as soon as the route has work, or with empty work at the next tick. `last` is the
     /// partition that was delivered last.
-    func awaitWork(of route: Route, after last: PartitionKey?, _ answer: @escaping (Work) -> Void) {
+    func awaitWork(of route: Route, after last: PartitionKey?, _ completion: @escaping (Work) -> Void) {
         routes[route]?.last = last
-        routes[route]?.idle = answer
+        routes[route]?.idle = completion
         offerWork(route)
     }
 
     private func offerWork(_ route: Route, evenIfEmpty: Bool = false) {
-        guard let state = routes[route], let answer = state.idle else { return }
+        guard let state = routes[route], let completion = state.idle else { return }
         var work = Work(requestedTopics: route == .topics ? creations.map(\.names) : [])
         let keys = state.waiting.sorted()
         let turn = keys.firstIndex { key in state.last.map { $0 < key } ?? true } ?? 0
@@ -205,7 +205,7 @@ package final class Backlog {
             source)
         guard evenIfEmpty || !work.partitions.isEmpty || !work.requestedTopics.isEmpty else { return }
         routes[route]?.idle = nil
-        answer(work)
+        completion(work)
     }
 
     /// Resumes the `count` oldest client requests that wait for a topic. They create any topic that is still missing.

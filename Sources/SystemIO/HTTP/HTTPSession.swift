@@ -100,12 +100,12 @@ final class HTTPSession: ConnectionHandler {
     }
 
     func respond(_ response: HTTPResponse) {
-        guard let answered = request, connection.isOpen else { return }
+        guard let served = request, connection.isOpen else { return }
         request = nil
         unread.add(bytes: response.body.count, for: connection)
-        connection.send(response.head(keepsAlive: answered.keepsAlive))
-        if answered.method != "HEAD", response.status != 304 { connection.send(response.body) }
-        guard answered.keepsAlive else {
+        connection.send(response.head(keepsAlive: served.keepsAlive))
+        if served.method != "HEAD", response.status != 304 { connection.send(response.body) }
+        guard served.keepsAlive else {
             return connection.closeAfterFlush(within: settings.idleTimeout)
         }
         awaitRequest(within: settings.idleTimeout)

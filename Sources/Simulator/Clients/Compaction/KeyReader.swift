@@ -95,10 +95,10 @@ final class KeyReader: KafkaClient {
                     partitions: [.init(partitionIndex: Int32(state.partition), timestamp: timestamp)])
             ])
         call(request, to: state.machine, as: ListOffsetsResponse.self) { [unowned self] response in
-            guard let answer = response?.topics.first?.partitions.first, answer.errorCode == .none,
+            guard let result = response?.topics.first?.partitions.first, result.errorCode == .none,
                 self.isSameProcess(state)
             else { return self.abortScan() }
-            then(answer.offset)
+            then(result.offset)
         }
     }
 
@@ -112,15 +112,15 @@ final class KeyReader: KafkaClient {
             topic: ByteSlice(utf8: SimulatedCompaction.topic),
             partitions: [.init(index: Int32(state.partition), fetchOffset: state.position, maxBytes: maximum)])
         call(request, to: state.machine, extraTime: 100_000, as: FetchResponse.self) { [unowned self] response in
-            guard let answer = response?.partitions.first, response?.errorCode == KafkaErrorCode.none,
+            guard let result = response?.partitions.first, response?.errorCode == KafkaErrorCode.none,
                 self.isSameProcess(state)
             else { return self.abortScan() }
-            self.handle(answer, state)
+            self.handle(result, state)
         }
     }
 
-    private func handle(_ answer: FetchResponse.Partition, _ state: ScanState) {
-        switch answer.errorCode {
+    private func handle(_ result: FetchResponse.Partition, _ state: ScanState) {
+        switch result.errorCode {
         case .none: break
         // The next records may have been deleted since this scan of the partition began.
         case .offsetOutOfRange where compaction.history.mayBeDeleted(state.partition, at: state.position):
@@ -128,11 +128,11 @@ final class KeyReader: KafkaClient {
         case let code where code.isRetriable: return abortScan()
         default:
             return simulation.fail(
-                "\(name): fetch of partition \(state.partition) at \(state.position): \(answer.errorCode.name)")
+                "\(name): fetch of partition \(state.partition) at \(state.position): \(result.errorCode.name)")
         }
         var state = state
         do {
-            try answer.forEachCommittedBatch { header, batch, isVisible in
+            try result.forEachCommittedBatch { header, batch, isVisible in
                 guard header.lastOffset >= state.position else { return }
                 for record in isVisible ? try RecordBatch.decompressed(batch, header) : []
                 where record.offset >= state.position && record.offset < state.scan.end {
@@ -175,8 +175,8 @@ final class KeyReader: KafkaClient {
                     partitions: [.init(partitionIndex: Int32(state.partition), offset: before)])
             ], timeoutMs: timeoutMs)
         call(request, to: state.machine, as: DeleteRecordsResponse.self) { [unowned self] response in
-            if let answer = response?.topics.first?.partitions.first {
-                switch answer.errorCode {
+            if let result = response?.topics.first?.partitions.first {
+                switch result.errorCode {
                 case .none: self.compaction.history.deleted(state.partition, before: before)
                 case let code where code.isRetriable: self.forgetLeader()
                 case let code: return self.simulation.fail("\(self.name): DeleteRecords: \(code.name)")

@@ -19,16 +19,16 @@ struct CommittedOffsets {
         let topic = OffsetFetchRequest.Topic(name: topic, partitions: (0..<partitions).map(Int32.init))
         let request = OffsetFetchRequest(groups: [.init(groupId: group, topics: [topic])], requireStable: true)
         client.call(request, to: machine, as: OffsetFetchResponse.self) { response in
-            let answers = response?.groups.first?.topics.first?.partitions ?? []
-            for answer in answers {
-                let partition = Int(answer.partitionIndex)
-                if answer.errorCode == .unstableOffsetCommit { client.simulation.coverage[.unstableOffsets] += 1 }
-                guard answer.errorCode == .none, floors.indices.contains(partition) else { continue }
+            let results = response?.groups.first?.topics.first?.partitions ?? []
+            for result in results {
+                let partition = Int(result.partitionIndex)
+                if result.errorCode == .unstableOffsetCommit { client.simulation.coverage[.unstableOffsets] += 1 }
+                guard result.errorCode == .none, floors.indices.contains(partition) else { continue }
                 let wrong = history.fetched(
-                    self.number, partition, answer.committedOffset, floor: floors[partition], requestedAt: requestedAt)
+                    self.number, partition, result.committedOffset, floor: floors[partition], requestedAt: requestedAt)
                 if let wrong { return client.simulation.fail("\(client.name), of \(self.group): \(wrong)") }
             }
-            then(answers)
+            then(results)
         }
     }
 }

@@ -55,18 +55,18 @@ final class GroupAudit: KafkaClient {
                     self.forgetLeader()
                     return self.simulation.after(50_000) { [unowned self] in self.compareOffsets() }
                 }
-                for answer in found { self.compare(answer) }
+                for result in found { self.compare(result) }
                 self.moveLeader()
             }
         }
     }
 
-    private func compare(_ answer: OffsetFetchResponse.Partition) {
-        let partition = Int(answer.partitionIndex)
+    private func compare(_ result: OffsetFetchResponse.Partition) {
+        let partition = Int(result.partitionIndex)
         let processed = simulation.groupHistory.processed(group.number, partition)
-        if max(answer.committedOffset, 0) != processed {
+        if max(result.committedOffset, 0) != processed {
             simulation.fail(
-                "\(group.name): partition \(partition) has offset \(answer.committedOffset), but \(processed) were "
+                "\(group.name): partition \(partition) has offset \(result.committedOffset), but \(processed) were "
                     + "processed")
         }
     }

@@ -147,7 +147,7 @@ class GroupMemberClient: KafkaClient {
 
     /// Finds the coordinator, and calls `then` with its machine index. Tries the machines in order, because random
     /// choices could keep hitting stopped machines.
-    private func withCoordinator(askingFrom first: Int? = nil, _ then: @escaping (Int) -> Void) {
+    private func withCoordinator(startingAt first: Int? = nil, _ then: @escaping (Int) -> Void) {
         if let coordinator { return then(coordinator) }
         let count = simulation.machines.count
         let machine = first ?? random.below(count)
@@ -158,7 +158,7 @@ class GroupMemberClient: KafkaClient {
                     (1...count).contains(Int(found.nodeId))
                 else {
                     return self.schedule(self.retryBackoff) { [unowned self] in
-                        self.withCoordinator(askingFrom: (machine + 1) % count, then)
+                        self.withCoordinator(startingAt: (machine + 1) % count, then)
                     }
                 }
                 self.coordinator = Int(found.nodeId) - 1
@@ -249,15 +249,15 @@ class GroupMemberClient: KafkaClient {
         scheduleWork(retryBackoff)
     }
 
-    private func found(_ answer: OffsetFetchResponse.Partition, floor: Int64, requestedAt: Int, ownership: Int?) {
-        let partition = Int(answer.partitionIndex)
-        guard answer.errorCode == .none else {
-            if !answer.errorCode.isRetriable {
-                simulation.fail("\(name): OffsetFetch of \(partition): \(answer.errorCode.name)")
+    private func found(_ result: OffsetFetchResponse.Partition, floor: Int64, requestedAt: Int, ownership: Int?) {
+        let partition = Int(result.partitionIndex)
+        guard result.errorCode == .none else {
+            if !result.errorCode.isRetriable {
+                simulation.fail("\(name): OffsetFetch of \(partition): \(result.errorCode.name)")
             }
             return
         }
-        let offset = answer.committedOffset
+        let offset = result.committedOffset
         if let wrong = history.fetched(group.number, partition, offset, floor: floor, requestedAt: requestedAt) {
             return fail(wrong)
         }
@@ -283,9 +283,9 @@ class GroupMemberClient: KafkaClient {
         fetcher.call(request, to: leader, extraTime: 200_000, as: FetchResponse.self) { [unowned self] response in
             self.whenResumed { [unowned self] in
                 var isGood = response?.errorCode == KafkaErrorCode.none
-                for answer in response?.partitions ?? [] {
-                    let index = partitions.firstIndex(of: Int(answer.index))
-                    if !self.handle(answer, ownership: index.flatMap { ownerships[$0] }) { isGood = false }
+                for result in response?.partitions ?? [] {
+                    let index = partitions.firstIndex(of: Int(result.index))
+                    if !self.handle(result, ownership: index.flatMap { ownerships[$0] }) { isGood = false }
                 }
                 if !isGood { self.fetcher.forgetLeader() }
                 let pause = self.group.plan.processingTime
@@ -297,11 +297,11 @@ class GroupMemberClient: KafkaClient {
         }
     }
 
-    private func handle(_ answer: FetchResponse.Partition, ownership: Int?) -> Bool {
-        let partition = Int(answer.index)
-        guard answer.errorCode == .none else {
-            if !answer.errorCode.isRetriable {
-                simulation.fail("\(name): fetch of \(group.topic) partition \(partition): \(answer.errorCode.name)")
+    private func handle(_ result: FetchResponse.Partition, ownership: Int?) -> Bool {
+        let partition = Int(result.index)
+        guard result.errorCode == .none else {
+            if !result.errorCode.isRetriable {
+                simulation.fail("\(name): fetch of \(group.topic) partition \(partition): \(result.errorCode.name)")
             }
             return false
         }
@@ -309,7 +309,7 @@ class GroupMemberClient: KafkaClient {
             let from = state.position
         else { return true }
         do {
-            let values = try FetchedValues.decode(answer, from: from)
+            let values = try FetchedValues.decode(result, from: from)
             for (offset, value) in values {
                 if let wrong = group.values.read(value, at: offset, in: .init(topic: 0, partition: partition)) {
                     throw ViolationError(wrong)
@@ -320,7 +320,7 @@ class GroupMemberClient: KafkaClient {
                 throw ViolationError(wrong)
             }
             partitionStates[partition]?.position = end
-            partitionStates[partition]?.end = answer.highWatermark
+            partitionStates[partition]?.end = result.highWatermark
         } catch {
             fail("partition \(partition): \(error)")
         }
@@ -382,15 +382,15 @@ class GroupMemberClient: KafkaClient {
                     })
             ])
         client.call(request, to: machine, as: OffsetCommitResponse.self) { [unowned self] response in
-            let answers = response?.topics.first?.partitions ?? []
+            let results = response?.topics.first?.partitions ?? []
             for attempt in attempts {
-                let code = answers.first { Int($0.partitionIndex) == attempt.partition }?.errorCode
+                let code = results.first { Int($0.partitionIndex) == attempt.partition }?.errorCode
                 if let wrong = self.history.onResponse(attempt, GroupHistory.Outcome(code)) { return self.fail(wrong) }
                 if attempt.fencingReason != nil, GroupHistory.Outcome(code) == .refused {
                     self.simulation.coverage[.staleCommitRefused] += 1
                 }
             }
-            let codes = answers.map(\.errorCode)
+            let codes = results.map(\.errorCode)
             then(codes.first { $0.isError } ?? (codes.isEmpty ? .networkException : .none))
         }
     }

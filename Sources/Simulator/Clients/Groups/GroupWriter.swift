@@ -53,9 +53,9 @@ final class GroupWriter: KafkaClient {
                 topic: ByteSlice(utf8: self.group.topic),
                 partitions: [.init(index: Int32(partition), records: builder.finish())])
             self.call(request, to: leader, as: ProduceResponse.self) { [unowned self] response in
-                let answer = response?.partitions.first
-                switch answer?.errorCode {
-                case .some(.none): self.acknowledged(values, at: answer?.baseOffset ?? -1)
+                let result = response?.partitions.first
+                switch result?.errorCode {
+                case .some(.none): self.acknowledged(values, at: result?.baseOffset ?? -1)
                 case let code? where !code.isRetriable:
                     self.simulation.fail("\(self.name): a produce request was refused with \(code.name)")
                 default: self.retryLater(values, partition)

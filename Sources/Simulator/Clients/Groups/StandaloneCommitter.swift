@@ -53,8 +53,8 @@ final class StandaloneCommitter: KafkaClient {
                 return self.simulation.fail("\(self.name): OffsetCommit was refused with \(code.name)")
             }
             // Also checks a response that comes after the client has moved on to another machine.
-            let answer = code.isError ? GroupHistory.Outcome.unknown : .acknowledged
-            if let wrong = self.simulation.groupHistory.onResponse(attempt, answer) {
+            let outcome = code.isError ? GroupHistory.Outcome.unknown : .acknowledged
+            if let wrong = self.simulation.groupHistory.onResponse(attempt, outcome) {
                 return self.simulation.fail("\(self.name): \(wrong)")
             }
             proceed(5_000...30_000, !code.isError)

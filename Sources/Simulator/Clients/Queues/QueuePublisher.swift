@@ -19,7 +19,7 @@ final class QueuePublisher: AMQPClient {
     private var lastTag: UInt64 = 0
     private var keys = 0
     /// Time of the last confirm or commit, in microseconds.
-    private(set) var lastAnswer: UInt64 = 0
+    private(set) var lastConfirmTime: UInt64 = 0
 
     init(name: String, queues: SimulatedQueues, random: SimulationRandom, style: Style) {
         self.style = style
@@ -49,7 +49,7 @@ final class QueuePublisher: AMQPClient {
             let transaction = history.begin()
             for _ in 0...random.below(4) { _ = publishSomewhere(in: transaction) }
             return end(transaction) { [unowned self] _ in
-                self.lastAnswer = self.simulation.now
+                self.lastConfirmTime = self.simulation.now
                 self.pause()
             }
         }
@@ -106,7 +106,7 @@ final class QueuePublisher: AMQPClient {
         guard let last = pending.firstIndex(where: { $0.tag == tag }) else {
             return check("Q1: publish \(tag) was answered, but is not open on channel \(channel)")
         }
-        lastAnswer = simulation.now
+        lastConfirmTime = simulation.now
         notifyNemesis(.confirmed)
         for (_, message, isReturned) in pending[(multiple ? 0 : last)...last] {
             simulation.logEvent(name, isConfirmed ? "has a confirm" : "is refused", "message \(message)")

@@ -74,7 +74,9 @@ final class SimulatedQueues {
     }
 
     /// Whether every publisher has got a confirm or committed a transaction since `time`.
-    func answers(since time: UInt64) -> Bool { !publishers.isEmpty && publishers.allSatisfy { $0.lastAnswer >= time } }
+    func hasConfirms(since time: UInt64) -> Bool {
+        !publishers.isEmpty && publishers.allSatisfy { $0.lastConfirmTime >= time }
+    }
 
     // MARK: Bodies
 
