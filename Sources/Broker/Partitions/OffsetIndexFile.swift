@@ -94,14 +94,9 @@ package enum OffsetIndexFile {
     /// Locations of a partition's rows in a file of `size` bytes; nil if the file is too short. `head` has the header
     /// and the slice table, which must be intact.
     package static func extents(of key: PartitionKey, head: ByteSlice, size: UInt64) -> [Extent]? {
-        var low = 0
-        var high = (head.count - headerSize) / slotSize
-        let end = high
-        while low < high {
-            let middle = (low + high) / 2
-            if self.key(head, slot: middle) < key { low = middle + 1 } else { high = middle }
-        }
-        return fitting((low..<end).prefix { self.key(head, slot: $0) == key }, head, size)
+        let keys = (0..<(head.count - headerSize) / slotSize).lazy.map { self.key(head, slot: $0) }
+        let first = keys.lowerBound { $0 < key }
+        return fitting((first..<keys.count).prefix { keys[$0] == key }, head, size)
     }
 
     /// Locations of the rows of all partitions in a file of `size` bytes; nil if the file is too short.
