@@ -46,11 +46,7 @@ final class PartitionCursor {
     }
 
     /// Locates the range with the batch at `offset` without the disk; nil if the index in memory does not have it.
-    func locateInMemory() -> StoredRange? {
-        var ranges: [StoredRange] = []
-        _ = reader.locate(key, from: offset, maximumBytes: 0, held: offsetIndex, into: &ranges)
-        return ranges.first
-    }
+    func locateInMemory() -> StoredRange? { reader.locateInMemory(key, at: offset, held: offsetIndex) }
 
     /// Reads `ranges` one after the other. `answer` gets nil if a range is deleted or unreadable now. For
     /// `needsOnlyRecords`, see `LogReader.readRecords`.

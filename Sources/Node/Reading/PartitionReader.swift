@@ -133,6 +133,18 @@ package final class PartitionReader {
         }
     }
 
+    /// Finds the range with the batch at `offset` without the disk; nil if the index in memory does not have it.
+    package func locateInMemory(_ key: PartitionKey, at offset: Int64, held: OffsetIndex? = nil) -> StoredRange? {
+        var ranges: [StoredRange] = []
+        _ = locate(key, from: offset, maximumBytes: 0, held: held, into: &ranges)
+        return ranges.first
+    }
+
+    /// Loads the index rows for `offset` into the cache, so that a later `locateInMemory` can find them.
+    package func prefetchIndex(_ key: PartitionKey, at offset: Int64, _ completion: @escaping () -> Void) {
+        PartitionCursor(self, key, at: offset).locate { _ in completion() }
+    }
+
     private func storedSegment(of index: UInt64) -> StoredSegment? {
         storage.log.storedSegment(of: index, applied: machine.appliedIndex)
     }

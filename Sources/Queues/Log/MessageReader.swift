@@ -102,11 +102,8 @@ final class MessageReader {
     }
 
     private func isInMemory(_ key: PartitionKey, from offset: Int64) -> Bool {
-        var ranges: [StoredRange] = []
-        guard case .found = context.replica.reader.locate(key, from: offset, maximumBytes: 1, into: &ranges),
-            let first = ranges.first
-        else { return false }
-        return context.replica.reader.isInMemory(first)
+        let reader = context.replica.reader
+        return reader.locateInMemory(key, at: offset).map(reader.isInMemory) ?? false
     }
 
     // MARK: Permits

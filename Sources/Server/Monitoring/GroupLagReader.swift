@@ -59,9 +59,8 @@ final class GroupLagReader: AdminHandler {
     /// a background read, so that a later call has the result.
     private func isMarker(_ position: BatchPosition) -> Bool {
         if let known = markers[position] { return known }
-        var ranges: [StoredRange] = []
-        _ = replica.reader.locate(position.key, from: position.offset, maximumBytes: 0, into: &ranges)
-        guard let range = ranges.first, range.length == RecordBatch.markerBytes, pendingReads < Self.maximumPendingReads
+        guard let range = replica.reader.locateInMemory(position.key, at: position.offset),
+            range.length == RecordBatch.markerBytes, pendingReads < Self.maximumPendingReads
         else { return false }
         if markers.count >= Self.maximumMarkers { markers = [:] }
         pendingReads += 1
@@ -86,13 +85,12 @@ final class GroupLagReader: AdminHandler {
     /// Age of the batch at `offset`, in milliseconds. If the offset index is not in memory, returns nil and starts
     /// loading the index for a later call.
     private func age(ofBatchAt offset: Int64, _ key: PartitionKey) -> Int64? {
-        var ranges: [StoredRange] = []
-        let outcome = replica.reader.locate(key, from: offset, maximumBytes: 0, into: &ranges)
-        if case .missing(let position) = outcome, pendingReads < Self.maximumPendingReads {
+        let range = replica.reader.locateInMemory(key, at: offset)
+        if range == nil, pendingReads < Self.maximumPendingReads {
             pendingReads += 1
-            replica.reader.loadOffsetIndex(key, at: position) { [self] _ in pendingReads -= 1 }
+            replica.reader.prefetchIndex(key, at: offset) { [self] in pendingReads -= 1 }
         }
         // A batch without a timestamp has -1 there; report its age as 0.
-        return ranges.first.map { $0.maxTimestamp < 0 ? 0 : max(context.loop.wallMilliseconds - $0.maxTimestamp, 0) }
+        return range.map { $0.maxTimestamp < 0 ? 0 : max(context.loop.wallMilliseconds - $0.maxTimestamp, 0) }
     }
 }
