@@ -65,7 +65,9 @@ private final class NoteSession: ClientSession {
 
     private func poll(_ topic: String, from offset: Int64, wait: Duration) {
         let (key, deadline) = (partition(of: topic), hub.now + wait)
-        hub.partitions.read(key, from: offset, maximumBytes: 1 << 20, waitingUntil: deadline, in: watches) {
+        hub.partitions.read(
+            key, from: offset, maximumBytes: 1 << 20, isolation: .readCommitted, waitingUntil: deadline, in: watches
+        ) {
             self.answer($0.map { "\($0.batches.count) batches, next \($0.nextOffset)" })
         }
     }

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastRecords
 
 /// Transactions with records in one partition: the open ones and the aborted ones.
 package struct PartitionTransactions: Equatable, Sendable {
@@ -52,6 +53,17 @@ package struct PartitionTransactions: Equatable, Sendable {
             if transaction.lastStableOffset >= end { break }
         }
         return found
+    }
+}
+
+extension RecordBatchHeader {
+    /// Whether a consumer of committed records gets this batch: it is no transaction marker, and is in none of the
+    /// `aborted` transactions. The batch must be below the last stable offset.
+    package func isVisible(aborted: [PartitionTransactions.Aborted]) -> Bool {
+        if isControl { return false }
+        return !isTransactional || !aborted.contains {
+            $0.producer == producerId && ($0.firstOffset...$0.lastOffset).contains(baseOffset)
+        }
     }
 }
 

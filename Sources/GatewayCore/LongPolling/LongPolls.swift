@@ -83,7 +83,13 @@ package final class LongPolls {
     /// Ends all waits, so that consumers look for the new leader.
     func onRoleChange() {
         for watch in watches { watch.isQuiet = false }
-        while let watch = deadlines.heap.first { expire(watch) }
+        var ended: [(request: (any LongPollRequest)?, watch: PartitionWatch)] = []
+        while let watch = deadlines.heap.first {
+            ended.append((watch.request, watch))
+            endWait(on: watch)
+        }
+        // The requests are called after the loop, because they may begin new waits.
+        for (request, watch) in ended { request?.onExpired(watch) }
     }
 
     func tick() { lastTick = hub.now }

@@ -1,4 +1,5 @@
 /// Binary heap of watches by deadline. Unlike in `Heap`, each element knows its index, so any element can be removed.
+/// Most waits end early, and a watch that stayed until its deadline would hold memory that no limit counts.
 struct PollDeadlines {
     private(set) var heap: [PartitionWatch] = []
 

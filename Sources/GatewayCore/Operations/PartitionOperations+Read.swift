@@ -1,29 +1,38 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
+import HoldfastRecords
+
+/// Decides which records of transactions a read returns.
+package enum IsolationLevel {
+    /// The read returns all batches, including transaction markers and those of open and aborted transactions.
+    case readUncommitted
+    /// The read ends at the last stable offset. It leaves out transaction markers and aborted transactions.
+    case readCommitted
+}
 
 /// Result of a read from one partition.
 package struct FetchedRecords {
-    /// Record batches as they are stored, including aborted ones and transaction markers. The first batch may begin
-    /// before the requested offset. The array is empty if no records have arrived in time.
+    /// Record batches as they are stored. The first batch may begin before the requested offset. The array is empty if
+    /// no records have arrived in time, or if the isolation level leaves out all batches before `nextOffset`.
     package let batches: [ByteSlice]
     /// Offset for the next read.
     package let nextOffset: Int64
 }
 
 extension PartitionOperations {
-    /// Reads about `maximumBytes` of committed batches from this node's own log, but at least one batch. If no batch is
-    /// available yet, waits until `deadline` or a change of leader. `completion` is not called if `watches` is
-    /// cancelled during the wait.
+    /// Reads about `maximumBytes` of the batches that this node has applied, from memory or the disk, but at least one
+    /// batch. If there is none yet, waits for one until `deadline` or a change of leader. `completion` may start the
+    /// next read. It is not called if `watches` is cancelled during the wait.
     package func read(
-        _ key: PartitionKey, from offset: Int64, maximumBytes: Int, waitingUntil deadline: Instant,
-        in watches: WatchSet,
+        _ key: PartitionKey, from offset: Int64, maximumBytes: Int, isolation: IsolationLevel,
+        waitingUntil deadline: Instant, in watches: WatchSet,
         completion: @escaping (Result<FetchedRecords, OperationError>) -> Void
     ) {
-        let read = SingleRead(hub.replica, key, from: offset, maximumBytes: maximumBytes, completion)
+        let read = SingleRead(hub.replica, key, from: offset, maximumBytes: maximumBytes, isolation, completion)
         guard read.isAtEnd, hub.now < deadline else { return read.answer() }
-        let watch = hub.longPolls.watch(PollQuery([.init(key, offset: offset)]), for: watches)
-        hub.longPolls.add(read, to: watch, deadline: deadline)
+        let query = PollQuery([.init(key, offset: offset)], isReadCommitted: isolation == .readCommitted)
+        hub.longPolls.add(read, to: hub.longPolls.watch(query, for: watches), deadline: deadline)
     }
 }
 
@@ -33,22 +42,37 @@ private final class SingleRead: LongPollRequest {
     private let key: PartitionKey
     private let offset: Int64
     private let maximumBytes: Int
+    private let isolation: IsolationLevel
     private let completion: (Result<FetchedRecords, OperationError>) -> Void
 
     init(
-        _ replica: Replica, _ key: PartitionKey, from offset: Int64, maximumBytes: Int,
+        _ replica: Replica, _ key: PartitionKey, from offset: Int64, maximumBytes: Int, _ isolation: IsolationLevel,
         _ completion: @escaping (Result<FetchedRecords, OperationError>) -> Void
     ) {
         self.replica = replica
         self.key = key
         self.offset = offset
         self.maximumBytes = maximumBytes
+        self.isolation = isolation
         self.completion = completion
     }
 
-    /// Whether there are no records at `offset` yet. An offset beyond the end is not an error, because this node may
-    /// not have applied the newest records.
-    var isAtEnd: Bool { replica.broker.partition(key).map { offset >= $0.endOffset } ?? false }
+    /// An offset beyond the end is no error, because this node may not have applied the newest records yet.
+    var isAtEnd: Bool {
+        guard case .success(let state) = partition else { return false }
+        return offset >= end(of: state)
+    }
+
+    /// Current state of the partition; an error if the partition or the requested offset is deleted.
+    private var partition: Result<PartitionState, OperationError> {
+        guard let state = replica.broker.partition(key) else { return .failure(.refused(.unknownPartition)) }
+        if offset >= state.logStartOffset { return .success(state) }
+        return .failure(.refused(.offsetOutOfRange(logStart: state.logStartOffset, end: state.endOffset)))
+    }
+
+    private func end(of state: PartitionState) -> Int64 {
+        isolation == .readCommitted ? state.lastStableOffset : state.endOffset
+    }
 
     func onChange(endWait: () -> Void) {
         if isAtEnd { return }
@@ -59,21 +83,29 @@ private final class SingleRead: LongPollRequest {
     func onExpired(_ watch: PartitionWatch) { answer() }
 
     func answer() {
-        guard let state = replica.broker.partition(key) else {
-            return completion(.failure(.refused(.unknownPartition)))
-        }
-        if offset < state.logStartOffset {
-            let error = BrokerError.offsetOutOfRange(logStart: state.logStartOffset, end: state.endOffset)
-            return completion(.failure(.refused(error)))
-        }
-        if isAtEnd { return completion(.success(FetchedRecords(batches: [], nextOffset: offset))) }
-        RangeReader(replica.reader, key, from: offset, to: state.endOffset).next(maximumBytes: maximumBytes) {
-            [completion] stretch in
-            var batches: [ByteSlice] = []
-            guard let stretch, stretch.forEachBatch({ batch, _ in batches.append(batch) }) else {
-                return completion(.failure(.unreadable))
+        switch partition.map(end) {
+        case .failure(let error): completion(.failure(error))
+        case .success(...offset): completion(.success(FetchedRecords(batches: [], nextOffset: offset)))
+        case .success(let end):
+            RangeReader(replica.reader, key, from: offset, to: end).next(maximumBytes: maximumBytes) { [self] stretch in
+                // Check the offset again. If it was deleted during a disk read, its aborted transactions are forgotten.
+                completion(partition.flatMap { records(in: stretch, of: $0) })
             }
-            completion(.success(FetchedRecords(batches: batches, nextOffset: stretch.nextOffset)))
         }
+    }
+
+    /// Selects the batches of `stretch` that the caller gets. `stretch` is nil if the read has failed.
+    private func records(
+        in stretch: RangeReader.Stretch?, of state: PartitionState
+    ) -> Result<FetchedRecords, OperationError> {
+        guard let stretch else { return .failure(.unreadable) }
+        let aborted = state.transactions.aborted(from: offset, before: stretch.nextOffset)
+        var batches: [ByteSlice] = []
+        let isIntact = stretch.forEachBatch { batch, header in
+            guard header.lastOffset >= offset else { return }
+            if isolation == .readUncommitted || header.isVisible(aborted: aborted) { batches.append(batch) }
+        }
+        guard isIntact else { return .failure(.unreadable) }
+        return .success(FetchedRecords(batches: batches, nextOffset: stretch.nextOffset))
     }
 }

@@ -9,6 +9,9 @@ import HoldfastRecords
 ///
 /// Each partition's offset index locates its records. Index parts that are not in memory are listed in `missing`. The
 /// caller loads these parts and passes them to a new reader.
+///
+/// Only Kafka's rules are here: one size limit for many partitions (KIP-74), and batches that are sent unread, with a
+/// list of aborted transactions for the consumer to skip. Other protocols use `PartitionOperations.read`.
 struct FetchReader {
     /// Part of a partition's index that must be loaded from disk.
     struct MissingIndex {

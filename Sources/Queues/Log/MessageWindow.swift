@@ -60,12 +60,6 @@ struct MessageWindow: Sendable {
                     || header.recordCount > 1 && header.totalLength > 2 * PartitionIndex.mergedBytes
             }
         }
-
-        fileprivate func isAborted(_ header: RecordBatchHeader) -> Bool {
-            header.isTransactional && aborted.contains {
-                $0.producer == header.producerId && ($0.firstOffset...$0.lastOffset).contains(header.baseOffset)
-            }
-        }
     }
 
     /// Decoding ends after about `maximumSteps`, but not before the first message.
@@ -74,7 +68,7 @@ struct MessageWindow: Sendable {
         self.maximumSteps = maximumSteps
         for (bytes, header) in source.batches {
             steps += Steps.copying(bytes.count)
-            if header.lastOffset < offsets.lowerBound || header.isControl || source.isAborted(header) { continue }
+            if header.lastOffset < offsets.lowerBound || !header.isVisible(aborted: source.aborted) { continue }
             if byteCount >= Self.maximumBytes { offsets = offsets.clamped(to: 0..<header.baseOffset) }
             if header.baseOffset >= offsets.upperBound { break }
             let before = messages.count
