@@ -4,7 +4,7 @@ import HoldfastBytes
 /// must stop, or its state would differ from the other nodes.
 package enum ApplyError: Error, Equatable, Sendable {
     case undecodable(index: UInt64, DecodeError)
-    /// The entry does not come after the last applied one. Each entry must be applied once, in order.
+    /// The entry's index is not above the last applied index. Each entry must be applied once, in order.
     case outOfOrder(index: UInt64, applied: UInt64)
 }
 

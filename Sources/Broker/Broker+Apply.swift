@@ -17,9 +17,10 @@ extension Broker {
         return state.apply(command, index: index, term: term, timestamp: timestamp, &changes)
     }
 
-    /// Returns the answer that the command would get now, without applying it.
+    /// Returns the result that the command would have now, without applying it.
     package func preview(_ command: Command) -> ApplyResult {
-        // One request may ask about thousands of topics, and a copy of a large directory takes many milliseconds.
+        // Topic commands are previewed without a copy of the state. One request may check thousands of topics, and each
+        // copy of a large directory takes many milliseconds.
         if case .topics(let command) = command { return directory.preview(command) }
         var copy = state
         var changes = BrokerChanges()

@@ -1,9 +1,9 @@
 extension Broker {
     /// Reason why the leader must not propose a command of a Kafka client; nil if the state has memory for it.
     ///
-    /// Groups and their offsets may take `limit` bytes. New groups are refused from half of that on, so that existing
-    /// ones can still grow. A commit that takes no more memory is never refused. Long transactional ids get an extra
-    /// quarter of `limit`; short ones are bounded by their number.
+    /// Consumer groups and their offsets may take `limit` bytes. New groups are refused once half of that is used, so
+    /// that existing groups can still grow. A commit that takes no more memory is never refused. Transactional ids
+    /// above 255 bytes get an extra quarter of `limit`. For shorter ids, only their count is limited.
     package func memoryLimitError(for command: Command, limit: Int) -> BrokerError? {
         switch command {
         case .offsets(.commit(let group, let offsets)), .transactions(.addOffsets(_, _, let group, let offsets)):

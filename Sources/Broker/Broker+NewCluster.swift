@@ -1,8 +1,8 @@
-/// Changes to a state from which a new cluster starts. They are not commands, so they must be made before any node
-/// runs, and all nodes must get the result as a snapshot.
+/// Changes to a restored state from which a new cluster starts. These changes are not in the log. So they must be made
+/// before any node runs, and all nodes must get the result as a snapshot.
 extension Broker {
-    /// Skips the producer ids that the old cluster may have assigned after this state. If a new producer got the id of
-    /// one that still runs, the records of one would be dropped as duplicates of the other's.
+    /// Skips the producer ids that the old cluster may have assigned after this state was saved. If a new and an old
+    /// producer shared an id, some of their records would be dropped as duplicates.
     package mutating func skipProducerIDs() { state.producers.skip(1 << 32) }
 
     /// Applies a command that is not in the log. It must not add batches.
@@ -11,7 +11,7 @@ extension Broker {
         return state.perform(command, &changes)
     }
 
-    /// Lets the next batch of each producer have any sequence, because batches of the partition are lost.
+    /// Forgets the producers of a partition that has lost batches, so that their next batches may have any sequence.
     package mutating func forgetProducers(of key: PartitionKey) {
         _ = state.directory.update(key) { $0.producers = ProducerTable() }
     }

@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Snapshots: the broker's state as bytes. Only the indexes of partitions (`PartitionIndex`) may differ between nodes.
+/// Snapshots: the broker's state as bytes. Only the offset indexes (`PartitionIndex`) may differ between nodes.
 extension Broker {
     /// Returns the snapshot in chunks. This may take long: use a copy of the broker on another thread.
     package func encodeSnapshot() -> [ByteSlice] { state.encode(hasIndex: true) }
@@ -10,14 +10,15 @@ extension Broker {
         self.init(try BrokerState(from: &reader))
     }
 
-    /// Version of the snapshot that begins with `start`, if this build cannot read it; otherwise nil.
+    /// Returns the version of the snapshot whose first bytes are `start`, if this build cannot read that version; else
+    /// nil.
     package static func unknownSnapshotVersion(_ start: ByteSlice) -> UInt32? {
         guard start.count >= 2 else { return nil }
         let version = UInt32(start[0]) << 8 | UInt32(start[1])
         return version == BrokerState.snapshotVersion ? nil : version
     }
 
-    /// Hash of the state without the indexes of partitions; equal on all nodes that have applied the same entries.
+    /// Hash of the state without the offset indexes. It is equal on all nodes that have applied the same entries.
     package func digest() -> UInt64 {
         var digest = StateDigest()
         for piece in state.encode(hasIndex: false) { digest.add(piece) }
@@ -55,8 +56,8 @@ extension BrokerState {
 
     fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
         let version = try reader.uint16()
-        // Programs with another snapshot version may apply some commands differently. If this node continued with their
-        // state, it would differ from the other nodes.
+        // A build with another snapshot version may apply some commands differently. If this node continued from such a
+        // snapshot, its state could diverge from that of the other nodes.
         guard version == Self.snapshotVersion else {
             throw .badValue("snapshot version, for this program,", Int64(version))
         }

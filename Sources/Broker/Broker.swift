@@ -1,5 +1,5 @@
 /// The replicated state machine. It uses no clock, I/O or random numbers, so the same commands give the same state and
-/// answers on every node. A copy costs only one reference, and may be read on another thread.
+/// results on every node. A copy costs only one reference, and may be read on another thread.
 package struct Broker: Sendable {
     private var storage: CopyOnWrite<BrokerState>
 
@@ -14,7 +14,8 @@ package struct Broker: Sendable {
 }
 
 extension Broker {
-    /// Level at which the next entry is applied and snapshots are written. The node sets it from configuration entries.
+    /// Format version for applying the next entry and for writing snapshots. The node sets it from Raft's configuration
+    /// entries.
     package var level: ClusterLevel {
         get { state.level }
         set { state.level = newValue }
@@ -24,8 +25,9 @@ extension Broker {
     package var appliedTerm: UInt64 { state.appliedTerm }
     /// The log's clock: the largest timestamp of all applied entries, in milliseconds since 1970.
     package var clock: Int64 { state.clock }
-    /// Value of `clock` from which the log's timestamps are unconfirmed; nil if all are confirmed. The leader's clock
-    /// may be slow, so data may be newer than its timestamp. Such data does not expire before `ClockCommand.confirm`.
+    /// Value of `clock` from which the log's timestamps are unconfirmed; nil if all are confirmed. A timestamp is
+    /// unconfirmed until the leader has compared its clock with the other nodes (`ClockCommand.confirm`). That clock
+    /// may be slow, so data with unconfirmed timestamps does not expire.
     package var unconfirmedSince: Int64? { state.unconfirmedSince }
     package var configs: ConfigTable { _read { yield state.configs } }
     package var quotas: QuotaTable { _read { yield state.quotas } }

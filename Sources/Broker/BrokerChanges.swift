@@ -17,7 +17,7 @@ package struct BrokerChanges: Equatable, Sendable {
         fileprivate static let everyPartition = Parts(rawValue: 128)
     }
 
-    /// Maximum length of `partitions`, to limit its memory. If more have changed, all partitions count as changed.
+    /// Maximum length of `partitions`, to limit its memory. If more partitions change, all partitions count as changed.
     static let maximumPartitions = 1_024
 
     package internal(set) var parts: Parts = []
@@ -38,15 +38,15 @@ package struct BrokerChanges: Equatable, Sendable {
 
     package var isEmpty: Bool { parts.isEmpty && partitions.isEmpty }
 
-    /// Partitions for which `contains` is true, sorted; nil if it is true for all.
+    /// Partitions that may have changed, sorted; nil if all partitions count as changed.
     package var changedPartitions: [PartitionKey]? { parts.contains(.everyPartition) ? nil : partitions }
 
-    /// Topics with changed partitions, perhaps with repetitions. Unlike `changedPartitions`, this list has no limit.
-    /// The list is empty after a snapshot.
+    /// Topics with changed partitions, perhaps with repetitions. Unlike `changedPartitions`, this list has no limit. It
+    /// is empty after a snapshot has replaced the state.
     package var changedTopics: [UInt32] { overflow + partitions.map(\.topic) }
 
     /// True if the partition may have new records, or a later log start offset. Deleted topics are reported in `parts`.
-    /// For a queue, it is also true if its state has changed or it was deleted.
+    /// The partition of a queue also counts as changed when the queue's state changes or the queue is deleted.
     package func contains(_ key: PartitionKey) -> Bool {
         let position = partitions.lowerBound { $0 < key }
         return parts.contains(.everyPartition) || position < partitions.count && partitions[position] == key

@@ -1,7 +1,7 @@
 import HoldfastRecords
 
 extension BrokerError: CustomStringConvertible {
-    /// Message for users. Gateways send it if their protocol has a field for it.
+    /// Error message for users. A gateway sends it to the client if the protocol has a field for error messages.
     package var description: String {
         switch self {
         case .unknownTopic: "there is no such topic"

@@ -1,6 +1,6 @@
 import HoldfastRecords
 
-/// Reason why the broker refuses a command or a batch. This is a normal answer, and the same on every node.
+/// Reason why the broker refuses a command or a batch. A refusal is a normal result, and the same on every node.
 package enum BrokerError: Error, Equatable, Sendable {
     case unknownTopic
     case unknownPartition
@@ -20,7 +20,7 @@ package enum BrokerError: Error, Equatable, Sendable {
     case messageTooLarge(size: Int, limit: Int)
     /// The key and the headers of a record for a queue would not fit into the properties of an AMQP message.
     case headersTooLarge(size: Int, limit: Int)
-    /// `at` lists the records with such timestamps by their positions in the batch, if they are known.
+    /// A timestamp is too far from the current time. `at` lists the positions of such records in the batch, if known.
     case timestampOutOfRange(timestamp: Int64, now: Int64, at: [Int32] = [])
     /// A produce request has several batches for one partition, and at least one of their producers is idempotent.
     case severalIdempotentBatches
@@ -45,15 +45,15 @@ package enum BrokerError: Error, Equatable, Sendable {
     case invalidProducerEpoch(current: Int16)
     /// Earlier records are missing. `expected` is the next sequence; nil if the partition does not know the producer.
     case outOfOrderSequence(expected: Int32?)
-    /// The records are already stored. Their offset is forgotten, because at least five later batches followed.
+    /// The records are already stored. Their offset is no longer known, because at least five later batches followed.
     case duplicateSequence
     case offsetOutOfRange(logStart: Int64, end: Int64)
     case unknownGroup
     case groupNotEmpty
     case offsetsExhausted
-    /// The cluster has reached its limit for queues, exchanges or bindings.
+    /// The cluster has reached a limit. The text names what is limited, such as "queues" or "bindings".
     case tooMany(String, limit: Int)
-    /// The topic belongs to a queue, so its settings and its number of partitions are fixed.
+    /// The topic stores the messages of a queue, so its settings and its number of partitions are fixed.
     case topicIsQueue
     /// The queue has reached its length limit, and refuses new messages. The client should try again.
     case queueFull

@@ -2,14 +2,15 @@ struct BrokerState: Sendable {
     var level = ClusterLevel.supported.upperBound
     var appliedIndex: UInt64 = 0
     var appliedTerm: UInt64 = 0
-    /// For `clock` and `unconfirmedSince`, see the properties of `Broker`.
+    /// See `Broker.clock`.
     var clock: Int64 = 0
+    /// See `Broker.unconfirmedSince`.
     var unconfirmedSince: Int64?
     var storageTimes = StorageTimes()
     var directory = TopicDirectory()
     var producers = ProducerRegistry()
     var offsets = NameTable<GroupOffsets>()
-    /// Topics that may have committed offsets. The deletion of any other topic need not scan the groups.
+    /// Topics that may have committed offsets. Deleting a topic that is not in this set needs no scan of the groups.
     var topicsWithOffsets: Set<UInt32> = []
     var groups = NameTable<ConsumerGroup>()
     var configs = ConfigTable()

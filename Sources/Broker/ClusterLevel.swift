@@ -1,5 +1,5 @@
-/// Version of the commands and snapshots that a cluster writes. The log sets it, so all nodes apply an entry at the
-/// same level. `Handbook/Change/Formats.md` says how to add one.
+/// Version of the format of commands and snapshots that a cluster writes. An entry in the log sets the level, so all
+/// nodes apply each entry at the same level. `Handbook/Change/Formats.md` says how to add a level.
 package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package let rawValue: UInt16
 
@@ -9,10 +9,10 @@ package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package static let first = ClusterLevel(rawValue: 1)
     /// Adds client quotas.
     package static let quotas = ClusterLevel(rawValue: 2)
-    /// Adds queues and exchanges, and the relay between nodes.
+    /// Adds queues, exchanges, and the relay that passes a client's connection on to the leader.
     package static let queues = ClusterLevel(rawValue: 3)
-    /// Adds transaction version 2 (KIP-890), assignment epochs (KIP-1251), the index of priorities in queues, and the
-    /// leader's report on the voters.
+    /// Adds transaction version 2 (KIP-890), assignment epochs (KIP-1251), the stored `PriorityIndex` of queues, and
+    /// the leader's status report on the voters.
     package static let transactionsV2 = ClusterLevel(rawValue: 4)
 
     /// Levels that this build reads and writes.
@@ -30,7 +30,7 @@ extension ClosedRange<ClusterLevel> {
 }
 
 extension Command {
-    /// Returns an error if a cluster at `level` must not write this command, because some of its nodes may not know it.
+    /// Returns an error if the command needs a higher level than `level`: some nodes may be unable to apply it.
     package func refusal(at level: ClusterLevel) -> BrokerError? {
         let needed: ClusterLevel =
             switch self {

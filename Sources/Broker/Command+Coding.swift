@@ -1,9 +1,9 @@
 import HoldfastBytes
 
-/// Layout of a command: kind (u8), version (u8), fields (`BinaryCodable`). Each command has its own kind. Do not use
-/// kind 8: it belonged to a command that was removed.
+/// Layout of a command: kind (u8), version (u8), fields (`BinaryCodable`). Each command has its own kind. Kind 8 is
+/// reserved: a removed command used it.
 extension Command {
-    /// Version of the layout. So far, no kind of command has had another version.
+    /// Version of the layout. All kinds of commands have this version.
     static let version: UInt8 = 1
 
     /// Encodes the command, without the batches that may follow it in the log entry.

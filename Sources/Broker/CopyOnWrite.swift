@@ -1,4 +1,4 @@
-/// A value behind one reference, so that copies are cheap. If several copies share the value, a change first copies it.
+/// A value stored on the heap, so that copies are cheap. A change first copies the value if it is shared.
 struct CopyOnWrite<Value: Sendable>: Sendable {
     /// Safe to share between threads, because it is changed only while a single `CopyOnWrite` refers to it.
     private final class Storage: @unchecked Sendable {

@@ -6,7 +6,7 @@ protocol Named {
     var memoryBytes: Int { get }
 }
 
-/// Elements with unique names, in an array: loops over a dictionary would have a different order on each node.
+/// Elements with unique names. They are kept in an array, because a dictionary's order would differ between nodes.
 struct NameTable<Element: Named & Sendable>: Sendable {
     /// Elements in no fixed order: a removal moves the last element into the free slot.
     private(set) var elements: [Element] = []

@@ -28,8 +28,9 @@ package enum AclOperation: UInt8, CaseIterable, Sendable {
 
 /// Allows or denies an operation to one user or to all users.
 package struct AclRule: Hashable, Sendable {
-    /// Values of `principal` and `host` that stand for all users and for all addresses.
+    /// Value of `principal` that stands for all users.
     package static let wildcardPrincipal = "User:*"
+    /// Value of `host` that stands for all addresses.
     package static let wildcardHost = "*"
 
     /// The user, as "User:NAME", or `wildcardPrincipal`.

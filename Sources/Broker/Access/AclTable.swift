@@ -62,8 +62,8 @@ extension AclTable {
     package struct Rules: Sendable {
         let entries: [Entry]
 
-        /// Authorizes an operation. A deny rule takes precedence over all allow rules (KIP-11). If `host` is nil, the
-        /// user may be at any host that the rules allow.
+        /// Authorizes an operation. A deny rule takes precedence over all allow rules (KIP-11). If `host` is nil, allow
+        /// rules count for any host, and deny rules count only if they are for all hosts.
         package func authorize(_ operation: AclOperation, by principal: String, at host: String?) -> Decision {
             if denies(operation, by: principal, at: host ?? "") { return .denied }
             let isAllowed = entries.contains { entry in
@@ -74,13 +74,14 @@ extension AclTable {
             return isAllowed ? .allowed : entries.isEmpty ? .withoutACL : .denied
         }
 
-        /// True if a rule denies the operation. Unlike in `authorize`, it is not enough that no rule allows it.
+        /// True if a deny rule matches the operation. Unlike in `authorize`, the lack of an allow rule is not a denial.
         package func denies(_ operation: AclOperation, by principal: String, at host: String) -> Bool {
             entries.contains { $0.rules.contains { $0.denies(operation) && $0.matches(principal, at: host) } }
         }
     }
 
-    /// Authorizes by the rules that cover `name` itself. Requests of clients use `Broker.rules(for:_:)` instead.
+    /// Authorizes an operation by the rules that cover `name`. Client requests use `Broker.rules(for:_:)` instead,
+    /// which also gives a dead-letter queue the rules of its source queue.
     func authorize(
         _ operation: AclOperation, on type: AclResourceType, _ name: String, by principal: String, at host: String
     ) -> Decision {
@@ -100,7 +101,7 @@ extension AclTable {
         }
     }
 
-    /// Finds the rules for the resource `name`. Rules for prefixes of names are few, so they are compared one by one.
+    /// Finds the rules for the resource `name`. Prefix rules are few, so they are searched linearly.
     func entries(about type: AclResourceType, _ name: String) -> [Entry] {
         var found: [Entry] = []
         for exact in name == AclResource.any ? [name] : [name, AclResource.any] {

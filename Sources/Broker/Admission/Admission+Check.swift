@@ -3,7 +3,8 @@ import HoldfastRecords
 
 /// Checks the format, size, keys and timestamps of produced batches.
 extension Admission {
-    /// Checks the first batch in `field`. `time` is a range, in milliseconds since 1970, because clocks are not exact.
+    /// Checks the first batch in `field`, and returns its header. `time` is a range that contains the current time, in
+    /// milliseconds since 1970.
     func check(
         _ field: ByteSlice, _ settings: TopicSettings, at time: ClosedRange<Int64>
     ) throws(BrokerError) -> RecordBatchHeader {
@@ -54,7 +55,7 @@ extension Admission {
     }
 
     /// Throws if the batch is too old or too new for the topic (KIP-937). Only the first and the largest timestamp are
-    /// checked here, because the others may be compressed. The gateway checks those.
+    /// checked here. The gateway checks the timestamps of single records, which may be compressed.
     private func validateTimestamps(
         _ header: RecordBatchHeader, _ settings: TopicSettings, at time: ClosedRange<Int64>
     ) throws(BrokerError) {

@@ -4,7 +4,7 @@ import HoldfastRecords
 extension Admission {
     /// The producer of a batch.
     struct Sender {
-        /// The partition's state of the producer; nil if it has none, or if the producer is not idempotent.
+        /// State of the producer in this partition; nil if the producer is new here, or is not idempotent.
         var state: ProducerState?
         /// Whether the batch adds its partition to the producer's transaction.
         var joinsTransaction = false
@@ -79,8 +79,8 @@ extension Admission {
         }
     }
 
-    /// Closes the log entry that was being filled, and gives it the log index `index`. Returns its payload; nil if it
-    /// is empty. `Broker.apply` needs only the first piece of the payload. The other pieces have the batches.
+    /// Closes the open entry, and gives it the log index `index`. Returns the entry's payload in pieces; nil if the
+    /// entry has no batches. The first piece is the `ProduceTable`, which is all that `Broker.apply` needs.
     package mutating func seal(index: UInt64) -> [ByteSlice]? {
         if openTails.isEmpty { return nil }
         guard index > lastSealed else { fatalError("Admission: sealing entry \(index) after \(lastSealed)") }
@@ -105,7 +105,8 @@ extension Admission {
         return payload
     }
 
-    /// Forgets the changes by log entries up to `index`, which are applied: the broker's state now has these changes.
+    /// Drops the pending changes of log entries up to `index`. These entries are applied, so the broker has the
+    /// changes.
     package mutating func onApplied(through index: UInt64) {
         let done = sealed.lowerBound { $0.index <= index }
         for entry in sealed[..<done] {

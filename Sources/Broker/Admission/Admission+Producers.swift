@@ -3,7 +3,8 @@ import HoldfastRecords
 /// Compares batches of idempotent producers with their earlier batches, including those that are not applied yet.
 extension Admission {
     enum SequenceCheck {
-        /// The batch can be added. The value is the producer's state so far; nil if the partition does not know it.
+        /// The batch can be appended. The value is the producer's state so far; nil if the producer is new in the
+        /// partition.
         case next(ProducerState?)
         case answer(AdmissionOutcome)
     }
@@ -76,9 +77,9 @@ extension Admission {
             index: tail.flatMap { tails[$0].entry(holding: batch.baseOffset) })
     }
 
-    /// Answers a repeated batch that is older than its producer's last five. Clients treat the error
-    /// `duplicateSequence` as success, so the batch must be applied first. It is not known which log entry contains the
-    /// batch. So the answer waits until all accepted batches of the partition are applied.
+    /// Decides the outcome of a repeated batch that is older than its producer's last five. Clients treat the error
+    /// `duplicateSequence` as success, so the original batch must be applied first. Its log entry is unknown, so the
+    /// response waits until all accepted batches of the partition are applied.
     private func outcomeOfOldDuplicate(
         _ header: RecordBatchHeader, stored: ProducerState?, tail: Int?, _ partition: PartitionState
     ) -> AdmissionOutcome {

@@ -4,8 +4,8 @@ import HoldfastRecords
 /// Puts produced batches into log entries on the leader. `admit` checks batches, assigns their offsets, and adds them
 /// to the *open entry*: the log entry that is being filled. `seal` closes this entry, and sets its log index.
 ///
-/// Each new leader makes an `Admission` once it has applied the first entry of its term. Do not copy it: a copy would
-/// share memory that is still written to.
+/// Each new leader makes an `Admission` once it has applied the first entry of its term. Do not copy an `Admission`:
+/// both copies would write to the same buffers.
 package struct Admission: Sendable {
     struct Sealed: Sendable {
         var index: UInt64
@@ -21,8 +21,9 @@ package struct Admission: Sendable {
     private(set) var clock: Int64
     var tails: [PendingPartition] = []
     private var tailOfKey: [PartitionKey: Int] = [:]
-    /// Unused positions in `tails`. More are freed when `tails` reaches the size `tailLimit`.
+    /// Unused positions in `tails`, which new partitions reuse.
     private var freeTails: [Int] = []
+    /// Length of `tails` at which the positions of partitions without pending batches are freed.
     var tailLimit = 16_384
     /// Position in `tails` of the partition that got the last batch. Often, the next batch is for this partition, too.
     var recentTail = 0
@@ -38,7 +39,7 @@ package struct Admission: Sendable {
     /// acknowledged before they are on disk.
     package internal(set) var isOpenRelaxed = true
 
-    /// `broker` must have applied the first entry of `term`, and so all entries of earlier leaders.
+    /// Creates the admission of the leader of `term`. `broker` must have applied the first entry of that term.
     package init(leading broker: Broker, term: UInt64) {
         self.term = term
         leaderEpoch = LeaderEpochs.epoch(of: term)
@@ -47,7 +48,8 @@ package struct Admission: Sendable {
     }
 
     /// Adds a produce request's batches for one partition to the log entry being filled, or refuses them all. Several
-    /// batches are accepted only if none of their producers is idempotent. Sets their offsets and leader epoch.
+    /// batches are accepted only if none of their producers is idempotent. Accepted batches get their offsets and
+    /// leader epoch.
     ///
     /// - `now`: the leader's clock, in milliseconds since 1970.
     /// - `time`: range that certainly contains the current time, for checks of timestamps. If nil, `now` is used.
@@ -107,7 +109,7 @@ package struct Admission: Sendable {
         return position
     }
 
-    /// Frees the slots of partitions whose batches are all applied. Otherwise, short-lived queues would fill the
+    /// Frees the positions of partitions whose batches are all applied. Otherwise, short-lived queues would fill the
     /// memory.
     private mutating func freeIdleTails() {
         freeTails = tails.indices.filter { !tails[$0].isCurrent }

@@ -1,4 +1,4 @@
-/// The leader's answer to the batches that a produce request has for one partition.
+/// The leader's decision on the batches that a produce request has for one partition.
 package enum AdmissionOutcome: Equatable, Sendable {
     /// The batches are in the log entry being filled. They are acknowledged once this entry is applied, unless `apply`
     /// refuses them. `logAppendTime` is the leader's timestamp; -1 if the records keep their producer's timestamps.

@@ -1,10 +1,11 @@
 import HoldfastBytes
 import HoldfastRecords
 
-/// Batches of one partition in the log entry that `Admission` is filling, with the rows for them in the `ProduceTable`
-/// of this entry. Positions in these rows are in bytes from the partition's first batch.
+/// Batches of one partition in the log entry that `Admission` is filling, and their rows for the entry's
+/// `ProduceTable`. A row's position counts bytes from the partition's first batch.
 struct BatchAccumulator: Sendable {
-    /// Batches with fewer bytes are copied into a shared buffer: one large write is cheaper than many small ones.
+    /// Size in bytes below which a batch is copied into a shared buffer: one large write is cheaper than many small
+    /// ones.
     static let copyThresholdBytes = 16 << 10
 
     /// Size in bytes of the buffers for copied batches. A single growing buffer would be copied repeatedly.

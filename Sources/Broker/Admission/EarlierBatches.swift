@@ -4,6 +4,6 @@ package enum EarlierBatches: Equatable, Sendable {
     case unknown
     /// An earlier batch is not stored, and may still arrive.
     case missing
-    /// This node has refused all batches from this sequence number on permanently.
+    /// This node has permanently refused all earlier batches, beginning with the sequence number `from`.
     case refused(from: Int32)
 }

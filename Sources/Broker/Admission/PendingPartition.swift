@@ -19,7 +19,7 @@ struct PendingPartition: Sendable {
     let key: PartitionKey
     /// Offset for the next record. Valid only if `isCurrent` is true.
     var endOffset: Int64 = 0
-    /// False if all accepted batches are applied. The valid end offset is then in `PartitionState`, not in `endOffset`.
+    /// True while some accepted batches are not applied yet. Otherwise, only `PartitionState` has the valid end offset.
     var isCurrent = false
     var open = BatchAccumulator()
     /// Log entries with batches of this partition that are not applied yet, in order.

@@ -10,9 +10,10 @@ struct PendingTransactions: Sendable {
         var index = PendingPartition.openEntry
     }
 
-    /// Entries that end the transaction of a producer.
+    /// Producers whose transaction is ended by an unapplied log entry, each with the index of that entry.
     private var ending: [(producer: Int64, index: UInt64)] = []
-    /// Entries that may fence the producer of a transactional id. A nil name stands for any id.
+    /// Transactional ids whose producer may be fenced by an unapplied log entry, each with the index of that entry. A
+    /// nil name stands for any id.
     private var renewing: [(name: String?, index: UInt64)] = []
     /// Partitions that are being added to transactions, in log order.
     private var joins: [Join] = []

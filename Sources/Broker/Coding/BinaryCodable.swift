@@ -74,7 +74,7 @@ extension ByteSlice: BinaryCodable {
         writer.bytes(self)
     }
 
-    /// Copies the bytes. A slice would keep the whole log entry in memory.
+    /// Decodes the bytes into a copy. A slice would keep the whole log entry in memory.
     init(from reader: inout ByteReader) throws(DecodeError) {
         self = try reader.bytes(Int(try reader.uint32())).detached()
     }
@@ -86,7 +86,7 @@ extension Array: BinaryCodable where Element: BinaryCodable {
         for element in self { element.encode(into: &writer) }
     }
 
-    /// Does not reserve memory for all elements at once, because a wrong count could be huge.
+    /// Decodes a list. It reserves no memory in advance, because a damaged count could be huge.
     init(from reader: inout ByteReader) throws(DecodeError) {
         self = []
         for _ in 0..<(try reader.uint32()) { append(try Element(from: &reader)) }

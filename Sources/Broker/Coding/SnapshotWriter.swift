@@ -4,7 +4,7 @@ import HoldfastBytes
 struct SnapshotWriter {
     static let chunkBytes = 1 << 20
 
-    /// True if the snapshot contains the indexes of partitions, which differ from node to node.
+    /// True if the snapshot contains the offset indexes of partitions, which differ from node to node.
     let hasIndex: Bool
     private(set) var pieces: [ByteSlice] = []
     var writer = ByteWriter(capacity: 4096)

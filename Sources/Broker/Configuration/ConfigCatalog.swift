@@ -60,7 +60,7 @@ package enum ConfigCatalog {
                 + "Otherwise kept for tools: all topics share the segments of one log."),
     ]
 
-    /// Pairs of settings: the value of the brokers' setting is the default of the topics' setting.
+    /// Pairs of setting names. The value of the broker setting is the default for the topic setting.
     package static let brokerNames: [(broker: String, topic: String)] = [
         ("compression.gzip.level", "compression.gzip.level"), ("compression.lz4.level", "compression.lz4.level"),
         ("compression.type", "compression.type"), ("compression.zstd.level", "compression.zstd.level"),

@@ -74,8 +74,8 @@ extension ConfigTable {
 }
 
 extension [String] {
-    /// Returns an error if a name is repeated. Only gateways check names and values: nodes of two versions may know
-    /// different settings, but must apply each command in the same way.
+    /// An error if a setting name occurs twice; otherwise nil. The state machine checks nothing else about settings:
+    /// nodes of different versions may know different settings, but must apply each command in the same way.
     var duplicateNameError: BrokerError? {
         let sorted = sorted()
         return zip(sorted, sorted.dropFirst()).first { $0 == $1 }.map { .duplicateConfig(name: $0.0) }

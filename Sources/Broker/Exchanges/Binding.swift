@@ -1,7 +1,8 @@
 import HoldfastBytes
 import HoldfastRecords
 
-/// Identifies a queue: the number of its topic, or a number from 2^32 on for a queue in the leader's memory.
+/// Identifies a queue: the number of its topic. Exclusive queues exist only in the leader's memory, and have ids from
+/// 2^32 on.
 package typealias QueueID = UInt64
 
 /// Rule of an exchange that sends messages to a queue, or to another exchange of the same virtual host.
@@ -13,7 +14,7 @@ package struct Binding: Comparable, Sendable {
 
     package let key: ByteString
     package let destination: Destination
-    /// Sorted by name, so that their order does not make two bindings differ.
+    /// Arguments of the binding, sorted by name, so that their order does not make two bindings differ.
     let packed: PackedTable
 
     package init(key: ByteString, destination: Destination, arguments: FieldTable) {
@@ -26,7 +27,7 @@ package struct Binding: Comparable, Sendable {
 
     package var arguments: FieldTable { packed.table }
 
-    /// Memory that the binding counts as, in bytes. This includes its entries in a `BindingIndex`.
+    /// Memory charged for the binding, in bytes. This includes its entries in a `BindingIndex`.
     package var memoryBytes: Int { 512 + key.count + packed.byteCount }
 
     /// Reason why a headers exchange cannot use this binding; nil if it can.

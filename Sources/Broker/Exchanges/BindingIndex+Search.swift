@@ -3,14 +3,14 @@ import HoldfastRecords
 
 /// Destinations that a search has found, and its cost in steps. A step is about a tenth of a microsecond.
 struct BindingSearch {
-    /// Cost of a binary search.
+    /// Cost of one binary search, in steps.
     static let lookUpSteps = 8
 
     var found: [Binding.Destination] = []
     var steps = 0
     let maximumSteps: Int
 
-    /// Whether the search was too costly. `found` is then incomplete.
+    /// Whether the search has exceeded `maximumSteps`. `found` is then incomplete.
     var isOverBudget: Bool { steps > maximumSteps }
 }
 
@@ -40,10 +40,11 @@ extension BindingIndex {
         }
     }
 
-    /// Rule of a topic exchange: "*" stands for one word of the routing key, and "#" for any number of words.
+    /// Finds the bindings of a topic exchange that match `key`. In a pattern, "*" stands for one word of the routing
+    /// key, and "#" for any number of words.
     ///
-    /// The sorted patterns serve as a trie. Each prefix of a pattern is visited once, with all numbers of words that it
-    /// can stand for. So patterns with many "#" do not take exponential time.
+    /// The sorted patterns serve as a trie. Each pattern prefix is visited once, together with every count of the key's
+    /// words that the prefix can match. So patterns with many "#" do not take exponential time.
     func find(topic key: ByteString, from source: Endpoint, _ search: inout BindingSearch) {
         let dot = UInt8(ascii: ".")
         let words = key.isEmpty ? [] : key.bytes.split(separator: dot, omittingEmptySubsequences: false)
@@ -53,7 +54,7 @@ extension BindingIndex {
             search.steps += counts.count * (1 + counts.count / 16)
             for (word, reached) in Self.continuations(of: counts, in: words) {
                 var pattern = ByteString(prefix + word)
-                // The empty pattern has no words, so it is not a pattern of one empty word.
+                // The empty pattern has zero words, so it must not match a key word that is empty.
                 if reached.last == words.count, !pattern.isEmpty { find(key: pattern, from: source, &search) }
                 pattern.bytes.append(dot)
                 search.steps += BindingSearch.lookUpSteps
@@ -65,8 +66,8 @@ extension BindingIndex {
         }
     }
 
-    /// Words with which a pattern can go on, if it has matched one of `counts` words so far. Each comes with the new
-    /// counts. All lists of counts are ascending.
+    /// Returns the words that can extend a pattern prefix. `counts` lists how many of the key's `words` the prefix can
+    /// match. Each result has the same list for the extended prefix. All these lists are ascending.
     private static func continuations(
         of counts: [Int], in words: [ArraySlice<UInt8>]
     ) -> [(word: ArraySlice<UInt8>, counts: [Int])] {
@@ -79,14 +80,14 @@ extension BindingIndex {
                 result.append((words[count], [count + 1]))
                 continue
             }
-            // "#" and "*" in a routing key are matched by the first two results already.
+            // The first two results are the wildcards, which already match a literal "#" or "*" in the routing key.
             if position > 1 { result[position].counts.append(count + 1) }
         }
         return result
     }
 
-    /// Rule of a headers exchange. The message's hashes and those of the index are both sorted, so each list skips
-    /// ahead in the other. Only bindings with a common hash are decoded and tried.
+    /// Finds the bindings of a headers exchange that match `headers`. The sorted hashes of the message are intersected
+    /// with the sorted hashes of the index. Only bindings with a common hash are decoded and tested.
     func find(headers: MessageHeaders, from source: Endpoint, _ search: inout BindingSearch) {
         var tried: Set<UInt64> = []
         var position = position(ofHash: HeadersRule.always, from: source)

@@ -3,11 +3,11 @@ import HoldfastRecords
 
 /// Bindings, sorted by their exchanges and by their destinations. A change takes logarithmic time.
 ///
-/// The removal of a queue or an exchange ends its bindings at once, however many they are. `sweep` frees their memory
-/// in steps. Nodes may differ in how far they have swept, and no answer depends on that.
+/// Removing a queue or an exchange disables all its bindings at once. `sweep` later frees their memory, a few at a
+/// time. Nodes may differ in how far they have swept, but no result depends on that.
 package struct BindingIndex: Sendable {
-    /// Identifies a queue by its `QueueID`, or an exchange by a number from `firstExchange` on. Nodes may differ in the
-    /// numbers of exchanges. No number is used twice.
+    /// Id of a binding's source or destination: a `QueueID`, or an exchange id from `firstExchange` on. Exchange ids
+    /// may differ between nodes. No id is used twice.
     typealias Endpoint = UInt64
 
     final class Entry: Sendable {
@@ -16,9 +16,9 @@ package struct BindingIndex: Sendable {
         let exchange: QueueName
         let isAutoDelete: Bool
         let binding: Binding
-        /// Hashes under which `byHeader` has the entry.
+        /// Hashes under which this entry is listed in `byHeader`.
         let anchors: [UInt64]
-        /// Order in which the entries were made.
+        /// Serial number, in order of creation.
         let number: UInt64
         let payer: ByteString
 
@@ -33,25 +33,27 @@ package struct BindingIndex: Sendable {
     }
 
     private static let firstExchange: Endpoint = 1 << 62
-    /// Maximum number of hashes for one binding. Every message tries a binding with "any" and more conditions.
+    /// Maximum number of hashes for one binding. A binding with `x-match: any` and more conditions than this is tested
+    /// against every message.
     private static let maximumAnchors = 8
 
-    /// Sorted by source, key, target and arguments.
+    /// All bindings, sorted by source, key, target and arguments.
     private(set) var bySource = ChunkedArray<Entry>()
-    /// Sorted by target, source and number.
+    /// All bindings, sorted by target, source and serial number.
     private var byTarget = ChunkedArray<Entry>()
-    /// Bindings of headers exchanges, sorted by source, hash and number. A message that matches a binding meets a
-    /// condition with one of the binding's hashes.
+    /// Bindings of headers exchanges, sorted by source, hash and serial number. A binding can match a message only if
+    /// one of its hashes is in `MessageHeaders.hashes`.
     private(set) var byHeader = ChunkedArray<(hash: UInt64, entry: Entry)>()
     private(set) var endpointOfExchange: [QueueName: Endpoint] = [:]
     private var lastNumber: UInt64 = 0
-    /// Removed queues and exchanges that still have entries, as a set and in the order of their removal.
+    /// Removed queues and exchanges whose bindings `sweep` has not freed yet.
     private var removedEndpoints: Set<Endpoint> = []
+    /// The elements of `removedEndpoints`, in the order of their removal.
     private var unswept = Deque<Endpoint>()
-    /// Memory of the bindings, by the user who pays for it.
+    /// Memory of the bindings, by the user to whom it is charged.
     package internal(set) var usage = SharedUsage<ByteString>()
 
-    /// Number of bindings, with those that are not swept yet.
+    /// Number of bindings, including removed ones that `sweep` has not freed yet.
     package var count: Int { bySource.count }
     package var needsSweep: Bool { !unswept.isEmpty }
 
@@ -86,7 +88,7 @@ package struct BindingIndex: Sendable {
         return page
     }
 
-    /// Auto-delete exchanges that have a binding to `destination`, in the virtual host of `name`. They are sorted.
+    /// Returns the auto-delete exchanges with a binding to `destination`, sorted. `name` only selects the virtual host.
     package func autoDeleteSources(of destination: Binding.Destination, near name: QueueName) -> [QueueName] {
         guard let target = endpoint(of: destination, near: name) else { return [] }
         var (names, last) = ([QueueName](), Endpoint(0))
@@ -146,7 +148,7 @@ package struct BindingIndex: Sendable {
 
     // MARK: Changing
 
-    /// Does nothing if the exchange has this binding already.
+    /// Adds a binding, unless the exchange already has it. Its memory is charged to the user `payer`.
     mutating func insert(_ binding: Binding, from exchange: ExchangeDeclaration, payer: ByteString) {
         if contains(binding, from: exchange.name) { return }
         let source = register(exchange.name)
@@ -174,7 +176,8 @@ package struct BindingIndex: Sendable {
         return Self.firstExchange + lastNumber
     }
 
-    /// A binding with "all" needs only one of its conditions in the index. It gets one that few other bindings have.
+    /// Chooses the hashes under which a binding is indexed. With `x-match: all`, one condition is enough, so the
+    /// condition that the fewest other bindings share is chosen.
     private func anchors(for rule: HeadersRule, from source: Endpoint) -> [UInt64] {
         let hashes = rule.conditions.prefix(Self.maximumAnchors).map { HeadersRule.hash($0.name, $0.value) }
         guard rule.needsAll else { return rule.conditions.count > hashes.count ? [HeadersRule.always] : hashes }
@@ -186,7 +189,7 @@ package struct BindingIndex: Sendable {
         return [zip(collisions, hashes).min { $0.0 < $1.0 }?.1 ?? HeadersRule.always]
     }
 
-    /// Returns false if there is no such binding.
+    /// Removes a binding. Returns false if there is no such binding.
     @discardableResult mutating func remove(_ binding: Binding, from exchange: QueueName) -> Bool {
         guard let entry = find(binding, from: exchange) else { return false }
         remove(entry)
@@ -202,12 +205,12 @@ package struct BindingIndex: Sendable {
         usage.add(-entry.binding.memoryBytes, to: entry.payer)
     }
 
-    /// Ends all bindings from and to an exchange.
+    /// Removes all bindings from and to an exchange.
     mutating func remove(exchange: QueueName) {
         if let endpoint = endpointOfExchange.removeValue(forKey: exchange) { remove(endpoint: endpoint) }
     }
 
-    /// Ends all bindings to a queue.
+    /// Removes all bindings to a queue.
     mutating func remove(queue: QueueID) { remove(endpoint: queue) }
 
     private mutating func remove(endpoint: Endpoint) {

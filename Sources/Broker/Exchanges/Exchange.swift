@@ -20,7 +20,7 @@ package struct ExchangeDeclaration: Equatable, Sendable {
     package static let alternateArgument: ByteString = "alternate-exchange"
     /// Prefix of the names that are reserved for the `standard` exchanges.
     package static let reservedPrefix: ByteString = "amq."
-    /// Exchanges that every virtual host has. The default exchange is not among them: it has no bindings.
+    /// Exchanges that every virtual host has. The default exchange is not listed, because it has no bindings.
     package static let standard: [(name: ByteString, type: ExchangeType)] = [
         ("amq.direct", .direct), ("amq.fanout", .fanout), ("amq.headers", .headers), ("amq.match", .headers),
         ("amq.topic", .topic),
@@ -55,7 +55,7 @@ package struct ExchangeDeclaration: Equatable, Sendable {
         self.init(name: name, type: type, isDurable: true, isAutoDelete: false, isInternal: false, arguments: [:])
     }
 
-    /// Each access decodes the arguments.
+    /// Arguments of the declaration. Each access decodes them.
     package var arguments: FieldTable {
         get { owned.packed.table }
         set { (owned.packed, alternate) = (PackedTable(newValue), newValue[Self.alternateArgument]?.text) }
@@ -63,7 +63,8 @@ package struct ExchangeDeclaration: Equatable, Sendable {
 
     /// User who has declared the exchange; empty for the operator, and for a standard exchange.
     package var owner: ByteString { owned.owner }
-    /// Memory that the exchange counts as, in bytes. It is rounded up, so that exchanges stay few enough to list.
+    /// Memory charged for the exchange, in bytes. The estimate is high on purpose: it keeps the list of exchanges
+    /// short.
     package var memoryBytes: Int { 3_072 + owned.packed.byteCount + owner.count }
 
     /// The first argument that is not valid; nil if all are.

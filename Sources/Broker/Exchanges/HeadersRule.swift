@@ -1,11 +1,11 @@
 import HoldfastBytes
 import HoldfastRecords
 
-/// The arguments of a binding as a headers exchange reads them. Arguments that begin with "x-" count only with
-/// "all-with-x" and "any-with-x". An argument without a value asks only for the presence of the header.
+/// Conditions of a binding of a headers exchange, parsed from its arguments. Arguments that begin with "x-" count only
+/// if `x-match` is "all-with-x" or "any-with-x". An argument without a value requires only that the header is present.
 struct HeadersRule {
     static let matchArgument: ByteString = "x-match"
-    /// Hash under which a binding is indexed if every message must try it.
+    /// Hash under which a binding is indexed if it must be tested against every message.
     static let always: UInt64 = 0
 
     let needsAll: Bool
@@ -29,7 +29,7 @@ struct HeadersRule {
         return needsAll
     }
 
-    /// Hash of a condition (FNV-1a). Equivalent values have the same hash. Different ones may have it, too.
+    /// Hash of a condition (FNV-1a). Equivalent values have the same hash. Different values may collide.
     static func hash(_ name: ByteString, _ value: FieldValue) -> UInt64 {
         var hash: UInt64 = 0xcbf2_9ce4_8422_2325
         func add(_ word: UInt64) { hash = (hash ^ word) &* 0x100_0000_01b3 }
@@ -44,9 +44,9 @@ struct HeadersRule {
     }
 }
 
-/// The headers of one message, prepared for all headers exchanges on its way.
+/// The headers of one message, hashed once for all headers exchanges that route the message.
 struct MessageHeaders {
-    /// The last value of each name, as in RabbitMQ.
+    /// Value of each header. If a name is repeated, its last value counts, as in RabbitMQ.
     private(set) var valueOfName: [ByteString: FieldValue] = [:]
     /// Hashes of all conditions that the message meets, sorted.
     private(set) var hashes = [HeadersRule.always]

@@ -1,24 +1,25 @@
 import HoldfastBytes
 import HoldfastRecords
 
-/// Finds the queues for a message, on the leader. It also has the bindings of exclusive queues, which are not in the
-/// log.
+/// Finds the queues for a message, on the leader. The router also keeps the bindings of exclusive queues, which are not
+/// in the log.
 package struct Router: Sendable {
     /// Result of routing.
     package struct Targets: Sendable {
         /// Queues that bindings lead to, sorted, each only once.
         package var queues: [QueueID] = []
-        /// Owners of the exchanges that have passed the message to the default exchange, as their alternate exchange.
-        /// The routing keys then name queues.
+        /// Owners of the exchanges whose alternate exchange is the default exchange, and that have passed the message
+        /// to it. If there are any, the caller must also route to the queues that the routing keys name.
         package var ownersUsingDefault: [ByteString] = []
         /// Cost of the routing. A step is about a tenth of a microsecond.
         package var steps = 0
-        /// Whether routing needs too many steps. The lists are then incomplete.
+        /// Whether routing was stopped because it needed too many steps. The lists are then incomplete.
         package var isOverBudget = false
     }
 
-    /// Maximum number of routing keys whose result in a topic exchange is cached, and of destinations in all results.
+    /// Maximum number of routing keys in `topicMatches`, the cache for topic exchanges.
     private static let maximumKeys = 10_000
+    /// Maximum number of destinations in `topicMatches`, over all routing keys.
     private static let maximumDestinations = 250_000
 
     private struct CacheKey: Hashable {
@@ -33,10 +34,10 @@ package struct Router: Sendable {
     private let maximumSteps: Int
     private var topicMatches: [CacheKey: [Binding.Destination]] = [:]
     private var cachedDestinations = 0
-    /// Value of `RoutingTable.changedAt` for which `topicMatches` is right.
+    /// Value of `RoutingTable.changedAt` when `topicMatches` was filled. A new value clears that cache.
     private var changedAt: UInt64 = 0
 
-    /// `maximumSteps` limits the cost of one message.
+    /// Creates a router that spends at most `maximumSteps` on one message.
     package init(maximumSteps: Int) { self.maximumSteps = maximumSteps }
 
     package mutating func bind(_ source: ExchangeDeclaration, _ binding: Binding, payer: ByteString) {
@@ -44,7 +45,7 @@ package struct Router: Sendable {
         clearCache()
     }
 
-    /// Returns false if there is no such binding.
+    /// Removes a binding to an exclusive queue. Returns false if there is no such binding.
     package mutating func unbind(_ source: QueueName, _ binding: Binding) -> Bool {
         clearCache()
         return transient.remove(binding, from: source)
@@ -69,7 +70,7 @@ package struct Router: Sendable {
         cachedDestinations = 0
     }
 
-    /// Follows bindings and alternate exchanges from `first`. Each exchange is visited once, so cycles end.
+    /// Follows bindings and alternate exchanges from `first`. Each exchange is visited once, so a cycle does no harm.
     package mutating func route(
         from first: ExchangeDeclaration, keys: [ByteString], headers: FieldTable?, _ table: RoutingTable
     ) -> Targets {
@@ -127,7 +128,8 @@ package struct Router: Sendable {
         }
     }
 
-    /// Calls `body` for the bindings in the log, and for those to exclusive queues.
+    /// Calls `body` with each index that has the exchange: the replicated bindings, and the bindings to exclusive
+    /// queues.
     private func withIndexes(
         of exchange: ExchangeDeclaration, _ table: RoutingTable, _ body: (BindingIndex, BindingIndex.Endpoint) -> Void
     ) {

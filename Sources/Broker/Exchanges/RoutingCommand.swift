@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// Commands that change exchanges and bindings. They are idempotent.
 package enum RoutingCommand: Equatable, Sendable {
-    /// Keeps an existing exchange of the same name as it is.
+    /// Creates an exchange. Does nothing if an exchange with this name exists.
     case declare(ExchangeDeclaration)
     /// Deletes an exchange and all bindings from and to it. With `ifUnused`, an exchange with bindings is refused.
     case delete(QueueName, ifUnused: Bool)

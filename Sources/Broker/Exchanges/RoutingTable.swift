@@ -1,20 +1,20 @@
 import HoldfastBytes
 
-/// Exchanges and their bindings. A standard exchange, such as `amq.topic`, is stored only from its first binding on.
+/// Exchanges and their bindings. A standard exchange, such as `amq.topic`, is not stored until it gets a binding.
 package struct RoutingTable: Sendable {
-    /// Limits for the whole cluster. The leader refuses earlier, by the memory that each user may have (`usage`).
+    /// Limits for the whole cluster. Normally a user reaches the memory limit first, which the leader checks (`usage`).
     static let maximumExchanges = 100_000
     static let maximumBindings = 500_000
-    /// Number of ended bindings that each deletion frees at once. `Broker.sweepBindings` frees the others.
+    /// Number of removed bindings that each deletion frees at once. `Broker.sweepBindings` frees the rest later.
     private static let sweptAtOnce = 8
 
-    /// Sorted by name.
+    /// Stored exchanges, sorted by name.
     private(set) var exchanges = ChunkedArray<ExchangeDeclaration>()
     package private(set) var bindings = BindingIndex()
     /// Log index of the last change.
     private(set) var changedAt: UInt64 = 0
 
-    /// Memory of exchanges and bindings, by the user who pays for it.
+    /// Memory of exchanges and bindings, by the user to whom it is charged.
     package var usage: SharedUsage<ByteString> { bindings.usage }
 
     /// The exchange with this name; nil if there is none.
@@ -33,8 +33,8 @@ package struct RoutingTable: Sendable {
         exchanges.element(at: position(of: name)).flatMap { $0.name == name ? $0 : nil }
     }
 
-    /// User who pays for the memory of a binding: the owner of its destination. For a destination without an owner, it
-    /// is the owner of the source. Nil if the source's virtual host has no such destination.
+    /// User who is charged for the memory of a binding: the owner of the destination, or else the owner of the source.
+    /// Nil if the destination does not exist in the source's virtual host.
     func payer(for binding: Binding, from source: QueueName, _ directory: TopicDirectory) -> ByteString? {
         let owner: ByteString?
         switch binding.destination {
@@ -85,7 +85,7 @@ package struct RoutingTable: Sendable {
             if case .queue = binding.destination { return .refused(.unknownTopic) }
             return .refused(.unknownExchange)
         }
-        // All nodes must give the same answer, so the count must be exact here.
+        // Nodes may differ in how far they have swept. So sweep fully first: all nodes must refuse at the same count.
         if bindings.count >= Self.maximumBindings { sweep(limit: .max) }
         if bindings.count >= Self.maximumBindings { return .refused(.tooMany("bindings", limit: Self.maximumBindings)) }
         guard let exchange = self[source] else { return .refused(.unknownExchange) }
@@ -114,7 +114,7 @@ extension RoutingTable {
             }
             lists.append(try reader.read())
         }
-        // A binding may lead to a later exchange, whose owner pays for it.
+        // Bindings are inserted after all exchanges, because a binding is charged to the owner of its destination.
         for (exchange, list) in zip(exchanges, lists) {
             for binding in list {
                 let payer = payer(for: binding, from: exchange.name, directory)
@@ -125,12 +125,12 @@ extension RoutingTable {
 }
 
 extension Broker {
-    /// User who pays for the memory of a binding; nil if its destination is missing.
+    /// User who is charged for the memory of a binding; nil if the binding's destination does not exist.
     package func payer(for binding: Binding, from source: QueueName) -> ByteString? {
         routing.payer(for: binding, from: source, directory)
     }
 
-    /// Frees about `limit` bindings of deleted queues and exchanges. This changes no answer and no snapshot.
+    /// Frees about `limit` bindings of deleted queues and exchanges. This changes no command's result and no snapshot.
     package mutating func sweepBindings(limit: Int) {
         if routing.bindings.needsSweep { state.routing.sweep(limit: limit) }
     }

@@ -41,6 +41,6 @@ extension Broker {
         }
     }
 
-    /// Names of `allGroups`, not sorted. A name may appear twice, which makes this much faster.
+    /// Names of all consumer groups, not sorted. This is much faster than `allGroups`, but a name may appear twice.
     package var groupNames: [String] { state.groups.elements.map { $0.name } + state.offsets.elements.map { $0.name } }
 }

@@ -2,11 +2,11 @@ import HoldfastBytes
 
 /// The members of a consumer group. In the classic protocol, they are stored after each complete rebalance.
 package struct ConsumerGroup: Equatable, Sendable, Named {
-    /// Members that use the classic protocol. There are none if the group uses the consumer protocol.
+    /// Members that use the classic protocol. The generation has no members if the group uses the consumer protocol.
     package internal(set) var generation: GroupGeneration
     /// Members of a group that uses the consumer protocol (KIP-848). Nil if the group uses the classic protocol.
     package internal(set) var membership: ConsumerMembership?
-    /// Time when the last member left or the group was created (milliseconds since 1970). Unused while it has members.
+    /// Time when the last member left or the group was created (milliseconds since 1970). Only used for empty groups.
     package internal(set) var emptySince: Int64
 
     package var name: String { generation.group }
@@ -38,7 +38,7 @@ package struct ConsumerGroup: Equatable, Sendable, Named {
 /// The members of a group that uses the classic protocol, and the partitions that each of them reads.
 package struct GroupGeneration: Equatable, Sendable {
     package let group: String
-    /// Number of the generation. It grows with each rebalance; 0 if the group never had members.
+    /// Kafka's generation id. It grows with each rebalance; 0 if the group never had members.
     package var number: Int32
     /// Kind of the members, such as "consumer" or "connect"; empty if the group never had members.
     package var protocolType: String

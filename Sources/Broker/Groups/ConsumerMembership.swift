@@ -75,8 +75,8 @@ package struct ConsumerMember: Equatable, Sendable {
     package var pattern: String?
     /// Name of the assignor that the member asks for; nil if it does not ask for one.
     package var assignor: String?
-    /// Last epoch of the group that the member has reached; 0 if none, `staticLeaveEpoch` while a static member has
-    /// left temporarily.
+    /// Last epoch of the group that the member has reached; 0 if none. The value is `staticLeaveEpoch` while a static
+    /// member is temporarily away.
     package var epoch: Int32
     package var previousEpoch: Int32
     /// Partitions that the member may read, sorted.
@@ -89,7 +89,7 @@ package struct ConsumerMember: Equatable, Sendable {
     /// counts as assigned in `epoch`. Partitions that the member has given up may still be listed.
     package var assignmentEpochs: [AssignmentEpoch] = []
     /// Metadata of a member that uses the classic protocol; nil for the consumer protocol. During a migration, a group
-    /// has both kinds.
+    /// has members of both protocols.
     package var classic: ClassicMemberMetadata?
 
     package static let staticLeaveEpoch: Int32 = -2
@@ -183,7 +183,7 @@ package struct ConsumerMembershipChange: Equatable, Sendable {
 
     var hasAssignmentEpochs: Bool { changed.contains { !$0.assignmentEpochs.isEmpty } }
 
-    /// The change as a cluster at `level` can store it.
+    /// Returns the change without the fields that a cluster at `level` cannot store.
     package func limited(to level: ClusterLevel) -> ConsumerMembershipChange {
         var change = self
         if level < .transactionsV2 {

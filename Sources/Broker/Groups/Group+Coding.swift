@@ -106,7 +106,7 @@ extension AssignmentEpoch: BinaryCodable {
 }
 
 extension ConsumerMember {
-    /// Reads the assignment epochs. They are stored apart from the member, because older levels do not have them.
+    /// Reads the assignment epochs. They are encoded separately, because older cluster levels do not store them.
     mutating func restoreEpochs(from reader: inout ByteReader) throws(DecodeError) {
         assignmentEpochs = try reader.read()
         if !assignmentEpochs.isAscending({ $0.key < $1.key }) { throw .badValue("order of assignment epochs", 0) }

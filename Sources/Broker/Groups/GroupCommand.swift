@@ -1,7 +1,7 @@
 import HoldfastBytes
 
 package enum GroupCommand: Equatable, Sendable {
-    /// Stores the members of a group that uses the classic protocol, after a rebalance or when the last one has left.
+    /// Stores the members of a group with the classic protocol, after a rebalance or when the last member has left.
     case store(GroupGeneration)
     /// Stores a change of a group that uses the consumer protocol (KIP-848).
     case change(ConsumerMembershipChange)

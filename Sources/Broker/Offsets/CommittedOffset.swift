@@ -11,7 +11,7 @@ package struct CommittedOffset: Equatable, Sendable {
     /// Time of the commit by the log's clock, in milliseconds since 1970.
     package internal(set) var committedAt: Int64
 
-    /// In a command, `committedAt` has no meaning: `apply` sets the time.
+    /// Creates a committed offset. In a command, `committedAt` is ignored: `apply` sets the time.
     package init(
         key: PartitionKey, offset: Int64, leaderEpoch: Int32 = -1, metadata: String = "", committedAt: Int64 = 0
     ) {

@@ -1,7 +1,8 @@
 import HoldfastBytes
 
 extension Broker {
-    /// State of a partition; nil if there is no such partition. Do not keep the state: `apply` would have to copy it.
+    /// State of a partition; nil if there is no such partition. Release the result before `apply`, to avoid a
+    /// copy-on-write.
     package func partition(_ key: PartitionKey) -> PartitionState? {
         guard let slot = directory.slot(key.topic), Int(key.partition) < directory.topics[slot].partitions.count else {
             return nil
@@ -10,12 +11,13 @@ extension Broker {
     }
 
     /// Finds the batches from `offset` on in the log, and appends their locations to `ranges`. The first range may
-    /// begin before `offset`: `RecordBatch.window` cuts it.
+    /// begin before `offset`: `RecordBatch.window` drops the earlier batches.
     ///
-    /// Together, the ranges have at most `maximumBytes`, but the first one is always added: it has up to 128 KiB, or
-    /// one larger batch. No range begins at or after `limit`. If `limit` is the last stable offset, none ends after it.
+    /// Together, the ranges have at most `maximumBytes`. The first range is added in any case: it has up to 128 KiB, or
+    /// one larger batch. No range begins at or after `limit`. If `limit` is the last stable offset, no range ends after
+    /// it.
     ///
-    /// If the result is `.sealed`, the index for `offset` is on disk: read it, and call `OffsetIndex.locate`.
+    /// If the result is `.sealed`, the offset index for `offset` is on disk: read it, and call `OffsetIndex.locate`.
     package func locate(
         _ key: PartitionKey, from offset: Int64, before limit: Int64 = .max, maximumBytes: Int,
         into ranges: inout [StoredRange]
@@ -32,8 +34,8 @@ extension Broker {
         directory.topics.lazy.compactMap { topic in topic.partitions.lazy.compactMap(\.lowestLiveIndex).min() }.min()
     }
 
-    /// Finds records that may be stored in one of the log entries `indexes`, which must be ascending. Each result names
-    /// the entries with its batches. The results of a partition are ascending.
+    /// Finds the records that may be stored in the log entries `indexes`, which must be ascending. Each result has a
+    /// range of offsets, and the range of log entries that store them. The results for one partition are ascending.
     package func records(near indexes: [UInt64]) -> [(records: PartitionOffsets, entries: ClosedRange<UInt64>)] {
         var found: [(records: PartitionOffsets, entries: ClosedRange<UInt64>)] = []
         for topic in directory.topics {
@@ -53,8 +55,9 @@ extension Broker {
         return found
     }
 
-    /// Removes the offset index for log entries up to `index` from memory. It must be on disk. A partition with more
-    /// than `maximumIndexCheckpoints` checkpoints merges some of them; the minimum is 4.
+    /// Removes the offset index for log entries up to `index` from memory, and keeps a summary (`IndexCheckpoint`).
+    /// That part of the offset index must be on disk. Partitions with more than `maximumIndexCheckpoints` (at least 4)
+    /// summaries merge some of them.
     package mutating func seal(through index: UInt64, maximumIndexCheckpoints: Int = .max) {
         state.directory.seal(through: index, maximumIndexCheckpoints: maximumIndexCheckpoints)
     }
@@ -63,8 +66,7 @@ extension Broker {
         directory.unsealed.lazy.compactMap { partition($0)?.lowestIndexInMemory }.min()
     }
 
-    /// Number of offset index rows in memory (`PartitionIndex`), and of checkpoints for the rows on disk
-    /// (`IndexCheckpoint`).
+    /// Size of all offset indexes in memory: the number of rows, and the number of `IndexCheckpoint` summaries.
     package var indexSize: (rows: Int, checkpoints: Int) {
         var size = (rows: 0, checkpoints: 0)
         for topic in directory.topics {

@@ -2,12 +2,12 @@ extension Broker {
     /// Commands that delete a topic's old records, as its settings `retention.ms` and `retention.bytes` demand. `time`
     /// is the current time in milliseconds since 1970; if it is nil, only `retention.bytes` counts.
     ///
-    /// As in Kafka, the oldest records are deleted first, and many at a time: all batches that the partition has in one
-    /// log segment, or a few batches if they are new. They are deleted in two cases:
+    /// As in Kafka, the oldest records are deleted first, in groups. A group is all batches of the partition in one old
+    /// log segment, or a few adjacent batches in a recent segment. A group is deleted in two cases:
     ///
-    /// - Without them, the partition still has at least as many bytes as `retention.bytes` says.
-    /// - All of them are older than `retention.ms`. Unlike in Kafka, they must also have been *stored* for that time.
-    ///   Otherwise records copied with their old timestamps would be deleted before anybody reads them.
+    /// - Without the group, the partition still has at least `retention.bytes` bytes.
+    /// - All its records are older than `retention.ms`. Unlike in Kafka, they must also have been *stored* for that
+    ///   time. Otherwise records copied with their old timestamps would be deleted before anybody reads them.
     ///
     /// Records from the first open transaction on are always kept.
     package func retention(ofTopic number: UInt32, at time: Int64?) -> [Command] {
@@ -22,7 +22,7 @@ extension Broker {
 }
 
 private struct RetentionLimit {
-    /// Time in milliseconds since 1970. Records with earlier timestamps are too old.
+    /// Retention cutoff in milliseconds since 1970. Records with earlier timestamps are too old.
     var oldest = Int64.min
     /// Log index of the last entry that was stored at least `retention.ms` ago; 0 if there is none.
     var lastIndex: UInt64 = 0
@@ -42,8 +42,8 @@ private struct RetentionLimit {
 }
 
 extension PartitionState {
-    /// Size in bytes of batches that retention by size does not count, because some of them may have been replaced. For
-    /// old log segments, only the total size of a partition's batches is known, not which of them are still in use.
+    /// Size in bytes of the batches that `retention.bytes` ignores, because some of them may have been replaced. For an
+    /// old log segment, only the total size of the partition's batches is known, including replaced batches.
     private var sharedByteCount: Int64 {
         (1..<runCount).reduce(0) { sum, number in
             guard let checkpoint = run(number).checkpoints.first, checkpoint.baseOffset < runEnd(number - 1) else {
@@ -60,7 +60,8 @@ extension PartitionState {
         forEachBatchGroup { group in
             let byteCount = group.baseOffset < before ? 0 : group.byteCount
             before = group.endOffset
-            // A move in the log does not reset the age of records: the time when they were first stored counts.
+            // Records that were copied to the end of the log keep their age: the time when they were first stored
+            // counts.
             let stored = storedBefore.index(before: group.endOffset) ?? group.lastIndex
             guard limit.isTooOld(group.maxTimestamp, through: stored) || kept - byteCount >= limit.bytes else {
                 start = group.baseOffset

@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastRecords
 
-/// Offsets of one partition.
+/// A range of offsets in one partition.
 package struct PartitionOffsets: Equatable, Sendable {
     package let key: PartitionKey
     package let offsets: Range<Int64>
@@ -12,14 +12,14 @@ package struct PartitionOffsets: Equatable, Sendable {
     }
 }
 
-/// Builds payloads that replace damaged ones in a new log. Empty batches replace the lost ones, so all other records
-/// keep their offsets.
+/// Builds payloads that replace damaged log entries when a log is rebuilt. Empty batches replace the lost batches, so
+/// all other records keep their offsets.
 package enum DamagedCommand {
-    /// Replaces the damaged batches of `payload`, whose CRC-32C should be `checksum`. Returns nil if anything else is
-    /// damaged.
+    /// Replaces the damaged batches of `payload` by empty batches. Returns the new payload and the lost offsets; nil if
+    /// anything else is damaged. `checksum` is the CRC-32C of the undamaged payload.
     ///
-    /// A CRC is linear: damage changes the checksum of a batch by the same bits as the running checksum of the payload.
-    /// So these bits are taken out again. If the result is `checksum`, the command and all other batches are intact.
+    /// A CRC is linear: damage flips the same bits in a batch's checksum as in the payload's running checksum. So this
+    /// function flips them back. If the result is `checksum`, the command and all other batches are intact.
     package static func repair(
         _ payload: ByteSlice, checksum: UInt32
     ) -> (payload: ByteSlice, lost: [PartitionOffsets])? {
@@ -59,7 +59,7 @@ package enum DamagedCommand {
         return (joined(table.encode(kind, tail: tail), batches.finish()), lost)
     }
 
-    /// Payload that appends `gaps` without any record. Each gap has less than 2^32 offsets.
+    /// Returns a payload that fills `gaps` with empty batches. Each gap must have fewer than 2^32 offsets.
     package static func filling(_ gaps: [PartitionOffsets]) -> ByteSlice {
         var (table, batches) = (ProduceTable(items: []), ByteWriter())
         for gap in gaps {

@@ -1,11 +1,11 @@
-/// Summary of a partition's offset index (`PartitionIndex`) for one old log segment. It replaces the rows in memory.
-/// The rows stay on disk, in the index files of the segments with the log entries `index ... lastIndex`. These can be
-/// several segments: checkpoints are merged when there are many, and a snapshot may come from a node with other
-/// segments.
+/// Summary that stays in memory when a partition's offset index (`PartitionIndex`) for an old log segment is unloaded.
+/// The full offset index is on disk, in the index files of the segments with the log entries `index ... lastIndex`.
+/// There can be several such segments: checkpoints get merged, and a snapshot may come from a node with other segments.
 struct IndexCheckpoint: Hashable, Sendable {
     var baseOffset: Int64
-    /// Log indexes of the entries with the first and the last batch.
+    /// Log index of the entry with the first batch.
     var index: UInt64
+    /// Log index of the entry with the last batch.
     var lastIndex: UInt64
     var maxTimestamp: Int64
     /// Total size of the batches, in bytes.

@@ -1,11 +1,11 @@
-/// Offset index (`PartitionIndex`) of one partition for one log segment, in slices. A slice covers consecutive offsets.
-/// Batches that replace others have their own slices, so slices may overlap.
+/// Offset index of one partition for one log segment, in slices. A slice covers consecutive offsets. Batches that were
+/// stored again by a compaction or a move get their own slices, so slices may overlap.
 package struct OffsetIndexSlices: Sendable {
     let slices: [OffsetIndex]
 
     package init(_ slices: [OffsetIndex]) { self.slices = slices }
 
-    /// The slice that contains `offset`; nil if none. If several do, the last one has the newest batches.
+    /// The slice that contains `offset`; nil if none does. If several do, returns the slice with the newest batches.
     package func offsetIndex(holding offset: Int64) -> OffsetIndex? {
         return slices.last { $0.holds(offset) }
     }
@@ -24,7 +24,7 @@ package struct OffsetIndex: Sendable {
 
     package init() {}
 
-    /// Adds a row. If it does not continue the last row, it is ignored: `apply` has refused its batches, too.
+    /// Adds a row to the index. A row that does not begin at `endOffset` is ignored: `apply` has refused its batches.
     mutating func append(_ row: PartitionIndex.Item, recordCount: UInt32, joins: Bool = true) {
         if !index.isEmpty && row.baseOffset != endOffset { return }
         index.append(row, joins: joins)
@@ -36,7 +36,7 @@ package struct OffsetIndex: Sendable {
         return first.baseOffset <= offset && offset < endOffset
     }
 
-    /// Finds batches like `Broker.locate`, but only in these rows. One of them must contain `offset`.
+    /// Finds batches like `Broker.locate`, but only in this offset index, which must contain `offset`.
     package func locate(
         from offset: Int64, before limit: Int64 = .max, maximumBytes: Int, into ranges: inout [StoredRange]
     ) {
@@ -48,7 +48,7 @@ package struct OffsetIndex: Sendable {
         index.range(reaching: timestamp, from: offset, end: endOffset)
     }
 
-    /// Largest timestamp of the batches from `offset` on. One row must contain `offset`.
+    /// Largest timestamp of the batches from `offset` on. The index must contain `offset`.
     package func maxTimestamp(from offset: Int64) -> Int64 {
         var ranges: [StoredRange] = []
         locate(from: offset, maximumBytes: .max, into: &ranges)

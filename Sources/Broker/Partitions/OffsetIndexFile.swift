@@ -4,8 +4,7 @@ import HoldfastBytes
 ///
 ///      0 magic u32 | 4 CRC-32C of bytes 8 up to the end of the slice table | 8 version u32 | 12 number of slices u32
 ///     16 first entry u64 | 24 last entry u64 | 32 checksum of all log entries up to the last entry u64
-///     40 slice table, 32 bytes for each slice of rows (`OffsetIndexSlices`), sorted by topic, partition and first
-///     entry:
+///     40 slice table, 32 bytes for each slice (`OffsetIndexSlices`), sorted by topic, partition and first entry:
 ///        topic u32, partition u32, number of its first row u32, row count u32, offset after the last row i64,
 ///        CRC-32C of its rows u32, zero u32
 ///     rows, 32 bytes each: log index u64, base offset i64, max timestamp i64, position u32, length u32
@@ -67,8 +66,8 @@ package enum OffsetIndexFile {
         return writer.finish()
     }
 
-    /// Size of the header and the slice table, in bytes. `header` has the first `headerSize` bytes of the file. Nil if
-    /// the file does not belong to the segment with these entries.
+    /// Size of the header and the slice table, in bytes. `header` has the first `headerSize` bytes of the file. Returns
+    /// nil unless the header names the log entries `first ... last` and the checksum `chain`.
     package static func headLength(_ header: ByteSlice, first: UInt64, last: UInt64, chain: UInt64) -> Int? {
         guard header.count >= headerSize, header.uint32(at: 0) == magic, header.uint32(at: 8) == version,
             header.uint64(at: 16) == first, header.uint64(at: 24) == last, header.uint64(at: 32) == chain
@@ -76,8 +75,9 @@ package enum OffsetIndexFile {
         return headerSize + Int(header.uint32(at: 12)) * slotSize
     }
 
-    /// Version in `header` if this build cannot read it, and the number of bytes that `isIntact` must confirm. All
-    /// versions keep the meaning of the first 16 bytes.
+    /// Detects a file whose format version this build cannot read; returns nil for any other file. `headLength` is the
+    /// size of the header and the slice table: pass these bytes to `isIntact` to rule out damage. The first 16 bytes
+    /// have the same meaning in all versions.
     package static func unknownVersion(_ header: ByteSlice) -> (version: UInt32, headLength: Int)? {
         guard header.count >= headerSize, header.uint32(at: 0) == magic, header.uint32(at: 8) != version else {
             return nil
@@ -85,13 +85,13 @@ package enum OffsetIndexFile {
         return (header.uint32(at: 8), headerSize + Int(header.uint32(at: 12)) * slotSize)
     }
 
-    /// True if the checksum of `head`, the header and the slice table, is right.
+    /// True if `head` has the right checksum. `head` is the file's header and slice table.
     package static func isIntact(head: ByteSlice) -> Bool {
         head.count >= headerSize && (head.count - headerSize) % slotSize == 0
             && CRC32C.checksum(head.dropFirst(8)) == head.uint32(at: 4)
     }
 
-    /// Locations of a partition's rows in a file of `size` bytes; nil if the file is too short. `head` has the header
+    /// Locations of a partition's slices in a file of `size` bytes; nil if the file is too short. `head` has the header
     /// and the slice table, which must be intact.
     package static func extents(of key: PartitionKey, head: ByteSlice, size: UInt64) -> [Extent]? {
         let keys = (0..<(head.count - headerSize) / slotSize).lazy.map { self.key(head, slot: $0) }
@@ -99,7 +99,7 @@ package enum OffsetIndexFile {
         return fitting((first..<keys.count).prefix { keys[$0] == key }, head, size)
     }
 
-    /// Locations of the rows of all partitions in a file of `size` bytes; nil if the file is too short.
+    /// Locations of the slices of all partitions in a file of `size` bytes; nil if the file is too short.
     package static func extents(head: ByteSlice, size: UInt64) -> [Extent]? {
         fitting(0..<(head.count - headerSize) / slotSize, head, size)
     }
@@ -122,7 +122,7 @@ package enum OffsetIndexFile {
             endOffset: head.int64(at: start + 16))
     }
 
-    /// Decodes the rows at `extent`; nil if they are damaged.
+    /// Decodes the slice of the offset index that was read at `extent`; nil if the bytes are damaged.
     package static func decode(_ bytes: ByteSlice, at extent: Extent) -> OffsetIndex? {
         guard bytes.count == extent.byteCount, CRC32C.checksum(bytes) == extent.checksum else { return nil }
         var rows = OffsetIndex()

@@ -1,7 +1,7 @@
 import HoldfastBytes
 
 extension PartitionIndex {
-    /// Replaces the index rows for log entries up to `index` by one `IndexCheckpoint`, which takes less memory.
+    /// Replaces the offset index for log entries up to `index` by one `IndexCheckpoint`, which takes less memory.
     mutating func seal(through index: UInt64) {
         guard let first, first.index <= index else { return }
         var checkpoint = IndexCheckpoint(baseOffset: first.baseOffset, index: first.index, lastIndex: first.index)
@@ -21,9 +21,9 @@ extension PartitionIndex {
         checkpoints.append(checkpoint)
     }
 
-    /// Merges adjacent checkpoints if there are more than `maximum`, which is at least 4. A merged checkpoint has at
-    /// most 4 / `maximum` of all bytes and of all log entries. Retention deletes whole checkpoints, so it may be late
-    /// by that fraction.
+    /// Merges adjacent checkpoints if there are more than `maximum`, which is at least 4. A merged checkpoint covers at
+    /// most the fraction 4 / `maximum` of all bytes and of all log entries. Retention deletes whole checkpoints, so it
+    /// may keep that fraction too long.
     mutating func mergeCheckpoints(maximum: Int) {
         guard checkpoints.count > maximum else { return }
         let bytes = byteCount / Int64(maximum / 4)
@@ -54,7 +54,7 @@ extension PartitionIndex {
         checkpoints.removeFirst(gone)
     }
 
-    /// Location on disk of the index row for `offset`; nil if the row is in memory.
+    /// Location on disk of the offset index for `offset`; nil if that part of the index is in memory.
     func sealedLocation(of offset: Int64) -> SealedIndexLocation? {
         if let first, first.baseOffset <= offset { return nil }
         let position = checkpoints.lowerBound { $0.baseOffset <= offset } - 1
@@ -73,7 +73,7 @@ extension PartitionIndex {
         return range(reaching: timestamp, from: offset, end: end).map { .found($0) } ?? .none
     }
 
-    /// Largest timestamp in the index; with `limit`, the largest below `limit`. It may be that of a deleted record.
+    /// Largest timestamp in the index, or the largest below `limit` if given. It may come from a deleted record.
     func maxTimestamp(below limit: Int64? = nil) -> Int64? {
         var largest: Int64?
         func record(_ timestamp: Int64) {

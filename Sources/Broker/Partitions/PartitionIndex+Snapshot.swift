@@ -32,7 +32,7 @@ extension PartitionIndex {
         }
     }
 
-    /// Restores an index from a snapshot. Rows are not merged, so that nodes have equal rows for the same batches.
+    /// Restores an offset index from a snapshot. Its rows are not merged, so that they stay equal on all nodes.
     init(from reader: inout ByteReader, end: Int64) throws(DecodeError) {
         try restoreCheckpoints(from: &reader, end: end)
         let count = try Self.count(&reader, minimumSize: 5)

@@ -1,7 +1,7 @@
 import HoldfastBytes
 
 /// Offset index of a partition: maps offsets to the locations of batches in the log. Each row (`Item`) covers adjacent
-/// batches. Only the rows for the newest log segments are in memory; each older segment has a `IndexCheckpoint`
+/// batches. The index is in memory only for the newest log segments; each older segment has an `IndexCheckpoint`
 /// instead. Rows are kept in chunks, so that copy-on-write copies only one chunk.
 package struct PartitionIndex: Sendable {
     /// Row of the index: location of adjacent batches in a log entry. Their offsets end where the next row begins.
@@ -18,8 +18,8 @@ package struct PartitionIndex: Sendable {
         var maxTimestamp: Int64
     }
 
-    /// Adjacent batches share an index row up to this total size, in bytes. With a larger size, fetches would read more
-    /// than they need. With a smaller one, there would be more rows.
+    /// Adjacent batches share an index row up to this total size, in bytes. A larger size would make fetches read more
+    /// than they need. A smaller size would make the index larger.
     package static let mergedBytes = 128 << 10
     static let chunkItems = 512
 
@@ -27,7 +27,7 @@ package struct PartitionIndex: Sendable {
     var checkpoints: [IndexCheckpoint] = []
     var chunks: [Chunk] = []
     var itemCount = 0
-    /// Size of all batches, in bytes. Deleted batches still count if they share a `IndexCheckpoint` with others.
+    /// Size of all batches, in bytes. Deleted batches still count if their `IndexCheckpoint` also covers live batches.
     var byteCount: Int64 = 0
 
     var first: Item? { chunks.first?.items.first }
@@ -36,8 +36,8 @@ package struct PartitionIndex: Sendable {
     var isEmpty: Bool { chunks.isEmpty && checkpoints.isEmpty }
     var last: Item? { chunks.last?.items.last }
 
-    /// Adds a row. If `joins` is true, the new row may be merged with the last one. Batches of one row are always read
-    /// together. So `joins` is false for batches of transactions, which some consumers may not read yet.
+    /// Adds a row. If `joins` is true, the new row may be merged into the last row. Batches of one row are always read
+    /// together. So `joins` is false for transactional batches, which read-committed consumers may not read yet.
     mutating func append(_ item: Item, joins: Bool = true) {
         byteCount += Int64(item.length)
         guard let lastChunk = chunks.indices.last, let last = chunks[lastChunk].items.last else { return add(item) }
@@ -57,7 +57,7 @@ package struct PartitionIndex: Sendable {
         add(item)
     }
 
-    /// Adds a row from a snapshot or an index file. It is never merged with the last one.
+    /// Adds a row from a snapshot or an index file, without merging it into the last row.
     mutating func restore(_ item: Item) {
         byteCount += Int64(item.length)
         add(item)
@@ -96,7 +96,7 @@ package struct PartitionIndex: Sendable {
         for item in items { byteCount -= Int64(item.length) }
     }
 
-    /// Finds batches like `Broker.locate`. The row for `offset` must be in memory. The last row ends at `end`.
+    /// Finds batches like `Broker.locate`. The row for `offset` must be in memory. `end` is the index's end offset.
     func locate(
         from offset: Int64, before limit: Int64, end: Int64, maximumBytes: Int, into ranges: inout [StoredRange]
     ) {
@@ -120,7 +120,7 @@ package struct PartitionIndex: Sendable {
         }
     }
 
-    /// Like `search`, but only for the rows in memory; nil if no batches are found.
+    /// Like `search`, but only in the part of the index that is in memory; nil if no batches are found.
     func range(reaching timestamp: Int64, from offset: Int64, end: Int64) -> StoredRange? {
         guard let first else { return nil }
         let start = offset <= first.baseOffset ? Cursor(chunk: 0, item: 0) : cursor(holding: offset)

@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Identifies a partition by the number of its topic and its own number in this topic. Topic numbers are never reused.
+/// Identifies a partition by its topic's number and its index in that topic. Topic numbers are never reused.
 package struct PartitionKey: Hashable, Comparable, Sendable {
     package let topic: UInt32
     package let partition: UInt32

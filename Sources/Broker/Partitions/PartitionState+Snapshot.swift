@@ -33,7 +33,7 @@ extension PartitionState {
         try requireBytes()
     }
 
-    /// Restores `moved`. Returns the offset where its last element ends and `index` begins.
+    /// Restores `moved` from a snapshot. Returns the offset at which the moved runs end and the last run begins.
     private mutating func restoreMoved(from reader: inout ByteReader) throws(DecodeError) -> Int64 {
         let count = try reader.uint8()
         if count > MovedRun.maximum { throw .badValue("moved runs", Int64(count)) }

@@ -5,20 +5,20 @@ package struct PartitionState: Sendable {
     package internal(set) var leaderEpochs = LeaderEpochs()
     package internal(set) var producers = ProducerTable()
     package internal(set) var transactions = PartitionTransactions()
-    /// Hash of all index rows ever added for this partition. Unlike the rows in memory, it is equal on all nodes.
+    /// Hash of all rows ever added to the offset index. It is equal on all nodes, whatever part of the index is loaded.
     var offsetIndexDigest = StateDigest()
-    /// Index of the partition's last part, to which new batches are appended.
+    /// Offset index of the partition's last run (see `MovedRun`), to which new batches are appended.
     var index = PartitionIndex()
-    /// Indexes of the parts before the last one. Their batches were moved to a later log entry, or compacted.
+    /// Earlier parts of the partition, whose batches were copied to later log entries by a move or a compaction.
     var moved: [MovedRun] = []
-    /// Counter that grows with each replacement of batches. A replacement is refused if it has changed since the leader
-    /// read the batches.
+    /// Counter that grows with each `Replacement`. A replacement is refused if the counter has changed since the leader
+    /// read the old batches.
     package internal(set) var generation: UInt64 = 0
-    /// Log indexes at which moved records were first stored. Retention and compaction use this time, not that of the
-    /// move.
+    /// Log indexes at which moved records were first stored. Retention and compaction measure a record's age from that
+    /// entry, not from the move.
     var storedBefore = StorageMarks()
     package internal(set) var cleaning = CleaningState()
-    /// True if this partition is in `TopicDirectory.unsealed`, because it may have index rows in memory.
+    /// True if this partition is in `TopicDirectory.unsealed`, because part of its offset index may be in memory.
     var isInUnsealedList = false
 
     init() {}
@@ -33,15 +33,15 @@ package struct PartitionState: Sendable {
         }
     }
 
-    /// Log index of the oldest entry that has a row of the partition's index in memory; nil if none has.
+    /// Log index of the oldest entry whose offset index is in memory; nil if the partition's whole index is on disk.
     var lowestIndexInMemory: UInt64? {
         moved.reduce(index.first?.index) { lowest, run in
             run.index.first.map { min($0.index, lowest ?? $0.index) } ?? lowest
         }
     }
 
-    /// Checkpoints are merged only while no batch was ever replaced. Only then can a binary search find a row's
-    /// segment.
+    /// Replaces the offset index for log entries up to `entry` by checkpoints. Checkpoints are merged only if no batch
+    /// was ever replaced: only then can a binary search find the log segment of an offset.
     mutating func seal(through entry: UInt64, maximumIndexCheckpoints: Int) {
         for run in moved.indices { moved[run].index.seal(through: entry) }
         index.seal(through: entry)
@@ -52,8 +52,8 @@ package struct PartitionState: Sendable {
     package func search(reaching timestamp: Int64, from offset: Int64) -> TimeSearch {
         let offset = max(offset, logStartOffset)
         for number in run(holding: offset)..<runCount {
-            // The first `IndexCheckpoint` of an index may also stand for batches that were replaced since. Their
-            // offsets now belong to the index before this one, so the search begins where that index ends.
+            // The first `IndexCheckpoint` of a run may also cover batches that were replaced since. The previous run
+            // now has those offsets, so the search begins where the previous run ends.
             let start = max(offset, number == 0 ? logStartOffset : runEnd(number - 1))
             let found = run(number).search(reaching: timestamp, from: start, end: runEnd(number))
             if found != .none { return found }
@@ -61,8 +61,8 @@ package struct PartitionState: Sendable {
         return .none
     }
 
-    /// Largest timestamp in the partition; with `limit`, the largest below `limit`. It may be that of a deleted record.
-    /// To find the next smaller timestamp, pass the result as `limit`.
+    /// Largest timestamp in the partition, or the largest below `limit` if given. It may come from a deleted record. To
+    /// find the next smaller timestamp, pass the result as `limit`.
     package func maxTimestamp(below limit: Int64? = nil) -> Int64? {
         (0..<runCount).lazy.compactMap { run($0).maxTimestamp(below: limit) }.max()
     }
@@ -122,8 +122,8 @@ package struct PartitionState: Sendable {
         return nil
     }
 
-    /// Appends the marker that ends a transaction. Ignores a marker with a wrong offset, which is a defect in the
-    /// program. Consumers of committed records then have to wait, but never get aborted records.
+    /// Appends the marker that ends a transaction. A marker with a wrong offset is a bug, and is ignored. The
+    /// transaction then stays open: read-committed consumers have to wait, but never get aborted records.
     mutating func appendMarker(_ item: ProduceItem, index entryIndex: UInt64, epoch: Int32, commits: Bool) {
         guard item.baseOffset == endOffset else { return }
         transactions.end(item.producerId, commits: commits, at: endOffset)
@@ -163,7 +163,7 @@ package struct PartitionState: Sendable {
 }
 
 extension ProducerState.Batch {
-    /// `item` is a batch of an idempotent producer, so its record count fits into an `Int32`.
+    /// Creates the batch from its table row. The producer must be idempotent, so that the record count fits an `Int32`.
     init(_ item: ProduceItem) {
         self.init(
             baseOffset: item.baseOffset,

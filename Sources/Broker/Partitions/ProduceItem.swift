@@ -4,15 +4,15 @@ import HoldfastBytes
 package struct ProduceItem: Hashable, Sendable {
     /// Size of an encoded row, in bytes.
     package static let encodedSize = 51
-    /// The batches have the leader's timestamp, not that of their producer.
+    /// Flag: the batches have the leader's timestamp (log-append time), not their producer's timestamps.
     package static let logAppendTimeFlag: UInt8 = 1
-    /// The partition did not know this producer before. So its first batch may have any sequence.
+    /// Flag: the producer is new in this partition, so the batch may have any sequence.
     package static let startsProducerFlag: UInt8 = 2
-    /// The batches belong to an open transaction of their producer.
+    /// Flag: the batches are part of an open transaction.
     package static let transactionalFlag: UInt8 = 4
-    /// The row is for the marker that ends a transaction. A marker has no sequence.
+    /// Flag: the row describes the marker that ends a transaction. A marker has no sequence.
     package static let markerFlag: UInt8 = 8
-    /// The batch adds its partition to the transaction of its producer, and may begin that transaction (KIP-890).
+    /// Flag: the batch adds its partition to its producer's transaction, and may begin that transaction (KIP-890).
     package static let joinsTransactionFlag: UInt8 = 16
 
     package var key: PartitionKey

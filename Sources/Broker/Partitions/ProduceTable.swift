@@ -6,7 +6,7 @@ import HoldfastBytes
 /// Layout: kind (u8), version (u8), length of everything before the first batch (u32), row count (u32), rows, batches.
 /// `TransactionEnd`, `Replacement` and `QueueUpdate` have more fields between the rows and the batches.
 package struct ProduceTable: Equatable, Sendable {
-    /// Kinds of commands that begin with a `ProduceTable`. Their numbers are unique among all commands.
+    /// Kinds of commands that begin with a `ProduceTable`. The raw values are unique among all commands.
     enum Kind: UInt8 {
         case produce = 6
         case transactionEnd = 18
@@ -24,7 +24,7 @@ package struct ProduceTable: Equatable, Sendable {
     /// Size of the header and the rows, in bytes.
     package var prefixLength: Int { Self.headerSize + items.count * ProduceItem.encodedSize }
 
-    /// Number of bytes of the payload that `apply` needs; nil if all. Reads at most the first `headerSize` bytes.
+    /// Number of leading bytes of `payload` that `apply` needs; nil if it needs all of them. Reads only the header.
     package static func prefixLength(of payload: ByteSlice) throws(DecodeError) -> Int? {
         var reader = ByteReader(payload)
         if Kind(rawValue: try reader.uint8()) == nil { return nil }
@@ -32,7 +32,7 @@ package struct ProduceTable: Equatable, Sendable {
         return Int(try reader.uint32())
     }
 
-    /// Sets the positions of the rows. Their batches follow each other, after the table and `tailLength` more bytes.
+    /// Sets the position in each row. The batches are contiguous, and begin `tailLength` bytes after the table.
     mutating func assignPositions(after tailLength: Int) {
         var position = prefixLength + tailLength
         for row in items.indices {

@@ -5,7 +5,7 @@ package enum RecordCommand: Equatable, Sendable {
     case produce(ProduceTable)
     /// Deletes the records before this offset, or all records of the partition if it is -1.
     case delete(PartitionKey, before: Int64)
-    /// Replaces batches by others, which follow the command in the log entry.
+    /// Replaces stored batches by new batches, which follow the command in the log entry.
     case replace(Replacement)
 }
 

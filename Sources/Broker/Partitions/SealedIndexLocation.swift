@@ -1,6 +1,6 @@
-/// Location on disk of the index row (`PartitionIndex`) for the record at `offset`. The row is in the index file of a
-/// segment that has some of the log entries `index ... lastIndex`. If there are several such rows, the last one counts:
-/// its batches have replaced the others.
+/// Location on disk of the offset index for the record at `offset`: the index files of the segments with the log
+/// entries `index ... lastIndex`. If several rows in these files cover `offset`, the last row counts, because its
+/// batches have replaced the earlier batches.
 package struct SealedIndexLocation: Hashable, Sendable {
     package let index: UInt64
     package let lastIndex: UInt64

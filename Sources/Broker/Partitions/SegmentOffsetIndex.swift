@@ -6,11 +6,11 @@ package struct SegmentOffsetIndex: Sendable {
     package let last: UInt64
     /// Checksum of all log entries up to `last`. Segments with equal `first`, `last` and `chain` have equal indexes.
     package let chain: UInt64
-    /// Index rows of all partitions, in slices (`OffsetIndexSlices`). Sorted by the first log entry of each slice.
+    /// Offset indexes of all partitions, in slices (`OffsetIndexSlices`). Sorted by the first log entry of each slice.
     private var slices: [(key: PartitionKey, rows: OffsetIndex)] = []
     private var slotOfKey: [PartitionKey: Int] = [:]
-    /// The last `Replacement` of each partition in this segment: position in `slices` of the slice that has its rows,
-    /// and its generation (`Replacement.Part.generation`).
+    /// The last `Replacement` of each partition in this segment. `slot` is the position of its slice in `slices`, and
+    /// `generation` is its `Replacement.Part.generation`.
     private var replacements: [PartitionKey: (slot: Int, generation: UInt64)] = [:]
 
     package init(first: UInt64, last: UInt64, chain: UInt64) {
@@ -19,7 +19,7 @@ package struct SegmentOffsetIndex: Sendable {
         self.chain = chain
     }
 
-    /// Adds the index rows for the segment's next log entry. `payload` need not contain the batches.
+    /// Indexes the batches of the segment's next log entry. `payload` need not contain the batches.
     package mutating func add(index: UInt64, payload: ByteSlice) throws(DecodeError) {
         let command = try Command.decode(payload)
         if case .records(.replace(let replacement)) = command {
@@ -38,11 +38,11 @@ package struct SegmentOffsetIndex: Sendable {
         }
     }
 
-    /// Adds the index rows for batches that replace others. If the generation of `part` is not higher than that of the
-    /// last replacement, `apply` has refused the batches, and they are ignored here, too.
+    /// Indexes the new batches of a `Replacement`. If the generation of `part` is not higher than that of the last
+    /// replacement, `apply` has refused the batches, and they are ignored here, too.
     ///
-    /// If slices overlap, readers use the one that began last. So the rows normally begin a new slice. They are added
-    /// to the last replacement's slice only if they directly follow it, and if the partition has no newer slice.
+    /// If slices overlap, readers use the slice that began last. So the batches normally begin a new slice. They extend
+    /// the last replacement's slice only if they directly follow it, and if the partition has no newer slice.
     private mutating func add(_ part: Replacement.Part, _ rows: ArraySlice<ProduceItem>, index: UInt64) {
         var slot = slices.count
         if let last = replacements[part.key] {
@@ -67,7 +67,7 @@ package struct SegmentOffsetIndex: Sendable {
 }
 
 extension Command {
-    /// Rows of the batches that the command appends to partitions.
+    /// `ProduceTable` rows of the batches that the command appends to partitions.
     package var rows: [ProduceItem] {
         switch self {
         case .records(.produce(let table)): table.items

@@ -2,7 +2,7 @@
 package enum TimeSearch: Hashable, Sendable {
     /// The first batches that may contain the record. The caller reads them and checks their records.
     case found(StoredRange)
-    /// The next part of the index is not in memory. The caller must read and search it, then continue after it.
+    /// The next part of the offset index is on disk. The caller must read and search that part, then continue after it.
     case sealed(SealedIndexLocation)
     case none
 }

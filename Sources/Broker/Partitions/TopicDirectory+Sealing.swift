@@ -1,7 +1,7 @@
-/// Nodes may remove index rows from memory at different times. This changes no answer of `apply`, and no digest.
+/// Unloading of offset indexes. Nodes may do this at different times: it changes no result of `apply`, and no digest.
 extension TopicDirectory {
-    /// Removes the index rows for log entries up to `index` from memory. In each partition, a `IndexCheckpoint`
-    /// replaces them.
+    /// Removes the offset index for log entries up to `index` from memory. In each partition, an `IndexCheckpoint`
+    /// replaces the removed part.
     mutating func seal(through index: UInt64, maximumIndexCheckpoints: Int) {
         let listed = unsealed
         unsealed = []
@@ -23,7 +23,7 @@ extension TopicDirectory {
         }
     }
 
-    /// Adds the partition to `unsealed` if it has index rows in memory.
+    /// Adds the partition to `unsealed` if part of its offset index is in memory.
     mutating func list(_ key: PartitionKey, slot: Int) {
         let partition = Int(key.partition)
         if topics[slot].partitions[partition].lowestIndexInMemory == nil { return }

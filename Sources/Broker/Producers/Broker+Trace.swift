@@ -1,7 +1,8 @@
 /// Finds out from the producer's state whether a record was committed.
 extension Broker {
-    /// Searches for the record; nil if its partition does not exist. The search relies on two guarantees of `apply`: in
-    /// a partition, the epochs of a known producer never decrease, and the sequences of an epoch have no gap.
+    /// Returns the commit status of a record; nil if its partition does not exist. The search relies on two guarantees
+    /// of `apply`: in a partition, the epochs of a known producer never decrease, and the sequences of an epoch have no
+    /// gap.
     package func trace(_ name: RecordIdentity, admission: Admission) -> RecordStatus? {
         guard let partition = partition(name.key) else { return nil }
         let known = trace(name, in: partition)
@@ -27,7 +28,8 @@ extension Broker {
         switch state.lookUp(sequence: name.sequence) {
         case .at(let offset): return .stored(at: offset)
         case .before(let offset): return .storedBefore(offset)
-        // If this state did not begin with sequence 0, an older state that had the record may have been forgotten.
+        // If this producer state did not begin with sequence 0, the record may be from an earlier state that has
+        // expired.
         case .ahead: return absent(registered != nil || state.firstStored == 0)
         case .unseen: return .forgotten(before: state.firstOffset, isExcluded: true)
         }
@@ -36,8 +38,8 @@ extension Broker {
 
 extension Admission {
     /// Finds a record that this leader has accepted, but not applied yet; nil if there is none. The leader knows only
-    /// the newest epoch of a producer. For a record of an older epoch, the result is the partition's last entry that is
-    /// not applied yet. Once it is applied, ask again.
+    /// the newest epoch of a producer. For a record of an older epoch, the result names the partition's last unapplied
+    /// entry. The caller must repeat the search once that entry is applied.
     func inFlight(_ name: RecordIdentity) -> RecordStatus? {
         guard let tail = tail(of: name.key), let state = tail.producer(name.producer.id) else { return nil }
         if state.epoch > name.producer.epoch { return .inFlight(index: tail.lastEntry) }

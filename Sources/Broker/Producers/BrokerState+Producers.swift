@@ -2,7 +2,8 @@ extension BrokerState {
     mutating func apply(_ command: ProducerCommand) -> ApplyResult {
         switch command {
         case .allocate(let bumping):
-            // Without its transactional id, a transactional producer gets no new epoch, but a new producer id.
+            // A transactional producer that does not give its transactional id gets a new producer id instead of a new
+            // epoch.
             let isTransactional = bumping.map { transactions.slot(producer: $0.id) != nil } ?? false
             return .producer(producers.allocate(bumping: isTransactional ? nil : bumping, index: appliedIndex))
         case .expire(let time):
@@ -30,7 +31,7 @@ extension TopicDirectory {
 }
 
 extension PartitionState {
-    /// A producer with an open transaction does not expire: a batch that it repeats would be stored twice.
+    /// Open transactions, whose producers must not expire: a batch that such a producer repeats would be stored twice.
     fileprivate func transactionsBlockingExpiry(at level: ClusterLevel) -> [PartitionTransactions.Open] {
         level >= .transactionsV2 ? transactions.open : []
     }

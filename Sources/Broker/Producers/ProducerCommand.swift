@@ -1,8 +1,9 @@
 import HoldfastBytes
 
 package enum ProducerCommand: Equatable, Sendable {
-    /// Gives a producer its id and epoch. If `bumping` is the producer's current identity, it keeps the id and gets the
-    /// next epoch. It gets a new id if `bumping` is nil, forgotten or outdated, or has no epochs left.
+    /// Gives a producer its id and epoch. If `bumping` is the producer's current identity, the producer keeps its id
+    /// and gets the next epoch. The producer gets a new id if `bumping` is nil, expired or outdated, or has the last
+    /// epoch.
     case allocate(bumping: ProducerIdentity?)
     /// Forgets everything about idempotent producers that is older than this time (milliseconds since 1970): their ids,
     /// their state in partitions, and the names of deleted topics that they may have written to.

@@ -9,7 +9,7 @@ struct ProducerRegistry: Sendable {
     }
 
     private(set) var nextId: Int64 = 0
-    /// Entries of the newest ids. The last entry belongs to the id `nextId - 1`.
+    /// One entry for each unexpired id, in order. The last entry is for the id `nextId - 1`.
     private(set) var entries: [Entry] = []
 
     private var firstId: Int64 { nextId - Int64(entries.count) }
@@ -38,7 +38,7 @@ struct ProducerRegistry: Sendable {
         entries.removeFirst(entries.lowerBound { $0.allocatedAt <= index })
     }
 
-    /// Leaves out the next `count` ids. All earlier ids then count as expired; partitions still know their sequences.
+    /// Skips the next `count` ids. All earlier ids then count as expired, but partitions keep their producer states.
     mutating func skip(_ count: Int64) {
         nextId = nextId.saturatingAdding(count)
         entries = []

@@ -1,6 +1,6 @@
 extension ProducerState {
     /// Checks whether a batch continues this producer's records. The rules are Kafka's, with one exception. If an old
-    /// batch is sent again, Kafka answers that it is out of order, and the client fails. This broker answers
+    /// batch is sent again, Kafka reports it as out of order, and the client fails. This broker reports
     /// `duplicateSequence` if the batch is certainly stored, and the client continues.
     func checkSequence(epoch batchEpoch: Int16, firstSequence: Int32, recordCount: Int32) -> SequenceCheckResult {
         if batchEpoch < epoch { return .refused(.invalidProducerEpoch(current: epoch)) }
@@ -17,8 +17,8 @@ extension ProducerState {
                 ? .duplicateSequence : .outOfOrderSequence(expected: nextSequence))
     }
 
-    /// True if the batch is older than the remembered ones, and all its records are certainly stored. False if this is
-    /// uncertain: a new batch that is mistaken for a duplicate would be acknowledged, but never stored.
+    /// True if the batch is older than the last five batches, and all its records are certainly stored. False if this
+    /// is uncertain: a new batch that is mistaken for a duplicate would be acknowledged, but never stored.
     private func isOlderThanWindow(_ firstSequence: Int32, _ recordCount: Int32) -> Bool {
         let last = Sequence.advance(firstSequence, by: recordCount - 1)
         if last < firstSequence || firstSequence < firstStored || last > lastSequence { return false }

@@ -2,7 +2,7 @@ extension ProducerState {
     /// Result of a search for a record by its sequence. It is valid for the producer's current epoch.
     enum SequenceLookup: Hashable {
         case at(Int64)
-        /// The record is stored at some offset below this one.
+        /// The record is stored at some offset below the given offset.
         case before(Int64)
         /// The record is not stored: its sequence comes after that of the last stored record.
         case ahead

@@ -23,9 +23,8 @@ package struct ProducerState: Sendable {
     package internal(set) var lastTimestamp: Int64
     /// Log index of the entry with the last batch.
     private(set) var lastIndex: UInt64
-    /// First sequence from which all records of this epoch are stored, up to the last batch. It is not 0 if the
-    /// partition does not know the epoch's first batches. It becomes 0 when the sequences wrap around to 0, after
-    /// `Int32.max`.
+    /// Sequence from which all records of this epoch are known to be stored. It is above 0 if the partition has not
+    /// seen the epoch's first batches. It becomes 0 when the sequences wrap around after `Int32.max`.
     var firstStored: Int32
     private(set) var count: Int
     private var window: InlineArray<5, Batch>

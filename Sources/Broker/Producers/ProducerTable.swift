@@ -18,7 +18,8 @@ package struct ProducerTable: Sendable {
         }
     }
 
-    /// Forgets producers whose last batch is in log entry `index` or an earlier one, except those of `open`.
+    /// Forgets producers whose last batch is in a log entry up to `index`. Producers of the `open` transactions are
+    /// kept.
     mutating func expire(through index: UInt64, keeping open: [PartitionTransactions.Open] = []) {
         let kept = Set(open.map(\.producer))
         states.removeAll { $0.lastIndex <= index && !kept.contains($0.id) }

@@ -7,7 +7,7 @@ package enum Sequence {
 
     package static func distance(from start: Int32, to sequence: Int32) -> Int32 { (sequence &- start) & Int32.max }
 
-    /// True if `sequence` is `next`, or comes after it by less than half of all sequences.
+    /// True if `sequence` equals `next`, or is less than 2^30 steps after it.
     package static func isAhead(_ sequence: Int32, of next: Int32) -> Bool {
         distance(from: next, to: sequence) <= Int32.max / 2
     }

@@ -2,7 +2,7 @@
 enum SequenceCheckResult: Equatable, Sendable {
     /// The batch directly follows the producer's last batch.
     case next
-    /// The batch repeats one of the producer's last five batches, and gets the same answer again.
+    /// The batch repeats one of the producer's last five batches, and gets the same response again.
     case duplicate(ProducerState.Batch)
     case refused(BrokerError)
 }

@@ -1,8 +1,8 @@
 import HoldfastBytes
 import HoldfastRecords
 
-/// Batch of records in a `QueueUpdate`, for a queue or any other partition. The leader has built it, with log-append
-/// time, so nothing in it is checked.
+/// Batch of records in a `QueueUpdate`, for a queue or any other partition. The leader itself builds these batches,
+/// with log-append time, so they are not validated.
 package struct QueueBatch: Sendable {
     package let key: PartitionKey
     let bytes: ByteSlice
@@ -15,7 +15,7 @@ package struct QueueBatch: Sendable {
 
 extension Admission {
     /// Makes the payload of a `QueueUpdate`, and gives the batches their offsets. Batches of deleted topics are left
-    /// out. Call `seal` before this function, so that admitted batches get an earlier entry.
+    /// out. Call `seal` first, so that the batches in the open entry come earlier in the log.
     package mutating func updateQueues(
         _ batches: [QueueBatch], _ steps: [QueueUpdate.Step], index: UInt64, broker: Broker
     ) -> [ByteSlice] {

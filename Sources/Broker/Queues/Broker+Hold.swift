@@ -1,21 +1,21 @@
-/// Holds back expiry after a restore. The messages of a backup are as old as the backup, and would expire at once.
+/// The expiry hold suspends expiry after a restore. Without it, the old messages of a backup would expire at once.
 ///
-/// The hold is a setting of the brokers, so it needs no new format. Its value has two numbers: the first topic number
-/// after those of the backup, and the last leader epoch of the backup.
+/// The hold is stored as a broker setting, so it needs no new format. Its value has two numbers: the first topic number
+/// that the backup has not used, and the backup's last leader epoch.
 extension Broker {
     package static let holdSetting = "holdfast.expiry.hold"
-    /// Ends the hold.
+    /// Command that ends the expiry hold.
     package static let releaseOfHold = setHold(nil)
 
     private static func setHold(_ value: String?) -> Command {
         .configuration(.set(.brokers, changes: [ConfigChange(name: holdSetting, value: value)], replacesAll: false))
     }
 
-    /// Value of the setting; nil without a hold.
+    /// Value of the setting `holdSetting`; nil if expiry is not suspended.
     package var hold: String? { configs.brokers.first { $0.name == Self.holdSetting }?.value }
 
-    /// Begins the hold if a queue could expire, or lose messages by their age. Returns these queues.
-    /// Call it only on the state from which a new cluster starts.
+    /// Suspends expiry if any queue could expire or lose messages by their age. Returns the names of those queues. Call
+    /// this only on the restored state from which a new cluster starts.
     package mutating func holdExpiry() -> [QueueName] {
         let names = topicNumbers.compactMap { number -> QueueName? in
             guard let queue = queue(ofTopic: number), let partition = partition(PartitionKey(queue: number)) else {
@@ -32,8 +32,8 @@ extension Broker {
         return names
     }
 
-    /// Whether neither the queue nor its messages may expire now. That is so for a queue of the backup, until the hold
-    /// ends or the oldest message is a new one.
+    /// Whether expiry is suspended for the queue and its messages. This is true for a queue from the backup, until the
+    /// hold ends or all its restored messages are gone.
     package func holdsExpiry(of key: PartitionKey) -> Bool {
         guard let numbers = hold?.split(separator: " ").compactMap({ Int64($0) }), numbers.count == 2,
             key.topic < numbers[0], let partition = partition(key)

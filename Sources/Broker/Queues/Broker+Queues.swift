@@ -11,7 +11,8 @@ extension Broker {
     package var queueUsage: SharedUsage<ByteString> { directory.queueUsage }
     package var routing: RoutingTable { _read { yield state.routing } }
 
-    /// State of the queue whose topic has this number; nil for other topics. Do not keep it: `apply` would copy it.
+    /// State of the queue whose topic has this number; nil for other topics. Release the result before `apply`, to
+    /// avoid a copy-on-write.
     package func queue(ofTopic number: UInt32) -> QueueState? {
         directory.slot(number).flatMap { directory.topics[$0].queue }
     }
@@ -23,8 +24,8 @@ extension Broker {
         return run.checkpoints.first.map { ($0.maxTimestamp, false) } ?? run.first.map { ($0.maxTimestamp, true) }
     }
 
-    /// Offsets above the log start whose records need not be kept: the settled ones of a queue. Abort markers are kept.
-    /// Without them, Kafka consumers would take later records of the same producer for aborted.
+    /// Offsets above the log start whose records need not be kept: the settled messages of a queue. Abort markers are
+    /// kept. Without them, Kafka consumers would treat later records of the same producer as aborted.
     package func disposable(in key: PartitionKey) -> OffsetRanges {
         guard var settled = queue(ofTopic: key.topic)?.settled, !settled.isEmpty else { return OffsetRanges() }
         for aborted in partition(key)?.transactions.aborted ?? [] {

@@ -2,14 +2,14 @@ import HoldfastBytes
 import HoldfastRecords
 
 /// The queue `dlq.<queue>`, which the leader makes for dead letters that have no other target. If a Kafka topic or an
-/// exclusive queue has that name, the next ones are `dlq2.<queue>`, `dlq3.<queue>` and so on.
+/// exclusive queue has that name, the leader tries `dlq2.<queue>`, `dlq3.<queue>` and so on.
 package enum DeadLetterQueue {
     package static let attempts = 1...99
-    /// Argument with the name of the source, if that name is too long to be a part of the queue's own.
+    /// Queue argument that stores the source queue's name, if `dlq.<queue>` would be too long and must be shortened.
     private static let sourceArgument: ByteString = "x-dlq-source"
     private static let marker = Array("dlq".utf8)
 
-    /// Declaration for the dead letters of `source`. It has the same owner.
+    /// Declaration of the dead-letter queue for `source`. Both queues have the same owner.
     package static func declaration(for source: QueueDeclaration, attempt: Int) -> QueueDeclaration {
         var name = marker + (attempt == 1 ? "." : "\(attempt).").utf8 + source.name.name.bytes
         var arguments = FieldTable()
@@ -25,7 +25,8 @@ package enum DeadLetterQueue {
             owner: source.owner)
     }
 
-    /// Splits a topic name of this form. `markerEnd` is the length of the name up to the end of "dlq.", in bytes.
+    /// Parses the topic name of a dead-letter queue; nil for other names. `source` is the topic name of the source
+    /// queue. `markerEnd` is the length of the name up to the end of "dlq.", in bytes.
     fileprivate static func parse(_ topic: String) -> (source: String, markerEnd: Int)? {
         let bytes = topic.utf8
         let start = bytes.firstIndex(of: UInt8(ascii: "/")).map(bytes.index(after:)) ?? bytes.startIndex
@@ -49,12 +50,12 @@ extension Broker {
         topic.utf8.count <= QueueName.maximumTopicLength && DeadLetterQueue.parse(topic) != nil
     }
 
-    /// The queue whose access rules protect `topic`, if that is a `DeadLetterQueue` or may become one.
+    /// Finds the source queue of `topic`; nil unless `topic` is a `DeadLetterQueue` or may become one.
     private func deadLetterSource(of topic: String) -> (source: String, markerEnd: Int)? {
         guard topic.utf8.count <= QueueName.maximumTopicLength, let parsed = DeadLetterQueue.parse(topic) else {
             return nil
         }
-        // Kafka applications use such names, too. Their topics have only their own rules.
+        // Kafka applications also use names like "dlq.orders". Such ordinary topics inherit no access rules.
         guard let number = topicNumber(named: topic) else {
             return topicNumber(named: parsed.source).flatMap(isQueue) == false ? nil : parsed
         }
@@ -62,11 +63,11 @@ extension Broker {
         return (DeadLetterQueue.namedSource(of: declaration) ?? parsed.source, parsed.markerEnd)
     }
 
-    /// The access rules for a resource. A `DeadLetterQueue` also has the rules of its source. A rule for a prefix
-    /// shorter than "dlq." allows nothing there, unless it also covers the source.
+    /// The access rules for a resource. A `DeadLetterQueue` also inherits the rules of its source queue. An allow rule
+    /// for a prefix shorter than "dlq." applies to a dead-letter queue only if it also covers the source queue.
     package func rules(for type: AclResourceType, _ name: String) -> AclTable.Rules {
         var (name, entries) = (name, [AclTable.Entry]())
-        // The limit ends a cycle of names that clients have put into `x-dlq-source`.
+        // The loop is bounded, because clients can create a cycle of names with `x-dlq-source`.
         for _ in 0..<64 where type == .topic {
             guard let (source, markerEnd) = deadLetterSource(of: name) else { break }
             for var entry in acls.entries(about: type, name) {

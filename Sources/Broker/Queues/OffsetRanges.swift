@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// A set of offsets. Its memory grows with the number of gaps, but by at most 24 bytes for 64 offsets.
 ///
-/// The set is a bitmap in words of 64 offsets. Equal words in a row are stored once, and empty words not at all.
+/// The set is a bitmap in words of 64 offsets. Consecutive equal words are stored once. Empty words are not stored.
 package struct OffsetRanges: Equatable, Sendable {
     /// The words from `start` to before `end` all have the value `bits`, which is not 0.
     private struct Span: Equatable, Sendable {
@@ -23,7 +23,7 @@ package struct OffsetRanges: Equatable, Sendable {
         }
     }
 
-    /// Sorted. Spans that touch have different bits, so equal sets have equal spans.
+    /// Spans in ascending order. Adjacent spans have different bits, so equal sets have equal spans.
     private var spans = ChunkedArray<Span>()
     /// Number of offsets in the set.
     package private(set) var count: Int64 = 0
@@ -32,7 +32,7 @@ package struct OffsetRanges: Equatable, Sendable {
 
     package var isEmpty: Bool { count == 0 }
     package var ranges: Ranges { Ranges(set: self) }
-    /// Size of the set in memory, in units of 24 bytes.
+    /// Number of spans. Each span takes 24 bytes of memory.
     package var spanCount: Int { spans.count }
 
     package var first: Int64? {
@@ -104,10 +104,10 @@ package struct OffsetRanges: Equatable, Sendable {
 
     // MARK: Words
 
-    /// Position of the first span that has `word` or a later one.
+    /// Position of the first span that contains `word` or lies after it.
     private func position(of word: Int64) -> ChunkedArray<Span>.Index { spans.lowerBound { $0.end <= word } }
 
-    /// Splits a range into a part of its first word, whole words, and a part of its last word.
+    /// Calls `body` for up to three parts of `range`: its first word, the whole words in the middle, and its last word.
     @inline(__always) private static func forEachPart(
         of range: Range<Int64>, _ body: (_ words: Range<Int64>, _ mask: UInt64) -> Void
     ) {
@@ -140,7 +140,7 @@ package struct OffsetRanges: Equatable, Sendable {
     private mutating func assign(_ bits: UInt64, to words: Range<Int64>) {
         var new = Span(start: words.lowerBound, end: words.upperBound, bits: bits)
         var kept: (before: Span?, after: Span?)
-        // The loop also takes the spans that only touch the words, because they may join the new one.
+        // The loop also removes the spans that are adjacent to `words`, because they may merge with the new span.
         var position = position(of: words.lowerBound - 1)
         while let old = spans.element(at: position), old.start <= words.upperBound {
             count -= (old.end - old.start) * Int64(old.bits.nonzeroBitCount)
@@ -159,7 +159,7 @@ package struct OffsetRanges: Equatable, Sendable {
         if let after = kept.after { add(after, at: self.position(of: after.start)) }
     }
 
-    /// Adds a span behind all others, unless it is empty. It must not join the last one.
+    /// Appends a span, unless it is empty. If it is adjacent to the last span, their bits must differ.
     private mutating func append(_ span: Span) {
         if span.start < span.end, span.bits != 0 { add(span, at: spans.endIndex) }
     }
@@ -171,7 +171,7 @@ package struct OffsetRanges: Equatable, Sendable {
 }
 
 extension OffsetRanges: BinaryCodable {
-    /// Format: the number of ranges (u32), and the bounds of each.
+    /// Encodes the set as the number of ranges (u32), then the bounds of each range.
     func encode(into writer: inout ByteWriter) {
         let start = writer.count
         writer.uint32(0)
@@ -189,7 +189,7 @@ extension OffsetRanges: BinaryCodable {
         }
     }
 
-    /// Format for sets with many gaps: the number of spans (u32), and the first word, the end and the bits of each.
+    /// Encodes the set as the number of spans (u32), then the fields of each span. This suits sets with many gaps.
     func encodeSpans(into writer: inout ByteWriter) {
         writer.uint32(UInt32(spans.count))
         for span in spans { writer.write(span.start, span.end, span.bits) }

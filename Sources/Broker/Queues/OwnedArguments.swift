@@ -3,8 +3,8 @@ import HoldfastRecords
 
 /// Arguments of a queue or an exchange, and the user who has declared it.
 ///
-/// The log has the user as a last argument `hf.owner`. Builds that do not know it ignore it, so it needs no new
-/// cluster level. Clients cannot give that argument.
+/// The log stores the user as an extra, last argument `hf.owner`. Older builds ignore this argument, so the stored
+/// format stays compatible. Clients may not set it.
 struct OwnedArguments: Equatable, Sendable, BinaryCodable {
     static let ownerName: ByteString = "hf.owner"
 
@@ -29,8 +29,8 @@ struct OwnedArguments: Equatable, Sendable, BinaryCodable {
 }
 
 extension FieldTable {
-    /// Arguments of a client, with each name once. Throws if a name has two different values: one of them could pass
-    /// a check, and the other be used.
+    /// Returns a client's arguments with each name only once. Throws if a name has two different values: otherwise one
+    /// value could be validated, and the other value used.
     package func withoutDuplicates() throws(InvalidArgumentError) -> FieldTable {
         var known: [ByteString: FieldValue] = [:]
         var result = FieldTable()

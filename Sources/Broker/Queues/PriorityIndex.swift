@@ -1,11 +1,12 @@
 import HoldfastBytes
 
-/// Tells where the unsettled messages of each priority may be in a queue. Its size does not depend on their number.
+/// Index of where the unsettled messages of each priority may be in a queue. Its size is bounded.
 ///
-/// Each priority has a few ranges of offsets. They cover all its messages, and may cover others, too. The leader reads
-/// the first ready message of the highest priority's ranges, and passes over it if it has another priority.
+/// Each priority has a few ranges of offsets. These cover all messages of that priority, and perhaps other messages.
+/// The leader reads the first ready message in the ranges of the highest priority, and skips it if its priority
+/// differs.
 package struct PriorityIndex: Equatable, Sendable {
-    /// Sorted ranges that do not touch. If they become too many, the smallest gaps between them are filled.
+    /// Sorted, separate ranges of offsets. If there are too many ranges, those with the smallest gaps are merged.
     struct Cover: Equatable, Sendable {
         fileprivate(set) var ranges: [Range<Int64>] = []
 
@@ -34,7 +35,8 @@ package struct PriorityIndex: Equatable, Sendable {
             }
         }
 
-        /// The first covered offset that is in `offsets`. All earlier ones are forgotten.
+        /// Returns the first offset that is both covered and in `offsets`; nil if none. Drops all earlier covered
+        /// offsets.
         mutating func advance(toFirstOf offsets: OffsetRanges) -> Int64? {
             while let range = ranges.first, let offset = offsets.first(from: range.lowerBound) {
                 remove(below: offset)
@@ -57,10 +59,10 @@ package struct PriorityIndex: Equatable, Sendable {
         var cover = Cover()
     }
 
-    /// Maximum number of ranges in one cover. With many priorities it is smaller.
+    /// Maximum number of ranges in one `Cover`. The limit is lower if the queue uses more than 8 priorities.
     private static let maximumRanges = 256
 
-    /// Priorities above 0, ascending. The other ready messages need no ranges: they go last, oldest first.
+    /// Ranges for each priority above 0, ascending. Priority 0 needs no ranges: its messages go last, oldest first.
     private var levels: [Level] = []
     /// Offsets below `end` whose priorities are not known.
     private var unread = Cover()
@@ -70,7 +72,7 @@ package struct PriorityIndex: Equatable, Sendable {
     /// Size when encoded, in bytes.
     package var byteCount: Int { levels.reduce(16 + 16 * unread.ranges.count) { $0 + 5 + 16 * $1.cover.ranges.count } }
 
-    /// Adds the messages below `offset`, as unread ones.
+    /// Extends the index up to `offset`. The new messages count as unread: their priorities are not known yet.
     mutating func extend(to offset: Int64) {
         guard offset > end else { return }
         unread.insert(end..<offset, limit: Self.maximumRanges)
@@ -89,7 +91,7 @@ package struct PriorityIndex: Equatable, Sendable {
 
     mutating func firstUnread(of ready: OffsetRanges) -> Int64? { unread.advance(toFirstOf: ready) }
 
-    /// Adds messages of one priority. The first must be the one that `firstUnread` has named.
+    /// Records the priority of messages that were read. `offsets` must begin with the result of `firstUnread`.
     mutating func read(_ offsets: Range<Int64>, priority: UInt8) {
         unread.remove(below: offsets.upperBound)
         insert(offsets, priority: priority)
@@ -105,7 +107,8 @@ package struct PriorityIndex: Equatable, Sendable {
         levels[position].cover.insert(offsets, limit: limit)
     }
 
-    /// The first ready offset that may have the highest priority; nil if no ready message is known to be above 0.
+    /// The first ready offset that may have the highest priority; nil if no ready message is known to have a priority
+    /// above 0.
     mutating func candidate(of ready: OffsetRanges) -> Int64? {
         while !levels.isEmpty {
             if let offset = levels[levels.count - 1].cover.advance(toFirstOf: ready) { return offset }
@@ -114,7 +117,7 @@ package struct PriorityIndex: Equatable, Sendable {
         return nil
     }
 
-    /// Whether the message that `candidate` has named has the highest priority. If not, it is no candidate any more.
+    /// Checks that the message found by `candidate` has the highest priority. If not, `candidate` skips it from now on.
     mutating func confirm(_ message: ReadyMessages.Summary) -> Bool {
         guard let highest = levels.last?.priority, highest != message.priority else { return true }
         levels[levels.count - 1].cover.remove(below: message.offset + 1)

@@ -15,15 +15,15 @@ package struct QueueName: Hashable, Comparable, Sendable {
         self.name = name
     }
 
-    /// Name for Kafka clients and access rules. Bytes that a topic name cannot have become `%XX`. A virtual host other
-    /// than "/" comes first, followed by '/'.
+    /// Name of the queue's topic, for Kafka clients and access rules. Bytes that are illegal in topic names become
+    /// `%XX`. A virtual host other than "/" comes first, followed by '/'.
     package var topicName: String {
         let own = Self.escaped(name)
         let whole = host == Self.defaultHost ? own : Self.escaped(host) + [UInt8(ascii: "/")] + own
         return String(decoding: whole, as: UTF8.self)
     }
 
-    /// Another name in the same virtual host.
+    /// Returns `name` in the same virtual host as this name.
     package func sibling(_ name: ByteString) -> QueueName { QueueName(host: host, name: name) }
 
     private static let digits = Array("0123456789ABCDEF".utf8)

@@ -23,33 +23,35 @@ package struct QueueSettings: Equatable, Sendable {
         "x-max-length-bytes", "x-overflow", "x-max-priority", "x-single-active-consumer", "x-delivery-limit",
         "x-dead-letter-strategy",
     ]
-    /// Arguments that only streams have. They are refused, because their users expect old messages to go.
+    /// Arguments that only RabbitMQ streams have. They are refused: a client that sets them expects retention by age or
+    /// size, which queues do not have.
     private static let forStreams: [ByteString] = [
         "x-max-age", "x-stream-max-segment-size-bytes", "x-initial-cluster-size",
     ]
-    /// QueueUpdate limit of a queue that is declared as `quorum`. Other queues have none unless they ask for one.
+    /// Default delivery limit of a queue that is declared as `quorum`. Other queues have no limit by default.
     package static let defaultDeliveryLimit: Int64 = 20
 
     package private(set) var messageLifetime: Int64?
     /// Time without use after which the queue is deleted.
     package private(set) var unusedLifetime: Int64?
-    /// Limits for the number of ready messages, and for the bytes of their bodies.
+    /// Maximum number of ready messages; nil for no limit.
     package private(set) var maximumLength: Int64?
+    /// Maximum total size of the bodies of ready messages, in bytes; nil for no limit.
     package private(set) var maximumBytes: Int64?
     package private(set) var overflow = Overflow.dropHead
-    /// Higher priorities of messages count as this one.
+    /// Highest priority of the queue. A message with a higher priority is treated as having this priority.
     package private(set) var maximumPriority: UInt8 = 0
-    /// Priority of a message that has none.
+    /// Priority of a message without the property `priority`.
     private var defaultPriority: UInt8 = 0
     package private(set) var isQuorum = false
     package private(set) var deadLetterExchange: ByteString?
     package private(set) var deadLetterKey: ByteString?
     /// Whether a dead letter without a target waits, instead of being dropped (`x-dead-letter-strategy`).
     package private(set) var isAtLeastOnce = false
-    /// Number of failed deliveries after which a message is still delivered again; nil for no limit.
+    /// Maximum number of redeliveries of a message after failed deliveries; nil for no limit.
     package private(set) var deliveryLimit: Int64?
     package private(set) var hasSingleActiveConsumer = false
-    /// The first argument that is not valid. It has no effect.
+    /// The first invalid argument; nil if all are valid. Invalid arguments are ignored.
     package private(set) var invalidArgument: InvalidArgumentError?
 
     package init(_ arguments: FieldTable) {
@@ -70,7 +72,7 @@ package struct QueueSettings: Equatable, Sendable {
 
     package var hasLengthLimit: Bool { maximumLength != nil || maximumBytes != nil }
 
-    /// The priority that counts for a message with this property.
+    /// Effective priority of a message whose property `priority` is `given`.
     package func priority(of given: UInt8?) -> UInt8 { min(given ?? defaultPriority, maximumPriority) }
 
     private mutating func set(_ field: FieldTable.Field) throws(InvalidArgumentError) {
@@ -90,7 +92,7 @@ package struct QueueSettings: Equatable, Sendable {
         case "x-dead-letter-routing-key": deadLetterKey = try field.shortText()
         case "x-queue-type":
             isQuorum = try field.choice(of: ["quorum", "classic", "undefined"]) == "quorum"
-            // The priorities are those of RabbitMQ 4.3. Version 4.2 only tells those above 4 from the others.
+            // Quorum queues have the priorities of RabbitMQ 4.3. RabbitMQ 4.2 has only two: up to 4, and above 4.
             if isQuorum { (deliveryLimit, maximumPriority, defaultPriority) = (Self.defaultDeliveryLimit, 31, 4) }
         case "x-overflow":
             let words = [Overflow.dropHead, .reject, .rejectAndDeadLetter].map(\.rawValue)
@@ -127,7 +129,7 @@ extension FieldTable.Field {
 }
 
 extension FieldValue {
-    /// Whether two values mean the same. As in RabbitMQ, the type of a number does not count, and a text equals a
+    /// Whether two values mean the same. As in RabbitMQ, the width of a number does not matter, and a text equals a
     /// byte array with the same bytes. But no integer equals a floating-point number.
     package func isEquivalent(to other: FieldValue) -> Bool { normalized == other.normalized }
 
@@ -135,7 +137,8 @@ extension FieldValue {
         switch self {
         case .bytes(let bytes): return .text(bytes)
         case .float(let bits):
-            // Widens a zero or a normal number (IEEE 754). The exponent's bias grows from 127 to 1023.
+            // Converts a `Float` that is zero or normal to a `Double` (IEEE 754). The exponent bias changes from 127 to
+            // 1023.
             let (sign, rest) = (UInt64(bits >> 31) << 63, UInt64(bits & 0x7fff_ffff))
             guard rest == 0 || (1...254).contains(rest >> 23) else { return self }
             return .double(bits: rest == 0 ? sign : sign | (rest + (1023 - 127) << 23) << 29)

@@ -4,7 +4,7 @@ import HoldfastRecords
 /// A queue as a client has declared it (AMQP 0-9-1, `queue.declare`).
 package struct QueueDeclaration: Equatable, Sendable {
     package var name: QueueName
-    /// The flag is only compared when the queue is declared again. Queues that are not durable are stored, too.
+    /// The `durable` flag. It only matters when the queue is declared again: non-durable queues are stored, too.
     package var isDurable: Bool
     package var isAutoDelete: Bool
     fileprivate var owned: OwnedArguments
@@ -26,14 +26,14 @@ package struct QueueDeclaration: Equatable, Sendable {
     package var argumentBytes: Int { owned.packed.byteCount }
     /// User who has declared the queue; empty for the operator.
     package var owner: ByteString { owned.owner }
-    /// Memory that the queue counts as, in bytes. This includes the leader's view of it, but not its messages.
+    /// Memory charged for the queue, in bytes. This includes the leader's state for the queue, but not its messages.
     package var memoryBytes: Int { 2_048 + 4 * (name.host.count + name.name.count) + argumentBytes + owner.count }
 }
 
 /// Replicated state of a queue. Its messages are the records of its topic, which has one partition. A message is
 /// *settled* when it has left the queue for good. The log start of the partition is the first unsettled offset.
 package struct QueueState: Equatable, Sendable {
-    /// Facts that the next leader needs. They are never taken back.
+    /// Flags that the next leader needs to know. Once set, a flag is never cleared.
     package struct Marks: OptionSet, Sendable {
         package let rawValue: UInt8
 
@@ -46,12 +46,14 @@ package struct QueueState: Equatable, Sendable {
     }
 
     package let declaration: QueueDeclaration
-    /// No message from this offset on was ever delivered. It may be above the partition's end offset.
+    /// No message from this offset on was ever delivered. A new leader flags earlier messages as redelivered. The limit
+    /// may be above the partition's end offset.
     package internal(set) var deliveredLimit: Int64 = 0
     /// Settled offsets above the log start.
     package internal(set) var settled = OffsetRanges()
     package internal(set) var marks: Marks = []
-    /// A recent copy of the leader's index, so that the next leader need not read all messages. Needs level 4.
+    /// A recent copy of the leader's priority index, so that the next leader need not read all messages. It is stored
+    /// only from `ClusterLevel.transactionsV2` on.
     package internal(set) var priorities: PriorityIndex?
 
     init(_ declaration: QueueDeclaration) { self.declaration = declaration }
@@ -86,7 +88,8 @@ extension QueueDeclaration: BinaryCodable {
 }
 
 extension QueueState: BinaryCodable {
-    /// Priorities make many gaps. So a queue with an index has its settled offsets behind it, as spans.
+    /// Encodes the state. Priorities leave many gaps in `settled`, so a queue with a priority index encodes `settled`
+    /// last, in the more compact span format.
     func encode(into writer: inout ByteWriter) {
         writer.write(declaration, deliveredLimit, priorities == nil ? settled : OffsetRanges())
         marks.encode(into: &writer, with: priorities)

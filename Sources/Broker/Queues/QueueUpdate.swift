@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Publishes, acknowledgements and dead letters of any number of queues, in one log entry. So they are atomic.
+/// Publishes, acknowledgements and dead letters of any number of queues. They share one log entry, so they are atomic.
 ///
 /// Layout: a `ProduceTable`, the steps, the batches.
 package struct QueueUpdate: Equatable, Sendable {
@@ -10,7 +10,7 @@ package struct QueueUpdate: Equatable, Sendable {
         package let queue: UInt32
         package var settled = OffsetRanges()
         package var moves: [Move] = []
-        /// New value of `QueueState.deliveredLimit`, unless that is larger already.
+        /// New value of `QueueState.deliveredLimit`. It is ignored if the current value is larger.
         package var deliveredLimit: Int64 = 0
         package var marks: QueueState.Marks = []
         /// New value of `QueueState.priorities`; nil keeps the old one.
@@ -19,8 +19,8 @@ package struct QueueUpdate: Equatable, Sendable {
         package init(queue: UInt32) { self.queue = queue }
     }
 
-    /// Messages that have copies in this entry. They are settled only if at least one of `targets` takes its batches.
-    /// Otherwise the deletion of a dead-letter queue could lose them.
+    /// Messages that this entry copies to other topics, such as dead letters. The originals are settled only if at
+    /// least one of `targets` accepts its copies. Otherwise the deletion of a dead-letter queue could lose messages.
     package struct Move: Equatable, Sendable {
         package var offsets = OffsetRanges()
         /// Numbers of the topics that get the copies: queues or ordinary topics.

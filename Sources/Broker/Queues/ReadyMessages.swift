@@ -2,16 +2,16 @@ import HoldfastBytes
 
 /// The leader's view of one queue: the messages that are ready, their order, and which of them were delivered before.
 ///
-/// Each unsettled message is in one place: ready here, held by a client, or on its way out in a log entry. So no
+/// Each unsettled message is in exactly one state: ready, unacked at a client, or being settled by a log entry. So no
 /// message is both acknowledged and dead-lettered. Ready messages take no memory of their own, unless they were
-/// returned.
+/// requeued.
 package struct ReadyMessages: Sendable {
-    /// Offset, size and priority of one message. The last two are known only when its record is read.
+    /// Offset, size and priority of one message. Size and priority are known only after its record is read.
     package struct Summary: Equatable, Sendable {
         package let offset: Int64
         /// Size of the body, in bytes.
         package let size: Int32
-        /// Always 0 in a queue without priorities.
+        /// Effective priority; always 0 in a queue without priorities.
         package let priority: UInt8
 
         package init(offset: Int64, size: Int32, priority: UInt8) {
@@ -21,10 +21,10 @@ package struct ReadyMessages: Sendable {
         }
     }
 
-    /// Number of times that clients have returned a message since this node began to lead.
+    /// Number of times that clients have requeued a message since this node became leader.
     package struct Attempts: Equatable, Sendable {
         package var returns: Int32 = 0
-        /// Returns that count for the delivery limit.
+        /// Requeues that count towards the delivery limit.
         package var failures: Int32 = 0
 
         package init() {}
@@ -32,7 +32,7 @@ package struct ReadyMessages: Sendable {
 
     /// Minimum number of messages by which `QueueState.deliveredLimit` is raised.
     private static let minimumRaise: Int64 = 16
-    /// Time after which deliveries no longer count for the size of a raise.
+    /// Deliveries within this time since the last raise of `deliveredLimit` determine the size of the next raise.
     private static let paceWindow = Duration.seconds(1)
 
     package private(set) var ready = OffsetRanges()
@@ -41,33 +41,34 @@ package struct ReadyMessages: Sendable {
     package private(set) var end: Int64 = 0
     /// Earlier leaders may have delivered the messages below this offset.
     private var redeliveredBelow: Int64 = 0
-    /// Ready messages that clients have returned, by offset.
+    /// Ready messages that clients have requeued, by offset.
     private var returned: [Int64: Attempts] = [:]
 
-    /// Committed value of `QueueState.deliveredLimit`, and the value that was proposed last.
+    /// Committed value of `QueueState.deliveredLimit`.
     private var deliveredLimit = Int64.max
+    /// Value of `QueueState.deliveredLimit` that this leader has proposed last.
     private var proposed = Int64.max
     private var deliveredBelow: Int64 = 0
     private var deliveredSinceRaise: Int64 = 0
     private var raisedAt = Instant.zero
 
-    /// Ready messages below this offset were passed to `measure`. Only queues with a byte limit do that.
+    /// Offset below which the sizes of ready messages are counted in `measured`. Used only with a byte limit.
     package private(set) var measuredBelow: Int64 = 0
-    /// Number and body size in bytes of those messages.
+    /// Number of ready messages below `measuredBelow`, and the total size of their bodies in bytes.
     package private(set) var measured: (count: Int64, bytes: Int64) = (0, 0)
 
-    /// Nil in a queue without priorities.
+    /// Index of the messages' priorities; nil in a queue without priorities.
     private var priorities: PriorityIndex?
-    /// Offsets that are neither ready nor settled. Only queues with priorities keep them.
+    /// Offsets that are neither ready nor settled, such as unacked messages. Used only in queues with priorities.
     private var taken = OffsetRanges()
-    /// Size of `ready` above which the oldest message goes first, whatever its priority. Priorities make gaps between
-    /// the ready messages, and this bounds their memory, also in `QueueState.settled`.
+    /// Maximum `ready.spanCount` up to which priorities apply. Above it, the oldest message goes first. Delivery by
+    /// priority leaves gaps in `ready` and in `QueueState.settled`, and this limit bounds their memory.
     package var maximumSpans = Int.max
 
     /// Makes the view of an empty queue that is not in the log. All its messages may be delivered at once.
     package init() {}
 
-    /// Makes the order depend on priorities. `saved` is `QueueState.priorities`. Call it before a message is taken.
+    /// Turns on delivery by priority. `saved` is `QueueState.priorities`. Call this before any message is taken.
     package mutating func usePriorities(saved: PriorityIndex?) {
         priorities = saved ?? PriorityIndex()
         priorities?.extend(to: end)
@@ -109,8 +110,8 @@ package struct ReadyMessages: Sendable {
 
     // MARK: Order
 
-    /// Offset of the message that consumers probably get next: the oldest one with the highest priority. Read it, and
-    /// ask `confirmNext`.
+    /// Offset of the message that consumers probably get next: the oldest one with the highest priority. The caller
+    /// must read the message, and pass it to `confirmNext`.
     package var next: Int64? {
         mutating get {
             guard priorities != nil, ready.spanCount <= maximumSpans else { return ready.first }
@@ -119,12 +120,12 @@ package struct ReadyMessages: Sendable {
         }
     }
 
-    /// Whether the message at `next` goes first. If not, `next` changes.
+    /// Checks that the message at `next` really has the highest priority. If not, `next` moves to another candidate.
     package mutating func confirmNext(_ message: Summary) -> Bool {
         ready.spanCount > maximumSpans || priorities?.confirm(message) ?? true
     }
 
-    /// Offset of the message that `rank` expects; nil if the priorities of all ready ones are known.
+    /// Offset of the first ready message whose priority must still be read and passed to `rank`; nil if there is none.
     package var nextToRank: Int64? {
         mutating get {
             let ready = ready
@@ -138,14 +139,14 @@ package struct ReadyMessages: Sendable {
         priorities?.read(offsets, priority: priority)
     }
 
-    /// Value for `QueueState.priorities`. The next leader finds the taken messages ready, and must read them again.
+    /// Value for `QueueState.priorities`. Unacked messages are marked as unread, because the next leader requeues them.
     package var savedPriorities: PriorityIndex? {
         var saved = priorities
         saved?.forget(taken)
         return saved
     }
 
-    /// Offset of the message that `measure` expects; nil if all ready ones are measured.
+    /// Offset of the first ready message whose size must still be passed to `measure`; nil if there is none.
     package var nextToMeasure: Int64? { ready.first(from: measuredBelow) }
 
     package mutating func measure(_ message: Summary) {
@@ -157,9 +158,10 @@ package struct ReadyMessages: Sendable {
         measured = (measured.count + 1, measured.bytes + Int64(message.size))
     }
 
-    // MARK: Taking and returning
+    // MARK: Taking and requeuing
 
-    /// Whether a message may be delivered. The next leader must know that it may have been.
+    /// Whether the committed `deliveredLimit` allows this delivery. The limit tells the next leader what to flag as
+    /// redelivered.
     package func mayDeliver(_ offset: Int64) -> Bool { offset < deliveredLimit }
 
     /// Takes a ready message for a client.
@@ -171,7 +173,7 @@ package struct ReadyMessages: Sendable {
         return (attempts != nil || message.offset < redeliveredBelow, attempts ?? Attempts())
     }
 
-    /// Takes a ready message. The result is nil if no client has returned it.
+    /// Removes a message from the ready ones. Returns its earlier attempts; nil if it was never requeued.
     @discardableResult package mutating func take(_ message: Summary) -> Attempts? {
         ready.remove(message.offset)
         if priorities != nil { taken.insert(message.offset..<message.offset + 1) }
@@ -179,17 +181,18 @@ package struct ReadyMessages: Sendable {
         return returned.isEmpty ? nil : returned.removeValue(forKey: message.offset)
     }
 
-    /// Takes offsets that have no message, such as those of transaction markers.
+    /// Removes offsets that have no message, such as those of transaction markers, from the ready offsets.
     package mutating func take(gap: Range<Int64>) { ready.remove(gap) }
 
-    /// Takes all ready messages. With `isPadded`, the result may include settled offsets, so that it has few ranges.
+    /// Removes all ready messages, and returns their offsets. With `isPadded`, the result may also include settled
+    /// offsets, so that it has fewer ranges.
     package mutating func takeAll(isPadded: Bool) -> OffsetRanges {
         defer { (ready, returned, measured) = (OffsetRanges(), [:], (0, 0)) }
         guard isPadded, priorities != nil, let first = ready.first else { return ready }
         return taken.complement(in: first..<end)
     }
 
-    /// Records that taken messages are settled by an entry of the log, which need not be committed yet.
+    /// Records that a log entry settles these messages, which are no longer ready. The entry need not be committed yet.
     package mutating func onSettled(_ offsets: Range<Int64>) { if !taken.isEmpty { taken.remove(offsets) } }
 
     /// Makes a message ready again, at its old position, unless it was deleted meanwhile.
@@ -202,8 +205,8 @@ package struct ReadyMessages: Sendable {
         if message.offset < measuredBelow { count(message) }
     }
 
-    /// New value for `QueueState.deliveredLimit`, which the caller must propose; nil if it is high enough. The margin
-    /// is twice what was delivered lately, so that deliveries do not wait for commits.
+    /// New value for `QueueState.deliveredLimit`, which the caller must propose; nil if the limit is high enough. The
+    /// limit stays ahead by twice the number of recent deliveries, so that deliveries do not wait for commits.
     package mutating func raiseDeliveredLimit(now: Instant) -> Int64? {
         let front = max(deliveredBelow, next ?? end)
         guard proposed - front <= max(deliveredSinceRaise, Self.minimumRaise / 2) else { return nil }

@@ -1,7 +1,7 @@
 /// Memory that several owners use under one limit, in bytes.
 ///
-/// An owner may use at most as much as stays free. So one owner gets half of the limit, the next one a quarter, and
-/// there is always room for one more (dynamic thresholds; Choudhury and Hahne, 1998).
+/// An owner may use at most as much memory as remains free. So the first owner can get half of the limit, the second a
+/// quarter, and so on. Another owner always finds room (dynamic thresholds; Choudhury and Hahne, 1998).
 package struct SharedUsage<Owner: Hashable & Sendable>: Sendable {
     package private(set) var total = 0
     private var bytesByOwner: [Owner: Int] = [:]
@@ -10,13 +10,13 @@ package struct SharedUsage<Owner: Hashable & Sendable>: Sendable {
 
     package subscript(owner: Owner) -> Int { bytesByOwner[owner] ?? 0 }
 
-    /// `bytes` is negative if memory is freed.
+    /// Charges `bytes` to `owner`. A negative value frees memory.
     package mutating func add(_ bytes: Int, to owner: Owner) {
         total += bytes
         let sum = self[owner] + bytes
         bytesByOwner[owner] = sum == 0 ? nil : sum
     }
 
-    /// Number of bytes that `owner` may still add; negative if it has too much.
+    /// Number of bytes that `owner` may still add; negative if the owner exceeds its share.
     package func availableBytes(for owner: Owner, limit: Int) -> Int { (limit - total - self[owner]) / 2 }
 }

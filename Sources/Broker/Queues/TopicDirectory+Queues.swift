@@ -1,7 +1,8 @@
 import HoldfastBytes
 
 extension Topic {
-    /// Settings of every queue's topic. Only settling removes messages, and a confirmed message is on disk.
+    /// Fixed settings of every queue's topic. They turn off retention and compaction, so only settling removes
+    /// messages.
     static let queueOverrides = [
         ConfigEntry(name: "cleanup.policy", value: "delete"),
         ConfigEntry(name: "max.message.bytes", value: "\(16 << 20)"),
@@ -40,7 +41,8 @@ extension TopicDirectory {
         return .topicCreated(number: number)
     }
 
-    /// `moved` has further offsets to settle. Does nothing if the queue was deleted meanwhile.
+    /// Applies one queue's changes from a `QueueUpdate`. `moved` has the offsets of messages that were copied to other
+    /// topics; they are settled, too. Does nothing if the queue was deleted meanwhile.
     mutating func apply(_ step: QueueUpdate.Step, moved: [OffsetRanges]) {
         guard let slot = slot(step.queue), let deliveredLimit = topics[slot].queue?.deliveredLimit else { return }
         topics[slot].queue?.deliveredLimit = max(deliveredLimit, step.deliveredLimit)
@@ -64,7 +66,7 @@ extension TopicDirectory {
         _ = topics[slot].partitions[0].trim(before: start)
     }
 
-    /// Queues have a section of their own in a snapshot, because names and settings of their topics can be derived.
+    /// Encodes all queues. They have their own snapshot section, which omits the derivable topic names and settings.
     func encodeQueues(into snapshot: inout SnapshotWriter) {
         snapshot.writer.write(UInt32(queueCount))
         slots.forEach { slot in

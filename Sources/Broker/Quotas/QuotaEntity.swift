@@ -1,7 +1,7 @@
 import HoldfastBytes
 
-/// Clients that a quota applies to: those of a user, those with a client id, or those of a user with a client id
-/// (KIP-55). At least one of `user` and `client` is set.
+/// Clients that a quota applies to, selected by user, by client id, or by both (KIP-55). At least one of `user` and
+/// `client` is set.
 package struct QuotaEntity: Hashable, Sendable {
     package enum Name: Hashable, Sendable {
         /// All users, or all client ids, that have no quota of their own.

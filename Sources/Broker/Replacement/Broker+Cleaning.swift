@@ -52,11 +52,12 @@ extension Broker {
 private struct CleaningLimits {
     let settings: TopicSettings
     let time: Int64
-    /// Last log index outside the active part. Later entries are compacted only if `segment.bytes` of newer data follow
-    /// in the partition. See `TopicSettings.activeMilliseconds`.
+    /// Last log index that is older than `TopicSettings.activeMilliseconds`. Later entries are compacted only if
+    /// `segment.bytes` of newer data follow in the partition.
     var activeIndex: UInt64 = 0
-    /// Last log index that is old enough for `min.compaction.lag.ms`. Records after `newestTimestamp` are too new, too.
+    /// Last log index that is old enough for `min.compaction.lag.ms`.
     var newestIndex = UInt64.max
+    /// Latest record timestamp that is old enough for `min.compaction.lag.ms`.
     var newestTimestamp = Int64.max
     /// Last log index that is older than `max.compaction.lag.ms`.
     var overdueIndex: UInt64 = 0
@@ -91,8 +92,8 @@ extension PartitionState {
         let isDirty = dirtyBytes > 0
             && UInt64(dirtyBytes).multipliedFullWidth(by: 1_000_000)
                 > UInt64(bytes).multipliedFullWidth(by: UInt64(limits.settings.minimumDirtyMillionths))
-        // Before `cleaning.through`, each key has only one record, so a compaction must go beyond this offset. To
-        // remove old tombstones, it is enough to reach it.
+        // Before `cleaning.through`, each key already has only one record, so a compaction is useful only beyond this
+        // offset. A compaction that removes old tombstones only has to reach the offset.
         let isDue = (isDirty || isLate) && end > cleaning.through || mayRemoveTombstones && end >= cleaning.through
         guard end > logStartOffset, isDue else { return nil }
         return Broker.CleaningPlan(

@@ -12,7 +12,8 @@ extension Broker {
     }
 
     /// Adds to `bytes`, for each log segment, the number of bytes that these partitions still need. `lastIndexes` has
-    /// the last log index of each segment, ascending. Returns the number of batch groups scanned.
+    /// the last log index of each segment, ascending. Returns the number of `BatchGroup`s scanned, as a measure of the
+    /// cost.
     package func addLiveBytes(
         ofTopic number: UInt32, _ partitions: Range<Int>, by lastIndexes: [UInt64], to bytes: inout [Int64]
     ) -> Int {
@@ -70,7 +71,7 @@ extension Broker {
 }
 
 extension PartitionState.BatchGroup {
-    /// Adds `count` bytes to the segments of this piece, in proportion to its log entries in each. Rounds up.
+    /// Distributes `count` bytes over the log segments, in proportion to this group's log entries in each. Rounds up.
     fileprivate func spread(_ count: Int64, by lastIndexes: [UInt64], over bytes: inout [Int64]) {
         let entries = Int128(lastIndex - firstIndex + 1)
         var (segment, added) = (lastIndexes.lowerBound { $0 < firstIndex }, Int64(0))
@@ -82,8 +83,8 @@ extension PartitionState.BatchGroup {
         }
     }
 
-    /// Estimates the bytes of the records that are not `settled`. The result is at least 1: even a piece without such
-    /// records must be moved before its segment can be deleted.
+    /// Estimates the bytes of the records that are not `settled`. The result is at least 1: even a fully settled group
+    /// must be moved before its segment can be deleted.
     fileprivate func bytes(but settled: OffsetRanges?) -> Int64 {
         guard let gone = settled?.count(in: baseOffset..<endOffset), gone > 0 else { return byteCount }
         return max(bytes(from: baseOffset + gone, before: endOffset), 1)
@@ -97,9 +98,9 @@ extension PartitionState {
 }
 
 extension PartitionIndex {
-    /// Offset of the first batch that is stored in a log entry after `index`; `end` if there is none, `Int64.min` if
-    /// all are. Batches whose index rows were replaced by a `IndexCheckpoint` all count as stored in the entry
-    /// `IndexCheckpoint.index`.
+    /// Offset of the first batch that is stored in a log entry after `index`. Returns `end` if no batch is stored after
+    /// `index`, and `Int64.min` if all batches are. All batches of an `IndexCheckpoint` count as stored in its first
+    /// entry.
     fileprivate func end(within index: UInt64, end: Int64) -> Int64 {
         let sealed = checkpoints.lowerBound { $0.index <= index }
         if sealed < checkpoints.count { return sealed == 0 ? .min : checkpoints[sealed].baseOffset }

@@ -1,8 +1,8 @@
 import HoldfastBytes
 
-/// Run: part of a partition whose batches are in the log in the order of their offsets. New batches are appended to the
-/// last run, which is `PartitionState.index`. Moved runs come before it. Their batches were stored again later in the
-/// log (`Replacement`), so they lie there after batches with larger offsets.
+/// A run is a part of a partition whose batches are in the log in the order of their offsets. New batches are appended
+/// to the last run, `PartitionState.index`. Moved runs have the lower offsets. A `Replacement` has stored their batches
+/// again, so in the log they come after batches with higher offsets.
 struct MovedRun: Sendable {
     /// Maximum number of moved runs in a partition. Normally there is at most one. Abandoned compactions leave more.
     static let maximum = 8
@@ -28,7 +28,7 @@ struct StorageMarks: Equatable, Sendable {
         if let last = marks.last, offset <= last.endOffset { return }
         marks.append(Mark(endOffset: offset, index: max(index, marks.last?.index ?? 0)))
         guard marks.count > Self.maximum else { return }
-        // Removes every second mark to save memory. The next mark is also true for the records of the removed one.
+        // Removes every second mark to save memory. The following mark is still a valid upper bound for those records.
         marks = marks.indices.filter { ($0 ^ marks.count) & 1 == 1 }.map { marks[$0] }
     }
 
@@ -55,7 +55,7 @@ package struct CleaningState: Equatable, Sendable {
     package var tombstoneOffset: Int64 = -1
     package var tombstoneTime: Int64 = -1
 
-    /// Called when the records before `offset` are deleted. Resets `tombstoneOffset` if its tombstones were among them.
+    /// Handles the deletion of the records before `offset`. Resets `tombstoneOffset` if its tombstones are all deleted.
     mutating func trim(before offset: Int64) {
         if tombstoneOffset > offset { return }
         tombstoneOffset = -1

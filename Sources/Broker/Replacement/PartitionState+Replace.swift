@@ -35,8 +35,8 @@ extension PartitionState {
         return nil
     }
 
-    /// Replaces `runs` and the run before them by `target`, which is that earlier run with the new batches added. If
-    /// `target` ends inside the last of `runs`, the rest of that run stays.
+    /// Replaces `runs` and the run before them by `target`. `target` is that earlier run, extended by the new batches.
+    /// If `target` ends inside the last of `runs`, the rest of that run stays.
     private mutating func put(_ target: MovedRun, inPlaceOf runs: ClosedRange<Int>) {
         let last = runs.upperBound
         let end = runEnd(last)
@@ -54,7 +54,7 @@ extension PartitionState {
     }
 }
 
-/// Access to a partition's runs (`MovedRun`) by number. The run with the highest number gets new batches.
+/// Access to a partition's runs (`MovedRun`) by index. The last run gets the new batches.
 extension PartitionState {
     var runCount: Int { moved.count + 1 }
 
@@ -62,15 +62,16 @@ extension PartitionState {
 
     func runEnd(_ number: Int) -> Int64 { number < moved.count ? moved[number].endOffset : endOffset }
 
-    /// Number of the run that contains `offset`. For the end offset, it is the last run.
+    /// Index of the run that contains `offset`. The partition's end offset counts as part of the last run.
     func run(holding offset: Int64) -> Int { moved.lowerBound { $0.endOffset <= offset } }
 
-    /// Group of batches that share an index row (`PartitionIndex`) or a `IndexCheckpoint`.
+    /// Batches that share one row of the offset index (`PartitionIndex`), or one `IndexCheckpoint`.
     struct BatchGroup {
         var baseOffset: Int64
         var endOffset: Int64
-        /// Log indexes of the entries with the first and the last batch.
+        /// Log index of the entry with the first batch.
         var firstIndex: UInt64
+        /// Log index of the entry with the last batch.
         var lastIndex: UInt64
         var maxTimestamp: Int64
         var byteCount: Int64

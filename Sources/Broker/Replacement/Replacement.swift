@@ -1,16 +1,17 @@
 import HoldfastBytes
 
-/// Replaces batches of partitions by others with the same offsets. The new batches are either copies at the end of the
-/// log, so that old log segments can be deleted, or the result of a compaction.
+/// Replaces batches of partitions by new batches with the same offsets. The new batches are either the result of a
+/// compaction, or copies at the end of the log, which allow old log segments to be deleted.
 ///
-/// Layout: a `ProduceTable`, the parts, the new batches. The table rows of a part contain all its offsets without a
-/// gap, even those that have no record any more. The last batch of a row ends where the row ends, so a reader finds a
+/// Layout: a `ProduceTable`, the parts, the new batches. The table rows of a part cover all its offsets without a gap,
+/// including offsets whose records were removed. A row's last batch ends at the row's end offset, so a reader finds a
 /// batch at or after each offset.
 package struct Replacement: Equatable, Sendable {
     /// A range of offsets in one partition, whose batches are replaced.
     package struct Part: Equatable, Sendable {
         package let key: PartitionKey
-        /// Value of `PartitionState.generation` when the batches were read. If it has changed, the part is refused.
+        /// Value of `PartitionState.generation` when the batches were read. The part is refused if that value has
+        /// changed.
         package let generation: UInt64
         package let baseOffset: Int64
         package let nextOffset: Int64
@@ -64,7 +65,7 @@ package struct Replacement: Equatable, Sendable {
     package let parts: [Part]
     package let table: ProduceTable
 
-    /// `rows` has the table rows of all parts, in order. Their positions are in bytes from the first batch.
+    /// Creates the command. `rows` has the table rows of all parts, in order, with positions from the first batch on.
     package init(parts: [Part], rows: [ProduceItem]) {
         self.parts = parts
         let tail = Self.encode(parts).count
@@ -125,7 +126,7 @@ extension Replacement.Part: BinaryCodable {
         purpose = try reader.read()
     }
 
-    /// Throws unless the table rows belong to the partition, and contain all offsets of the part without a gap.
+    /// Throws unless all table rows name the part's partition, and cover the part's offsets without a gap.
     fileprivate func requireRows(_ rows: ArraySlice<ProduceItem>) throws(DecodeError) {
         var offset = baseOffset
         for row in rows {

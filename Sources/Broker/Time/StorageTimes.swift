@@ -30,7 +30,8 @@ struct StorageTimes: Equatable, Sendable {
         distance = max(distance, (mark.time - marks[0].time) / Int64(marks.count))
     }
 
-    /// Corrects times of a slow clock: entries up to `index` with time `start` or later now count as stored at `time`.
+    /// Corrects the times that a slow clock has set. Entries up to `index` that were stored at `start` or later now
+    /// count as stored at `time`.
     mutating func raise(from start: Int64, to time: Int64, through index: UInt64) {
         let newest = max(last, time)
         while let mark = marks.last, mark.time >= start { marks.removeLast() }

@@ -1,4 +1,4 @@
-/// A `Topic` shares memory with the broker. Release it before `apply`; otherwise a change of the topic must copy it.
+/// Lookups of topics. A `Topic` shares memory with the broker: release it before `apply`, to avoid a copy-on-write.
 extension Broker {
     /// Number that the next new topic or queue gets.
     package var nextTopicNumber: UInt32 { directory.nextNumber }
@@ -21,7 +21,7 @@ extension Broker {
         directory.slot(number).map { directory.topics[$0].queue != nil }
     }
 
-    /// Number of records in all partitions, without the settled messages of a queue, and their size in bytes.
+    /// Size of the topic in records and in bytes. The settled messages of a queue are not counted in `records`.
     package func size(ofTopic number: UInt32) -> (records: Int64, bytes: Int64) {
         guard let slot = directory.slot(number) else { return (0, 0) }
         var size = (records: -(directory.topics[slot].queue?.settled.count ?? 0), bytes: Int64(0))
@@ -54,7 +54,7 @@ extension Broker {
     }
     /// Numbers of all topics, sorted by the topics' names.
     package var topicNumbers: [UInt32] { directory.numbersByName }
-    /// Like `topicNumbers`, from the topic called `name` or the next one after it.
+    /// Numbers of the topics whose names are `name` or sort after it, sorted by name.
     package func topicNumbers(from name: String) -> ArraySlice<UInt32> {
         directory.numbersByName[directory.namePosition(of: name)...]
     }
@@ -62,7 +62,7 @@ extension Broker {
     package var topicCount: Int { directory.topics.count }
     package var partitionCount: Int { directory.partitionTotal }
 
-    /// Names of at most `limit` topics, sorted. The first one is `name` or the next name after it.
+    /// Names of at most `limit` topics, sorted. Names that sort before `name` are left out.
     package func topicNames(from name: String, limit: Int) -> [String] { directory.names(from: name, limit: limit) }
 
     package var directoryVersion: DirectoryVersion {

@@ -9,7 +9,7 @@ package struct TimestampLimits: Hashable, Sendable {
     package var isStrict: Bool { before < Int64.max || after < TimestampLimits().after }
 
     /// Returns an error if `timestamp` is too far from every time in `now`. -1 stands for no timestamp, and is allowed.
-    /// `positions` become part of the error.
+    /// `positions` are the positions of the offending records in their batch, for the error.
     package func refusal(
         of timestamp: Int64, at now: ClosedRange<Int64>, positions: [Int32] = []
     ) -> BrokerError? {

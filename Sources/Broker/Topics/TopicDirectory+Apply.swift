@@ -11,7 +11,7 @@ extension TopicDirectory {
         }
     }
 
-    /// The answer that `apply` would give.
+    /// Returns the result that `apply` would give, without changing anything.
     func preview(_ command: TopicCommand) -> ApplyResult {
         switch command {
         case .create(let name, let id, let partitionCount, let configs):

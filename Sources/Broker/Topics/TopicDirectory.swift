@@ -1,8 +1,9 @@
 import HoldfastBytes
 
-/// All topics. Loops use the arrays, so that all nodes have the same order. The order of a dictionary is random.
+/// All topics. Loops run over arrays, never over dictionaries, whose order would differ between nodes.
 struct TopicDirectory: Sendable {
-    /// A deleted topic. If it is created again, producers that wrote to it may continue their sequences.
+    /// A deleted topic. If a topic with this name is created again, the old topic's producers may continue their
+    /// sequences.
     struct DeletedTopic: Hashable, Sendable {
         var name: String
         /// Log index of the entry that deleted the topic.
@@ -12,7 +13,8 @@ struct TopicDirectory: Sendable {
     /// Maximum number of topics ever created, so that a damaged snapshot cannot make a node allocate too much memory.
     static let maximumNumbers: UInt32 = 1 << 31
 
-    /// Limits for the whole cluster, the same on every node, or replicas would diverge. Only tests change them.
+    /// Limits for the whole cluster. They must be equal on all nodes, or replicas would diverge. Only tests change
+    /// them.
     struct Limits: Sendable {
         var topics = 100_000
         var partitionsPerTopic = 10_000
@@ -24,7 +26,7 @@ struct TopicDirectory: Sendable {
     var limits = Limits()
     /// Topics in no fixed order: a deletion moves the last topic into the free slot.
     var topics: [Topic] = []
-    /// Partitions that may have index rows (`PartitionIndex`) in memory. Nodes may differ in this list.
+    /// Partitions that may have part of their offset index in memory. This list may differ between nodes.
     var unsealed: [PartitionKey] = []
     private(set) var slots = TopicSlots()
     /// Numbers of all topics, sorted by the topics' names.
@@ -94,7 +96,7 @@ struct TopicDirectory: Sendable {
             topics[slot] = last
             slots[last.number] = slot
         }
-        // Queues are deleted often, and few have had idempotent producers.
+        // Deleted topics are remembered only for idempotent producers. Queues are deleted often, and rarely have any.
         if topic.queue != nil, topic.partitions[0].producers.states.isEmpty { return }
         deletedTopics.append(DeletedTopic(name: topic.name, deletedAt: index))
         deletionIndexes[topic.name] = index

@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Random unique id of a topic (KIP-516), chosen by the leader, so that all nodes have the same one. Zero means no id.
+/// Random unique id of a topic (KIP-516). The leader chooses it, so it is equal on all nodes. Zero means no id.
 package struct TopicID: Hashable, Sendable {
     package let high: UInt64
     package let low: UInt64
@@ -19,7 +19,7 @@ package struct TopicID: Hashable, Sendable {
 
     /// Whether the topic was created because a client has asked for its metadata.
     package var isAutomatic: Bool { low & 0xffff_ffff == Self.automaticMark }
-    /// This random id, marked as `isAutomatic`.
+    /// Returns an id made from this random id, with the mark of an auto-created topic (`isAutomatic`).
     package var automatic: TopicID { TopicID(high: high, low: low << 32 | Self.automaticMark) }
 }
 

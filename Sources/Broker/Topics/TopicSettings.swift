@@ -1,15 +1,16 @@
-/// Values of all settings of a topic: its own, and defaults for the others.
+/// Effective settings of a topic: its overrides, and the defaults for all other settings.
 package struct TopicSettings: Hashable, Sendable {
     /// Whether the topic stores the messages of a queue.
     package internal(set) var isQueue = false
     package private(set) var maximumMessageBytes = 1_048_588
     package private(set) var usesLogAppendTime = false
     package private(set) var timestampLimits = TimestampLimits()
-    /// `retention.ms` and `retention.bytes`; -1 means that there is no limit.
+    /// `retention.ms`; -1 for no limit.
     package private(set) var retentionMilliseconds: Int64 = 604_800_000
+    /// `retention.bytes`; -1 for no limit.
     package private(set) var retentionBytes: Int64 = -1
     package private(set) var minimumInsyncReplicas = 1
-    /// True if `acks=1` is answered as soon as the leader alone has the record on disk (`holdfast.acks.leader=allow`).
+    /// True if `acks=1` is acknowledged once the leader alone has the record on disk (`holdfast.acks.leader=allow`).
     package private(set) var allowsLeaderAcks = false
     /// True if records are acknowledged once a majority has them in memory, not on disk (`holdfast.flush=async`).
     package private(set) var usesAsyncFlush = false
@@ -17,8 +18,9 @@ package struct TopicSettings: Hashable, Sendable {
     package private(set) var deletesOldRecords = true
     /// True if `cleanup.policy` contains "compact".
     package private(set) var compacts = false
-    /// `min.compaction.lag.ms` and `max.compaction.lag.ms`.
+    /// `min.compaction.lag.ms`.
     package private(set) var minimumCompactionLag: Int64 = 0
+    /// `max.compaction.lag.ms`.
     package private(set) var maximumCompactionLag = Int64.max
     /// `segment.ms`. In Kafka, a new segment begins after this time. Here all topics share the segments of one log, and
     /// the setting only delays compaction. So the default is much shorter than Kafka's, which is a week.
@@ -32,8 +34,7 @@ package struct TopicSettings: Hashable, Sendable {
     /// partition. So a consumer that keeps up sees every record, as with Kafka's active segment.
     var activeMilliseconds: Int64 { min(segmentMilliseconds, maximumCompactionLag) }
 
-    /// Parses the settings. A value that this version does not accept is ignored: a node of another version may have
-    /// accepted it.
+    /// Parses the settings. Invalid values are ignored, because a node of another version may have accepted them.
     init(_ overrides: [ConfigEntry], defaults: [ConfigEntry] = []) {
         for entry in defaults + overrides
         where ConfigCatalog.ofTopics.refusal(of: entry.name, value: entry.value) == nil { set(entry) }

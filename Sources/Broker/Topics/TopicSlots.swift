@@ -1,5 +1,5 @@
-/// Position of each topic in `TopicDirectory.topics`, by topic number. Numbers are never reused, so most of them may
-/// belong to deleted topics. They are grouped into pages, and pages without topics take no memory.
+/// Position of each topic in `TopicDirectory.topics`, by topic number. Topic numbers are never reused, so most of them
+/// may be of deleted topics. The table is split into pages, and pages without live topics take no memory.
 struct TopicSlots: Sendable {
     private static let pageSize = 1024
 

@@ -19,9 +19,9 @@ extension Admission {
         }
     }
 
-    /// Throws if a batch of an idempotent producer does not fit its transaction. If this partition is in an open
-    /// transaction of the producer, only transactional batches are allowed; otherwise, only other batches are. With
-    /// `mayJoin`, a transactional batch can add the partition. Returns true if it does.
+    /// Throws if a batch of an idempotent producer does not fit the producer's transaction. The batch must be
+    /// transactional exactly if this partition is in the producer's open transaction. With `mayJoin`, a transactional
+    /// batch may add its partition to the transaction (KIP-890). Returns true if the batch adds its partition.
     func checkTransaction(
         of header: RecordBatchHeader, _ key: PartitionKey, _ broker: Broker, mayJoin: Bool
     ) throws(BrokerError) -> Bool {
@@ -37,7 +37,8 @@ extension Admission {
         guard mayJoin, broker.level >= .transactionsV2, refusal == .invalidTransactionState,
             let transaction = broker.transaction(ofProducer: producer.id)
         else { throw refusal }
-        // `apply` must not refuse the batch: the offsets of all later batches in the partition would be wrong.
+        // Check everything here. If `apply` refused the batch, all later batches of the partition would have wrong
+        // offsets.
         if !isOpen(transaction), transactions.isRenewing(transaction.name) { throw .concurrentTransactions }
         let count = transaction.partitions.count + transactions.partitions(joinedBy: producer.id).count
         if count >= Transaction.Limits.partitions, !transactions.hasJoined(key, of: producer.id) {
@@ -47,8 +48,8 @@ extension Admission {
     }
 
     /// Creates the payload of a log entry that ends a transaction: first the command for `Broker.apply`, then a marker
-    /// for each partition. Call `seal` before this function, so that admitted batches get an earlier entry. The
-    /// transaction must belong to `end.producer`, and its end must not be in the log yet.
+    /// for each partition. Call `seal` first, so that the batches in the open entry come earlier in the log.
+    /// `end.producer` must own the transaction, and the log must not contain its end yet.
     package mutating func endTransaction(
         _ end: TransactionEnd, index: UInt64, broker: Broker, now: Int64
     ) -> [ByteSlice] {

@@ -38,9 +38,9 @@ extension BrokerState {
         return .producer(transactions[slot].producer)
     }
 
-    /// Gives the next epoch of the transactional id to a new producer, or to the one with the identity `expected`.
+    /// Gives the next epoch of the transactional id to a new producer, or to the producer with the identity `expected`.
     private mutating func renew(_ slot: Int, timeoutMilliseconds: Int32, expected: ProducerIdentity?) {
-        // If `expected` is the previous identity, the producer has missed the current one. The epoch stays.
+        // If `expected` is the previous identity, the request is a retry after a lost response. The epoch then stays.
         let isRepeated = expected.map { $0 != transactions[slot].producer } ?? false
         if !isRepeated { bump(slot, keepsProducer: expected != nil) }
         transactions.update(slot) { [clock] transaction in
@@ -50,7 +50,7 @@ extension BrokerState {
     }
 
     /// Gives the transactional id its next epoch, or a new producer id if no epoch is left. With `keepsProducer`, the
-    /// producer with the old identity can ask for the new one.
+    /// old identity is remembered, so that its producer can request the new identity.
     private mutating func bump(_ slot: Int, keepsProducer: Bool) {
         let old = transactions[slot].producer
         let isEpochExhausted = old.epoch >= Int16.max - 1

@@ -3,8 +3,8 @@ import HoldfastBytes
 extension TransactionDirectory {
     func encode(into snapshot: inout SnapshotWriter) { snapshot.list(transactions) }
 
-    /// Writes the previous producer id of each transactional id; -1 if it has none. Below
-    /// `ClusterLevel.transactionsV2`, a previous identity always has the current producer id.
+    /// Writes the previous producer id of each transactional id; -1 if it has none. Clusters below
+    /// `ClusterLevel.transactionsV2` omit this list: there, the previous and the current producer id are always equal.
     func encodePreviousIDs(into snapshot: inout SnapshotWriter) {
         snapshot.list(transactions.map { $0.previous?.id ?? -1 })
     }

@@ -28,8 +28,8 @@ package struct Transaction: Equatable, Sendable {
     /// The transactional id.
     package let name: String
     package internal(set) var producer: ProducerIdentity
-    /// Identity that the same producer had before; nil if it has lost the transactional id. A producer that has missed
-    /// its new identity asks for it with this one (KIP-360, KIP-890).
+    /// The producer's identity before its last epoch bump; nil if there was none, or if that producer was fenced. A
+    /// producer that has missed its new identity retries with the previous identity (KIP-360, KIP-890).
     package internal(set) var previous: ProducerIdentity?
     package internal(set) var timeoutMilliseconds: Int32
     package internal(set) var phase = Phase.empty
@@ -63,15 +63,16 @@ package struct Transaction: Equatable, Sendable {
     }
 
     /// Checks a request for the next epoch. `expected` is the identity that the producer gives; nil for a new producer,
-    /// which is never refused. The previous identity is accepted, too: the answer with the current one may be lost.
+    /// which is never refused. The previous identity is accepted, too, because the last response may have been lost.
     package func validateEpochBump(_ expected: ProducerIdentity?) -> BrokerError? {
         expected == nil || expected == producer || expected == previous ? nil : .producerFenced
     }
 
-    /// Whether the transaction of the producer with this identity is aborted, and the producer may begin another.
+    /// Whether the last transaction was aborted with an epoch bump, and `identity` is the producer's identity before
+    /// it.
     package func hasAborted(_ identity: ProducerIdentity) -> Bool { phase == .aborted && previous == identity }
 
-    /// Adds partitions and a group to the open transaction, or begins one. Adds nothing if there would be too many.
+    /// Adds partitions and a group to the transaction, and begins it if needed. Adds nothing if a limit is exceeded.
     mutating func add(_ keys: [PartitionKey], group: String?, index: UInt64, now: Int64) -> BrokerError? {
         var begun = self
         begun.join(keys, index: index, now: now)
@@ -85,7 +86,7 @@ package struct Transaction: Equatable, Sendable {
         return nil
     }
 
-    /// Adds partitions to the open transaction, or begins one. The caller checks their number.
+    /// Adds partitions to the transaction, and begins it if needed. The caller checks the limit on partitions.
     mutating func join(_ keys: some Swift.Sequence<PartitionKey>, index: UInt64, now: Int64) {
         if !isOngoing {
             clear(.ongoing, at: now)

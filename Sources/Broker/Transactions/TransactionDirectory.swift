@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// All transactional ids. Loops use the arrays, so that all nodes have the same order. Dictionaries have a random one.
+/// All transactional ids. Loops run over arrays, never over dictionaries, whose order would differ between nodes.
 struct TransactionDirectory: Sendable {
     /// Transactions in no fixed order: a removal moves the last element into the free slot.
     private(set) var transactions: [Transaction] = []
@@ -29,7 +29,7 @@ struct TransactionDirectory: Sendable {
         return result
     }
 
-    /// Changes the transaction if `producer` has the transactional id. `change` returns an error if it refuses.
+    /// Calls `change` on the transaction if `producer` owns the transactional id. `change` may refuse with an error.
     mutating func change(
         _ name: String, _ producer: ProducerIdentity, _ change: (inout Transaction) -> BrokerError?
     ) -> ApplyResult {
@@ -46,7 +46,7 @@ struct TransactionDirectory: Sendable {
         return transactions[slot].isOngoing && transactions[slot].contains(key) ? nil : .invalidTransactionState
     }
 
-    /// Adds the partition to the transaction of this producer, if that has the current epoch (KIP-890).
+    /// Adds the partition to the producer's transaction (KIP-890). Does nothing if the producer's epoch is outdated.
     mutating func join(_ key: PartitionKey, of producer: ProducerIdentity, index: UInt64, now: Int64) {
         guard let slot = slotOfProducer[producer.id], transactions[slot].producer == producer else { return }
         update(slot) { $0.join(CollectionOfOne(key), index: index, now: now) }

@@ -9,8 +9,8 @@ package struct TransactionEnd: Equatable, Sendable {
         /// The producer loses the transactional id, because its transaction took too long. Its epoch becomes invalid.
         /// Only clusters below `ClusterLevel.transactionsV2` write this.
         case fence
-        /// The producer keeps the transactional id, with the next epoch (KIP-890). It can ask for that epoch with the
-        /// old one. An abort of this kind needs no open transaction.
+        /// The producer keeps the transactional id, with the next epoch (KIP-890). It may retry with its old epoch. An
+        /// abort of this kind needs no open transaction.
         case bump
         /// A new producer gets the transactional id, or the producer with the identity `expected` gets its next epoch.
         case initialize(timeoutMilliseconds: Int32, expected: ProducerIdentity?)
