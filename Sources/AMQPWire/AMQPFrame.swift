@@ -9,9 +9,9 @@ package struct AMQPFrame: Equatable, Sendable {
         case heartbeat = 8
     }
 
-    /// The eight bytes with which a client begins.
+    /// The eight bytes that a client sends first.
     package static let protocolHeader = ByteSlice(Array("AMQP".utf8) + [0, 0, 9, 1])
-    /// Minimum limit for the size of frames on which client and server may agree, in bytes.
+    /// Smallest `frame-max` that client and server may negotiate, in bytes.
     package static let minimumLimit = 4096
     /// Bytes of a frame that are not payload.
     package static var overhead: Int { 8 }
@@ -28,13 +28,13 @@ package struct AMQPFrame: Equatable, Sendable {
 
 /// Payload of a header frame. Format: class (u16), weight (u16, unused), size of the body (u64), properties.
 package struct ContentHeader: Equatable, Sendable {
-    /// The only class whose methods have content.
+    /// Id of the class `basic`, the only class whose methods have content.
     package static var basicClass: UInt16 { 60 }
     package static var fixedSize: Int { 12 }
 
     package let classID: UInt16
     package let bodySize: UInt64
-    /// Bytes for `MessageProperties`; not checked yet.
+    /// Encoded `MessageProperties`, not validated yet.
     package let properties: ByteSlice
 
     package init(_ payload: ByteSlice) throws(DecodeError) {

@@ -2,7 +2,8 @@ import HoldfastBytes
 import HoldfastRecords
 
 extension AMQPMethod {
-    /// Throws 501 if the fields are malformed, and 540 if the method is unknown.
+    /// Decodes a method. Throws `frameError` (501) if the fields are malformed, and `notImplemented` (540) if the
+    /// method is unknown.
     package init(_ payload: ByteSlice) throws(AMQPError) {
         var fields = FieldReader(reader: ByteReader(payload))
         let method: AMQPMethod?
@@ -27,7 +28,8 @@ extension AMQPMethod {
 /// Reads the fields of one method.
 private struct FieldReader {
     var reader: ByteReader
-    /// Flags that follow each other share one byte, lowest bit first. No method has two such bytes.
+    /// Unread bits of the method's flag byte; nil before the first flag. Consecutive flags share one byte, lowest bit
+    /// first, and no method has two such bytes.
     var bits: UInt8?
 
     mutating func uint16() throws(DecodeError) -> UInt16 { try reader.uint16() }

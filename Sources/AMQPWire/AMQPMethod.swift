@@ -1,8 +1,8 @@
 import HoldfastBytes
 import HoldfastRecords
 
-/// Payload of a method frame: every method of AMQP 0-9-1 and of RabbitMQ's extensions. Methods of class `basic` have no
-/// prefix. `consumer` is a consumer tag, `tag` a delivery tag, `key` a routing key. Reserved fields are left out.
+/// Payload of a method frame: every method of AMQP 0-9-1 and of RabbitMQ's extensions. Cases for the class `basic` have
+/// no prefix. `consumer` is a consumer tag, `tag` a delivery tag, `key` a routing key. Reserved fields are left out.
 package enum AMQPMethod: Equatable, Sendable {
     case connectionStart(properties: FieldTable, mechanisms: ByteString, locales: ByteString)
     case connectionStartOk(properties: FieldTable, mechanism: ByteString, response: ByteString, locale: ByteString)
@@ -81,7 +81,7 @@ package enum AMQPMethod: Equatable, Sendable {
     case txRollback
     case txRollbackOk
 
-    /// Class number in the upper 16 bits, method number in the lower ones.
+    /// Class id in the upper 16 bits, method id in the lower 16 bits.
     package var id: UInt32 {
         switch self {
         case .connectionStart: Self.id(10, 10)

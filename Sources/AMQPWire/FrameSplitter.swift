@@ -1,17 +1,17 @@
 import HoldfastBytes
 
-/// Splits a byte stream into frames. A frame inside one chunk is a slice of it; only one across chunks is copied.
+/// Splits a byte stream into frames. A frame is copied only if it spans several received chunks.
 package struct FrameSplitter {
     /// Limit for the size of a frame, in bytes. As in RabbitMQ, a payload may have this size, too: some clients do not
     /// count the frame's own 8 bytes.
     package var maximumFrame: Int
-    /// Bytes that were appended and not returned yet.
+    /// Number of bytes that were appended, and not yet returned in a frame.
     package private(set) var bufferedBytes = 0
     /// Unread part of the oldest chunk.
     private var current = ByteSlice.empty
-    /// Later chunks.
+    /// Received chunks after `current`.
     private var chunks = Deque<ByteSlice>()
-    /// Bytes from earlier chunks that come before `current`. Their memory grows as they arrive.
+    /// Beginning of a frame that spans chunks, copied from the chunks before `current`. It grows as the bytes arrive.
     private var carried = ByteWriter(capacity: 0)
 
     package init(maximumFrame: Int) { self.maximumFrame = maximumFrame }
@@ -21,7 +21,7 @@ package struct FrameSplitter {
         bufferedBytes += chunk.count
     }
 
-    /// The first eight bytes of a client; nil if more must arrive first.
+    /// Takes the first eight bytes that the client has sent; nil if more must arrive first.
     package mutating func protocolHeader() -> ByteSlice? {
         gather(AMQPFrame.protocolHeader.count) ? take(AMQPFrame.protocolHeader.count) : nil
     }
@@ -46,7 +46,8 @@ package struct FrameSplitter {
         return AMQPFrame(kind: kind, channel: channel, payload: bytes.slice(AMQPFrame.headSize, size))
     }
 
-    /// Brings the next `count` bytes together, in `current` or else in `carried`. False if some have not arrived.
+    /// Makes the next `count` bytes contiguous, in `current` or else in `carried`. Returns false if some have not
+    /// arrived.
     private mutating func gather(_ count: Int) -> Bool {
         while carried.count == 0 ? current.count < count : carried.count < count {
             if current.isEmpty {
@@ -68,6 +69,7 @@ package struct FrameSplitter {
         return current.slice(0, count)
     }
 
-    /// A slice without bytes would still keep its chunk in memory.
+    /// Drops `count` bytes from `current`. An empty rest becomes `.empty`, so that it does not keep its chunk in
+    /// memory.
     private mutating func drop(_ count: Int) { current = count == current.count ? .empty : current.dropFirst(count) }
 }

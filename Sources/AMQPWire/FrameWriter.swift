@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Collects the frames for one connection. Small parts are copied into one buffer; large bodies are only referred to.
+/// Collects the frames for one connection. Small parts are copied into one buffer; large bodies are not copied.
 package struct FrameWriter {
     /// Size from which the payload of a body frame is not copied, in bytes.
     private static var largePayload: Int { 16 << 10 }

@@ -69,7 +69,8 @@ package struct CloseReply: Equatable, Sendable {
         self.method = method
     }
 
-    /// A long text is cut between two characters, because clients fail on text that is not UTF-8.
+    /// Creates the fields for an error. A text above 255 bytes is shortened at a character boundary, because clients
+    /// fail on invalid UTF-8.
     package init(_ error: AMQPError, method: UInt32) {
         var bytes = Array(error.description.utf8)
         if bytes.count > 255 {

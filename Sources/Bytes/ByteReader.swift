@@ -1,4 +1,4 @@
-/// Reads big-endian fields from a slice. Every read is checked: wrong data makes it throw, and never stops the process.
+/// Reads big-endian fields from a slice. Every read is checked: invalid data throws an error, and never traps.
 @usableFromInline package struct ByteReader: Sendable {
     @usableFromInline package let slice: ByteSlice
     @usableFromInline package var position: Int

@@ -42,7 +42,7 @@
         return (storage.base + lower + position).load(as: UInt8.self)
     }
 
-    /// Stops the process if the range is not inside this slice. Decoders use `ByteReader` instead, which throws.
+    /// Returns `length` bytes from `offset` on. Traps if they are not inside this slice, so decoders use `ByteReader`.
     @inlinable package func slice(_ offset: Int, _ length: Int) -> ByteSlice {
         guard offset >= 0 && length >= 0 && offset <= count - length else {
             fatalError("ByteSlice: \(offset)+\(length) of \(count)")
@@ -65,7 +65,7 @@
     /// The bytes as UTF-8 text. Invalid bytes become U+FFFD.
     package var text: String { withUnsafeBytes { String(decoding: $0, as: UTF8.self) } }
 
-    /// Returns a copy with its own memory. So a small slice does not keep a large receive buffer in memory.
+    /// Returns a copy with its own memory, so that a small slice does not keep a large receive buffer alive.
     package func detached() -> ByteSlice { withUnsafeBytes { ByteSlice($0) } }
 
     /// Big-endian integer at `offset`, which must lie inside the slice.

@@ -1,5 +1,5 @@
-/// Memory of a fixed size to which `ByteSlice`s refer. Only the code that creates it writes to it, before any other
-/// code sees it. After that it is only read, so it can be passed to other threads.
+/// Memory of a fixed size to which `ByteSlice`s refer. Only its creator writes to the memory, before sharing it. After
+/// that the memory is only read, so it can be passed to other threads.
 @usableFromInline package final class ByteStorage: @unchecked Sendable {
     @usableFromInline package let base: UnsafeMutableRawPointer
     @usableFromInline package let capacity: Int

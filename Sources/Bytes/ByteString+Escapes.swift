@@ -1,4 +1,5 @@
-// Names may have any bytes, but JSON, metrics and terminals take only text. There, `\xNN` stands for one byte.
+// Names may contain any bytes, but JSON, metrics and terminals accept only text. In such text, `\xNN` stands for a
+// byte.
 
 extension ByteString {
     /// The bytes as text; `init(escaped:)` reverses this. Invalid UTF-8 is escaped, and so is a backslash that looks

@@ -1,5 +1,5 @@
-/// A sequence in chunks of limited size, for large sorted sets. An insertion or a removal moves only the elements of
-/// one chunk, and a change of a copy copies only one chunk. The caller keeps the order with `lowerBound`.
+/// A collection stored in chunks of limited size, for large sorted sets. An insertion or a removal moves only the
+/// elements of one chunk, and copy-on-write copies only one chunk. The caller keeps the order with `lowerBound`.
 ///
 /// An insertion or a removal makes all indexes invalid.
 /// Other modules can inline and specialise the members only because the type itself is `@usableFromInline`.
@@ -44,8 +44,8 @@
         offset < chunks[chunk].count ? Index(chunk, offset) : Index(chunk + 1, 0)
     }
 
-    /// Position of the first element for which `isBefore` is false; `endIndex` if there is none. Elements for which it
-    /// is true must come first.
+    /// Binary search: the position of the first element for which `isBefore` is false; `endIndex` if there is none.
+    /// Elements for which `isBefore` is true must come first.
     @inlinable @inline(__always) package func lowerBound(_ isBefore: (Element) -> Bool) -> Index {
         let chunk = chunks.lowerBound { isBefore($0[$0.count - 1]) }
         return Index(chunk, chunk < chunks.count ? chunks[chunk].lowerBound(isBefore) : 0)
@@ -67,7 +67,7 @@
         chunks.insert(Array(whole[half...]), at: chunk + 1)
     }
 
-    /// Returns the position of the element that followed the removed one.
+    /// Removes an element. Returns the position of the element that followed it.
     @inlinable @discardableResult package mutating func remove(at position: Index) -> Index {
         let chunk = position.chunk
         total -= 1
@@ -76,7 +76,7 @@
             chunks.remove(at: chunk)
             return Index(chunk, 0)
         }
-        // Small neighbours are joined. Otherwise each element could keep the memory of a whole chunk.
+        // Merge small adjacent chunks. Otherwise a single element could keep the memory of a whole chunk allocated.
         if chunk + 1 < chunks.count, areSmall(chunk, chunk + 1) {
             let next = chunks.remove(at: chunk + 1)
             chunks[chunk] += next

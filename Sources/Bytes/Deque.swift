@@ -72,13 +72,13 @@ package struct Deque<Element>: RandomAccessCollection, MutableCollection, Expres
         }
     }
 
-    /// Stops the process if the deque is empty.
+    /// Removes and returns the first element. Stops the process if the deque is empty.
     @inlinable @discardableResult package mutating func removeFirst() -> Element {
         guard let first = popFirst() else { fatalError("Deque: removeFirst of an empty deque") }
         return first
     }
 
-    /// Stops the process if the deque has fewer than `number` elements.
+    /// Removes the first `number` elements. Stops the process if the deque has fewer.
     @inlinable package mutating func removeFirst(_ number: Int) {
         for _ in 0..<number { removeFirst() }
     }
@@ -102,7 +102,7 @@ package struct Deque<Element>: RandomAccessCollection, MutableCollection, Expres
         guard position >= 0 && position < count else { fatalError("Deque: element \(position) of \(count)") }
     }
 
-    /// Runs `body` on a storage that no copy of the deque shares. The deque must have a storage.
+    /// Runs `body` on the ring buffer, after copying it if another deque shares it. `storage` must not be nil.
     @inlinable @inline(__always) mutating func change<Result>(
         _ body: (inout DequeRing, UnsafeMutablePointer<Element>) -> Result
     ) -> Result {

@@ -10,11 +10,11 @@
 
     @inlinable func slot(_ position: Int) -> Int { (head &+ position) & (capacity &- 1) }
 
-    /// Number of elements from `head` to the end of the buffer. The others are at its start.
+    /// Number of elements from `head` to the end of the buffer. The remaining elements wrap around to its start.
     @inlinable var frontCount: Int { min(count, capacity &- head) }
 }
 
-/// Memory of a `Deque`. Only the slots that its header names are initialised.
+/// Memory of a `Deque`. Only the slots that the `DequeRing` header marks as used are initialised.
 @usableFromInline final class DequeStorage<Element>: ManagedBuffer<DequeRing, Element> {
     @inlinable static func make(capacity: Int) -> DequeStorage {
         unsafeDowncast(create(minimumCapacity: capacity) { _ in DequeRing(capacity: capacity) }, to: DequeStorage.self)

@@ -1,7 +1,7 @@
-/// Connections that share a limit, such as those whose clients have not logged in yet.
+/// Limits the size of a set of connections, such as those whose clients have not logged in yet.
 ///
-/// Above the limit, the host with the most connections loses its oldest one. If the newest one were refused instead,
-/// one host with idle connections could lock out all others.
+/// Above the limit, the host with the most connections loses its oldest connection. If new connections were refused
+/// instead, one host with idle connections could lock out all other hosts.
 package struct FairConnectionLimiter<Item> {
     package var limit: Int
     private var entries: [UInt64: (host: String, item: Item)] = [:]
@@ -14,7 +14,7 @@ package struct FairConnectionLimiter<Item> {
         entries.filter { isWanted($0.value.item) }.sorted { $0.key < $1.key }.map(\.value.item)
     }
 
-    /// Adds an item; a higher `id` means a newer one. Returns the evicted item, which the caller must close.
+    /// Adds an item; newer items must have higher ids. Returns the evicted item, if any, which the caller must close.
     package mutating func add(_ item: Item, id: UInt64, host: String) -> Item? {
         remove(id)
         entries[id] = (host, item)

@@ -66,7 +66,7 @@ package struct FrameAssembler {
         }
     }
 
-    /// Length of the next frame in bytes; nil if it is unknown, fits into the receive buffer or exceeds `maximumFrame`.
+    /// Length in bytes of the next frame, if that frame is valid but larger than the receive buffer; otherwise nil.
     package var largeFrame: Int? {
         guard let length = announcedLength.map(Int.init), length <= maximumFrame, length + 4 > bufferSize
         else { return nil }
@@ -84,7 +84,8 @@ package struct FrameAssembler {
         return Int(length)
     }
 
-    /// True if `storage` has too little free space. Its used part cannot be filled again: frames are slices of it.
+    /// True if `storage` has too little free space. Its used part cannot be reused, because returned frames refer to
+    /// it.
     private var needsNewStorage: Bool {
         storage.capacity - tail < min(4096, bufferSize / 4)
     }

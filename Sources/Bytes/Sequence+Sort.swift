@@ -1,6 +1,6 @@
-// These functions shadow those of the standard library in all modules that import this one, and give the same results.
-// The compiler copies the standard library's whole merge sort for each call, which took 7 % of a build. Here all calls
-// share one copy, which sorts positions.
+// These functions shadow the standard library's sorts in all modules that import this module, with the same results.
+// The compiler specialises the standard merge sort for each call, which took 7 % of the build time. Here all calls
+// share one function, which sorts positions.
 
 extension Sequence {
     /// Elements in ascending order. Equal elements keep their order.

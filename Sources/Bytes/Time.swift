@@ -1,5 +1,5 @@
-// Monotonic time, lengths of time, and their units. No other file converts units of time by a number. Clients and
-// settings may supply any value, so results that do not fit become the nearest value that does.
+// Monotonic time, durations, and their units. All conversions between units of time are in this file. Clients and
+// settings may supply any value, so a result that overflows is clamped to the nearest valid value.
 
 /// Unit of a time that is kept as a plain integer: a wall-clock time, a setting, or a field of a protocol.
 @usableFromInline package enum TimeUnit: Sendable {
@@ -29,8 +29,8 @@ extension FixedWidthInteger {
     }
 }
 
-/// Length of time, up to 292 years; it may be negative. It shadows Swift's `Duration` on purpose: that one has 128
-/// bits, and its arithmetic is too slow for code that runs for every message.
+/// Length of time, up to 292 years; it may be negative. This type shadows Swift's `Duration` on purpose: Swift's type
+/// has 128 bits, and its arithmetic is too slow for code that runs for every message.
 @usableFromInline package struct Duration: Comparable, Sendable {
     @usableFromInline package let wholeNanoseconds: Int64
 

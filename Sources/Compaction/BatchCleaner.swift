@@ -9,7 +9,7 @@ package struct CleaningRules: Sendable {
         let producer: Int64
         let offsets: ClosedRange<Int64>
 
-        /// `last` is the offset of the abort marker.
+        /// Creates the transaction. `last` is the offset of its abort marker.
         package init(producer: Int64, first: Int64, last: Int64) {
             self.producer = producer
             offsets = min(first, last)...last
@@ -49,10 +49,11 @@ package struct BatchCleaner: Sendable {
     private let rules: CleaningRules
     /// True if a tombstone (a record without a value) is left that a later compaction may remove.
     package private(set) var hasTombstones = false
-    /// True if a batch could not be read. Later tombstones may delete records of this batch, so they are kept.
+    /// True if a batch could not be read. All later tombstones are then kept, because they may delete records of that
+    /// batch.
     package private(set) var hasUnreadable: Bool
 
-    /// `hasUnreadable` is true if a batch before the first one to clean could not be read.
+    /// Creates a cleaner. Pass `hasUnreadable` if an earlier part of this compaction has met an unreadable batch.
     package init(_ keys: KeyMap, _ rules: CleaningRules, hasUnreadable: Bool = false) {
         self.keys = keys
         self.rules = rules
@@ -126,7 +127,8 @@ package struct BatchCleaner: Sendable {
                 maxTimestamp: maxTimestamp))
     }
 
-    /// A record without a key was written before the topic became compacted. It is removed, as in Kafka.
+    /// Whether a record survives the compaction. Records without a key date from before the topic became compacted, and
+    /// are removed, as in Kafka.
     private func isKept(_ record: Record) -> Bool {
         if record.offset >= rules.lastOffset { return true }
         guard let key = record.key else { return false }

@@ -73,7 +73,7 @@ package final class KeyMap: @unchecked Sendable {
         }
     }
 
-    /// `Hasher` has a random seed in each process, so clients cannot choose keys with equal hashes.
+    /// Hashes a key. `Hasher` has a random seed in each process, so clients cannot choose keys with equal hashes.
     private static func hash(_ key: UnsafeRawBufferPointer) -> UInt32 {
         var hasher = Hasher()
         hasher.combine(bytes: key)

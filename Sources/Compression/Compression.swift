@@ -17,8 +17,8 @@ package enum Compression {
     /// Size in bytes of the buffer for decompressed bytes. A codec fills this buffer repeatedly.
     static let chunkBytes = 64 << 10
 
-    /// Decompresses `body`. Throws if the bytes are damaged, or if the result has more than `limit` bytes. `body` may
-    /// claim a false size: the memory allocated depends on the bytes that it really holds.
+    /// Decompresses `body`. Throws if the bytes are damaged, or if the result has more than `limit` bytes. A false size
+    /// in `body` does no harm: memory is allocated according to the actual content.
     package static func decompress(
         _ body: ByteSlice, _ codec: CompressionCodec, limit: Int = maximumBytes
     ) throws(CompressionError) -> ByteSlice {

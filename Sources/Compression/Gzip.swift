@@ -4,7 +4,7 @@ import HoldfastRecords
 
 /// The gzip format (RFC 1952), with one or more members.
 enum Gzip {
-    /// Argument of zlib: the largest window (15), plus 16 for gzip's own header and trailer.
+    /// zlib's argument `windowBits`: the largest window (15), plus 16 to select the gzip header and trailer.
     private static let windowBits: Int32 = 31
 
     static func decompress(_ body: ByteSlice, into output: inout Output) throws(CompressionError) {

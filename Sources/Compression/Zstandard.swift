@@ -4,7 +4,8 @@ import HoldfastRecords
 
 /// The Zstandard format (RFC 8878). Frames with a window above 128 MiB are refused, because consumers refuse them.
 enum Zstandard {
-    /// Decompresses each frame in one call. In several calls, the library would allocate the frame's whole window.
+    /// Decompresses each frame with one library call. Streaming would make the library allocate the frame's whole
+    /// window.
     static func decompress(_ body: ByteSlice, into output: inout Output) throws(CompressionError) {
         guard let context = ZSTD_createDCtx() else { throw .damaged(.zstd) }
         defer { ZSTD_freeDCtx(context) }

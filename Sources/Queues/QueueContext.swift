@@ -13,7 +13,7 @@ final class QueueContext {
     let environment: QueueEnvironment
     let settings: NodeSettings
     private let clock: any Clock
-    /// False once leadership has ended. Requests are then refused, and other calls do nothing.
+    /// False once leadership has ended. The queues then refuse requests, and ignore all other calls.
     private(set) var isOpen = true
     var budget: WorkBudget
 

@@ -2,14 +2,14 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
 
-/// Everything that the queues of a node need in all terms. Pass it to the node as `NodeEnvironment.queueFactory`.
+/// Dependencies of a node's queues that last across Raft terms. Pass it to the node as `NodeEnvironment.queueFactory`.
 package final class QueueEnvironment: QueueServiceFactory {
     let clock: any Clock
     let entropy: any Entropy
-    /// Format of the stored messages' properties. Dead letters need it, also if no client can connect.
+    /// Type that decodes the properties of stored messages. Dead-lettering needs it, even if no AMQP listener is open.
     let format: any ProtocolProperties.Type
-    /// Rights and quotas for the queues' own work; nil if there are no clients.
-    /// Its owner resets it. A weak reference would slow down the owner's reference counting.
+    /// Access rights and quotas for work done on behalf of users; nil if there are no clients. The policy's owner must
+    /// set this to nil before it is freed: a weak reference would slow down the owner's reference counting.
     package unowned var policy: (any QueuePolicy)?
     /// Called when messages were dropped or have gone to `dlq.<queue>`, or when a queue has an alarm.
     package var onNotice: ((QueueNotice) -> Void)?
@@ -31,6 +31,7 @@ extension Replica {
 }
 
 extension Leader {
-    /// Runs the queues. Nil below `ClusterLevel.queues`, and until the clocks of a majority are known.
+    /// The manager of the queues. Nil if the cluster level does not allow queues yet (`ClusterLevel.queues`), and until
+    /// the leader has read the clocks of a majority.
     package var queues: QueueManager? { queueService as? QueueManager }
 }

@@ -15,7 +15,7 @@ package enum QueueResource: Equatable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Reason why the `QueueManager` refuses a request. Each protocol turns it into its own code and words.
+/// Reason why the `QueueManager` refuses a request. Each protocol maps it to its own error code and message.
 package enum QueueError: Error, Equatable, Sendable {
     /// Class of an error, for the choice of a status code.
     package enum Kind: Sendable {
@@ -28,7 +28,7 @@ package enum QueueError: Error, Equatable, Sendable {
         case notLeading
     }
 
-    /// Memory of which each user has a share.
+    /// Memory budget of which each user gets a share.
     package enum MemoryPool: String, Sendable {
         case queues
         case exclusiveQueues = "exclusive queues"
@@ -38,11 +38,12 @@ package enum QueueError: Error, Equatable, Sendable {
     /// Leadership has ended. The next leader may still carry the request out.
     case notLeading
     case notFound(QueueResource)
-    /// The queue is exclusive to another connection, or was declared with another exclusivity.
+    /// The queue is exclusive to another connection, or was declared with a different `exclusive` flag.
     case locked(QueueName)
     /// The connection has ended before its exclusive queue was created.
     case disconnected
-    /// The queue has an exclusive consumer, or an exclusive consumer would not be alone.
+    /// The queue already has an exclusive consumer, or an exclusive consumer was requested while it has other
+    /// consumers.
     case exclusiveConsumer(QueueName)
     /// The default exchange cannot be declared, deleted or bound.
     case defaultExchange
@@ -56,10 +57,11 @@ package enum QueueError: Error, Equatable, Sendable {
     case notEmpty(QueueName)
     case invalidArgument(QueueResource, InvalidArgumentError)
     case argumentsTooLarge(bytes: Int, limit: Int)
-    /// A declaration differs from the existing one. A value is nil if it is missing or has no text form.
+    /// A declaration differs from the existing queue or exchange in `field`. `received` and `current` are the two
+    /// values; nil if a value is missing or has no text form.
     case inequivalent(QueueResource, field: String, received: String?, current: String?)
     case nameTakenByTopic(QueueName)
-    /// The user's share of a pool is used up. The operator's name is empty.
+    /// The user's share of the memory pool is used up. An empty `user` stands for the operator.
     case outOfMemory(MemoryPool, user: ByteString)
     case tooManyConsumers(QueueName, limit: Int)
     case tooManyExclusiveQueues(limit: Int)
@@ -88,7 +90,7 @@ package enum QueueError: Error, Equatable, Sendable {
         }
     }
 
-    /// Description for people. A protocol uses it unless its clients expect other words.
+    /// Error message for users. A protocol sends it unless its clients expect a different wording.
     package var text: String {
         switch self {
         case .notLeading: "the leader has changed; connect again"

@@ -4,10 +4,10 @@ import HoldfastNode
 
 /// Subscriptions, and the requests that take, settle and move messages.
 extension QueueManager {
-    /// Maximum number of consumers of one queue. Finding one with capacity may look at all of them.
+    /// Maximum number of consumers of one queue. The search for a consumer with capacity may visit all of them.
     private static let maximumConsumers = 10_000
 
-    /// Subscribes a consumer. `answer` is called before the consumer gets its first message.
+    /// Subscribes a consumer. `reply` is called before the consumer gets its first message.
     package func consume(
         _ name: QueueName, _ consumer: any QueueConsumer, _ options: ConsumerOptions, by client: QueueClient,
         _ answer: @escaping QueueAnswer<QueueID>
@@ -33,19 +33,20 @@ extension QueueManager {
         queue.priorityScan.resetGoal()
         queue.consumers.add(consumer, options)
         if queue.declaration.isAutoDelete { log.add(.wasConsumed, to: queue) }
-        // Otherwise the first message would wait for a second commit, and arrive after its confirm.
+        // Raise the limit now. Otherwise the first delivery would wait for a second commit, and arrive after its
+        // confirm.
         log.raiseDeliveredLimit(of: queue)
         scheduler.markDue(queue)
     }
 
-    /// Whether messages are on their way to a consumer: it has credit, and its queue has some or is about to.
+    /// Whether a consumer will soon get messages: it has credit, and its queue has ready or uncommitted messages.
     package func hasPendingDeliveries(to consumer: any QueueConsumer, of id: QueueID) -> Bool {
         guard let queue = registry.loaded[id] else { return false }
         registry.refresh(queue)
         return consumer.credit > 0 && (queue.uncommitted.count > 0 || !queue.messages.ready.isEmpty)
     }
 
-    /// Answers when the consumers of a queue have got what was published so far, or when the queue is deleted.
+    /// Replies once the queue's consumers have got the messages published so far, or once the queue is deleted.
     package func whenServed(_ id: QueueID, _ answer: @escaping QueueAnswer<Void>) {
         let served: QueueAnswer<Void> = { result in
             answer(result.flatMapError { $0.kind == .notFound ? .success(()) : .failure($0) })
@@ -57,7 +58,7 @@ extension QueueManager {
         }
     }
 
-    /// Ends a subscription. The client keeps the messages that it holds.
+    /// Ends a subscription. The client keeps its unacked messages.
     package func cancel(_ consumer: any QueueConsumer, of id: QueueID, _ cascade: Cascade = Cascade()) {
         guard let queue = registry.loaded[id], queue.consumers.remove(consumer) else { return }
         queue.usage.lastAt = context.now
@@ -73,14 +74,16 @@ extension QueueManager {
         if let queue = registry.loaded[id] { scheduler.markDue(queue) }
     }
 
-    /// Like `wake`, for a consumer with reserved credit. It must free that credit if the queue does not use it.
+    /// Like `wake`, but also calls `consumer.onServed` afterwards, so that the consumer can free unused reserved
+    /// credit.
     package func wake(_ id: QueueID, for consumer: any QueueConsumer) {
         guard let queue = registry.loaded[id] else { return }
         queue.consumers.woken.append(consumer)
         scheduler.markDue(queue)
     }
 
-    /// Takes one message. The answer is nil if none is ready; otherwise it also tells how many are left.
+    /// Takes one message (`basic.get`). `reply` gets the delivery and the number of remaining ready messages; nil if
+    /// the queue is empty.
     package func get(
         _ name: QueueName, _ options: ConsumerOptions, by client: QueueClient,
         _ answer: @escaping QueueAnswer<(delivery: Delivery, ready: Int)?>
@@ -94,10 +97,10 @@ extension QueueManager {
     package func settle(_ receipt: Receipt, _ disposition: Disposition) { dispatcher.settle(receipt, disposition) }
 
     /// Acknowledges a message and appends `record` to a partition of an ordinary topic, in one log entry. If the topic
-    /// is deleted first, the message is ready again, unless its queue is exclusive: such a message is settled at once.
-    /// `whenStored` tells when the entry is committed.
+    /// is deleted first, the message becomes ready again. A message of an exclusive queue is settled at once in any
+    /// case. Use `whenStored` to wait for the commit.
     ///
-    /// The caller checks rights, quota and congestion, as for a publish. After an error, it still holds the message.
+    /// The caller checks rights, quota and congestion, as for a publish. If this throws, the message stays unacked.
     package func move(_ receipt: Receipt, to partition: PartitionKey, as record: TopicRecord) throws(QueueError) {
         guard isOpen else { throw .notLeading }
         guard let queue = registry.loaded[receipt.queue], !router.isBeingDeleted(queue.id) else {
@@ -109,9 +112,8 @@ extension QueueManager {
         dispatcher.endDelivery(from: queue)
     }
 
-    /// Moves at most `limit` ready dead letters back to the queues that they last came from. Messages stay where they
-    /// are if the broker has recorded no such queue, or if it is deleted or full. The answer comes when the moves are
-    /// committed.
+    /// Moves at most `limit` ready dead letters back to their source queues. A message stays if its source queue is
+    /// unknown, deleted or full. `reply` is called when the moves are committed.
     package func redrive(_ name: QueueName, limit: Int, _ answer: @escaping QueueAnswer<(moved: Int, left: Int)>) {
         log.perform(on: [name], answer) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: 0)

@@ -5,7 +5,7 @@ import HoldfastRecords
 
 /// Requests that declare and delete exchanges and bindings.
 extension QueueManager {
-    /// Creates the exchange, or checks that the existing one is the same.
+    /// Creates the exchange, or checks that the existing exchange has an equivalent declaration.
     package func declare(_ new: ExchangeDeclaration, _ answer: @escaping QueueAnswer<Void>) {
         let name = new.name
         log.perform(on: [name], answer) { [self] () throws(QueueError) in
@@ -30,7 +30,7 @@ extension QueueManager {
         }
     }
 
-    /// Answers a passive declaration.
+    /// Checks that an exchange exists (a passive declaration).
     package func inspect(exchange name: QueueName, _ answer: @escaping QueueAnswer<Void>) {
         log.perform(on: [name], answer) { [self] () throws(QueueError) in
             _ = try registry.existing(exchange: name)
@@ -106,8 +106,8 @@ extension QueueManager {
         }
     }
 
-    /// Checks a request, and makes its binding. Also returns the destination if it is an exclusive queue, whose
-    /// bindings are not in the log.
+    /// Validates a request, and returns its binding. `exclusive` is the destination if that is an exclusive queue,
+    /// whose bindings are not in the log; otherwise nil.
     private func makeBinding(
         for request: BindingRequest, by client: QueueClient
     ) throws(QueueError) -> (Binding, exclusive: LeaderQueue?) {

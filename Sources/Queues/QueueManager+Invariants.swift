@@ -1,10 +1,10 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// Checks that the counts of the parts agree with their collections, and that each message is in one place.
+/// Consistency checks: all counters match their collections, and each message is in exactly one state.
 extension QueueManager {
-    /// Describes the first broken invariant; nil if all hold. Call it between two turns of the event loop. It changes
-    /// nothing. With `onlyRecent`, it looks into a queue only if the last turn has served it.
+    /// Describes the first broken invariant; nil if all hold. Call this between two turns of the event loop; it changes
+    /// nothing. With `onlyRecent`, only the queues that were served in the last turn are checked.
     package func checkInvariants(onlyRecent: Bool = false) -> String? {
         guard isOpen else { return nil }
         if let broken = scheduler.checkInvariants() ?? reader.checkInvariants(registry.loaded.values) { return broken }
@@ -23,7 +23,7 @@ extension QueueManager {
 
     private func checkCounts(of queue: LeaderQueue) -> String? {
         let unacked = queue.unacked.count
-        // Clients may hold further messages, from a get or from a subscription that has ended.
+        // Clients may hold further messages, from a `basic.get` or from a subscription that has ended.
         let known = queue.consumers.all.reduce(queue.unacked.pendingRequeues.count) { $0 + $1.unacked }
         if known > unacked { return "counts \(unacked) unacked messages, but its clients have \(known)" }
         for backlog in queue.backlogs where backlog.offsets.reduce(0, { $0 + Int64($1.count) }) != backlog.count {

@@ -10,7 +10,7 @@ extension QueueManager {
         min(context.settings.maximumQueueMessageBytes, context.settings.maximumQueueEntryBytes / 2)
     }
 
-    /// Charges the turn's budget for a published message whose properties the protocol's code has decoded.
+    /// Charges the work budget for the decoding of a published message's properties, which the gateway has done.
     package func chargeDecoding(_ attributes: MessageAttributes, bytes: Int) {
         context.charge(Steps.message + Steps.coding(attributes, bytes: bytes))
     }
@@ -24,15 +24,16 @@ extension QueueManager {
         return try router.route(message, host: host, by: publisher)
     }
 
-    /// Addresses a message to one queue, without routing it. Its properties have no effect there, and its record gets
-    /// the key `key`.
+    /// Addresses a message to one queue, without routing. The message's time to live and priority are ignored. `key`
+    /// becomes the key of its record.
     package func address(_ message: QueueMessage, key: ByteSlice, to name: QueueName) throws(QueueError) -> Publication
     {
         guard isOpen else { throw .notLeading }
         return Publication(message, MessageAttributes(), key: key, to: [try registry.existing(queue: name, for: 0).id])
     }
 
-    /// Adds a message to its queues, in one log entry. Returns false if one of them is full; the others get their copy.
+    /// Adds a message to its queues, in one log entry. Returns false if a queue is full; the other queues get their
+    /// copies.
     package func publish(_ publication: Publication) -> Bool {
         guard isOpen else { return false }
         log.ensureCapacity(for: publication.byteCount)
@@ -53,7 +54,7 @@ extension QueueManager {
         return full.isEmpty
     }
 
-    /// Counts a published message that no queue and no client gets.
+    /// Counts a published message that was dropped, because it reached no queue and no client.
     package func countDrop(_ reason: DropReason, at exchange: QueueName) { monitor.countDrop(reason, at: exchange) }
 
     // MARK: Transactions
@@ -63,7 +64,8 @@ extension QueueManager {
         if copies > limit { throw .tooManyMessagesInTransaction(limit: limit) }
     }
 
-    /// Brings the routes of a transaction up to date for its commit. A message that has no queue left becomes nil.
+    /// Removes deleted queues from a transaction's publications before its commit. A publication without queues becomes
+    /// nil.
     package func withoutDeletedQueues(_ publications: [Publication?]) throws(QueueError) -> [Publication?] {
         try requireFitting(copies: publications.reduce(0) { $0 + ($1?.queues.count ?? 0) })
         return publications.map { given in

@@ -8,8 +8,8 @@ extension QueueManager {
     /// Maximum size of the arguments of a queue, an exchange or a binding, in bytes.
     private static let maximumArgumentBytes = 4_096
 
-    /// Creates the queue, or checks that the existing one is the same. An exclusive queue is only in this node's
-    /// memory.
+    /// Creates the queue, or checks that the existing queue has an equivalent declaration. An exclusive queue exists
+    /// only in this node's memory.
     package func declare(
         _ declaration: QueueDeclaration, isExclusive: Bool, by client: QueueClient,
         _ answer: @escaping QueueAnswer<QueueCounts>
@@ -18,7 +18,8 @@ extension QueueManager {
         log.perform(on: [name], answer) { [self] () throws(QueueError) in
             var declaration = declaration
             var arguments = try validated(declaration.arguments, of: .queue(name))
-            // RabbitMQ checks the types only when it creates a queue.
+            // RabbitMQ checks the types of arguments only for a new queue, so a redeclaration may give bytes for a
+            // text.
             if registry.queue(named: name) != nil { arguments = arguments.withTexts }
             if let error = QueueSettings(arguments).invalidArgument { throw .invalidArgument(.queue(name), error) }
             declaration.arguments = arguments
@@ -36,7 +37,8 @@ extension QueueManager {
             }
             guard lifecycle.hasCapacity(for: declaration) else { throw .outOfMemory(.queues, user: declaration.owner) }
             lifecycle.create(declaration) { [self, declaration] result in
-                // The creation of a topic was in the log already. The queue may still take its place.
+                // A topic with this name was created just before. Try again: the queue may replace an empty,
+                // auto-created topic.
                 guard case .failure(.broker(.topicExists(name: name.topicName))) = result else {
                     return answer(result.map { empty })
                 }
@@ -45,7 +47,7 @@ extension QueueManager {
         }
     }
 
-    /// Checks the size of a client's arguments, and returns them with each name once.
+    /// Checks the size of a client's arguments, and returns them without duplicates.
     func validated(_ arguments: FieldTable, of resource: QueueResource) throws(QueueError) -> FieldTable {
         let size = 4 + PackedTable(arguments).byteCount
         // The arguments are decoded and encoded several times on their way into the log and out of it.
@@ -68,7 +70,7 @@ extension QueueManager {
         try check.require(QueueSettings.compared, new.arguments, queue.declaration.arguments)
     }
 
-    /// Answers a passive declaration.
+    /// Replies with the counts of an existing queue (a passive declaration).
     package func inspect(queue name: QueueName, by client: QueueClient, _ answer: @escaping QueueAnswer<QueueCounts>) {
         log.perform(on: [name], answer) { [self] () throws(QueueError) in
             try count(try registry.existing(queue: name, for: client), answer)
@@ -80,8 +82,8 @@ extension QueueManager {
         try dispatcher.afterServing(queue, answer) { answer(.success(queue.counts)) }
     }
 
-    /// Removes the ready messages and the dead letters that have raised an alarm, and answers with their number.
-    /// Clients keep the messages that they hold.
+    /// Removes the ready messages, and the dead letters that have waited long enough for an alarm. Replies with the
+    /// number of removed messages. Unacked messages stay.
     package func purge(queue name: QueueName, by client: QueueClient, _ answer: @escaping QueueAnswer<Int>) {
         log.perform(on: [name], answer) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: client)
@@ -92,7 +94,7 @@ extension QueueManager {
     private func purge(_ queue: LeaderQueue, _ answer: @escaping QueueAnswer<Int>) {
         var count = queue.messages.ready.count
         var purged = queue.messages.takeAll(isPadded: queue.owner == nil)
-        // A dead letter that merely waits for its turn was rejected before the purge, and goes on.
+        // Dead letters without an alarm are kept: they left the queue before the purge, and will soon be moved.
         for backlog in queue.backlogs where backlog.alarmReason(now: context.now) != nil {
             for range in backlog.offsets { purged.insert(range) }
             count += backlog.count
@@ -109,7 +111,7 @@ extension QueueManager {
         log.whenStored { [count] in answer($0 ? .success(Int(count)) : .failure(.notLeading)) }
     }
 
-    /// Deletes a queue with its bindings, and answers with the number of its ready messages; 0 if it is missing.
+    /// Deletes a queue with its bindings. Replies with the number of its ready messages; 0 if the queue does not exist.
     package func delete(
         queue name: QueueName, ifUnused: Bool, ifEmpty: Bool, by client: QueueClient,
         _ last: @escaping QueueAnswer<Int>

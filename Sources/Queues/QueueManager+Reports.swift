@@ -7,7 +7,7 @@ package struct QueueReport: Sendable {
     package let declaration: QueueDeclaration
     package let isExclusive: Bool
     package let ready: Int
-    /// Messages that consumers hold, and those that wait to become dead letters.
+    /// Number of unacked messages, including those that wait to become dead letters.
     package let unacked: Int
     package let deadLettersWaiting: Int
     package let alarm: QueueAlarm?
@@ -20,8 +20,8 @@ package struct QueueReport: Sendable {
 }
 
 extension Replica {
-    /// State of a queue, on any node. Without a manager, all unsettled messages count as ready, and the rest is
-    /// unknown.
+    /// State of a queue; nil if it does not exist. On a node that is not the leader, all unsettled messages count as
+    /// ready, and the other numbers are 0.
     package func report(ofQueue name: QueueName) -> QueueReport? {
         if let manager = leader?.queues { return manager.report(of: name) }
         guard let number = broker.topicNumber(named: name.topicName), let queue = broker.queue(ofTopic: number) else {
@@ -71,12 +71,13 @@ extension QueueManager {
         registry.queue(named: name).map { report(of: $0, reads: true) }
     }
 
-    /// At most `limit` queues, sorted by `QueueName.topicName`, from `first` on. If `host` is nil, all hosts count.
+    /// Reports on at most `limit` queues, sorted by `QueueName.topicName`, from `first` on. A nil `host` selects all
+    /// virtual hosts.
     package func reports(
         host: ByteString?, from first: String, limit: Int, withExclusive: Bool = true
     ) -> [QueueReport] {
         guard isOpen else { return [] }
-        // The topic names of a virtual host begin alike, unless it is the default one.
+        // The topic names of a virtual host have a common prefix, which is empty for the default virtual host.
         let prefix = host.map { QueueName(host: $0, name: "").topicName } ?? ""
         var found: [(name: String, queue: LeaderQueue)] = []
         for (name, queue) in registry.exclusive.byName[
@@ -98,12 +99,12 @@ extension QueueManager {
         return found.sorted { $0.name < $1.name }.prefix(limit).map { report(of: $0.queue, reads: true) }
     }
 
-    /// Names of the exclusive queues with the number of their messages. Older queues have lower ids.
+    /// Id, name and message count of each exclusive queue. Older queues have lower ids.
     package var exclusiveDepths: [(id: QueueID, name: QueueName, messages: Int64)] {
         registry.exclusive.byName.map { ($1.id, $1.name, Int64($1.memory.count)) }
     }
 
-    /// Whether the queue is an exclusive one of `client`.
+    /// Whether the queue is exclusive to `client`.
     package func belongs(_ name: QueueName, to client: QueueClient) -> Bool {
         registry.queue(named: name)?.owner == client
     }
@@ -112,14 +113,14 @@ extension QueueManager {
         registry.queue(named: name)?.consumers.all ?? []
     }
 
-    /// Bindings that lead to a queue. `rows` are the positions of those that are wanted.
+    /// Returns the bindings to a queue that are at the positions `rows` of the full list.
     package func bindings(to name: QueueName, rows: Range<Int>) -> BindingPage {
         guard let queue = registry.queue(named: name) else { return BindingPage() }
         let index = queue.owner == nil ? context.broker.routing.bindings : registry.router.transient
         return page(of: [index.bindings(to: queue.id, rows: rows)])
     }
 
-    /// Sums of all queues, in one step. That takes too long for an event loop if there are many: see `QueueTotalsScan`.
+    /// Sums over all queues, computed in one call. With many queues this blocks the event loop: use `QueueTotalsScan`.
     package var totals: QueueTotals {
         var scan = QueueTotalsScan(self)
         return scan.proceed(limit: .max) ?? QueueTotals()
@@ -139,7 +140,7 @@ extension QueueManager {
                 .map { max(context.wallMilliseconds - $0, 0) })
     }
 
-    /// Number of queues with an alarm, and at most `limit` of them.
+    /// Queues with an alarm. `count` is their total number, and `some` lists at most `limit` of them.
     package func alarms(limit: Int) -> (count: Int, some: [(queue: QueueName, alarm: QueueAlarm)]) {
         let some = monitor.alarmed.values.prefix(limit).sorted { $0.id < $1.id }
         return (monitor.alarmed.count, some.compactMap { queue in queue.alarm.current.map { (queue.name, $0) } })

@@ -5,10 +5,10 @@ import HoldfastNode
 /// Runs all queues while this node leads. Sessions of clients call it, and never look at the broker's state themselves.
 /// Each term has a new manager. `Queues.docc/Queues.md` explains how it works.
 ///
-/// The manager owns the parts that have the state. A part knows only the parts that are declared before it here. The
-/// extensions of the manager check the requests of clients, and pass them on to the parts.
+/// The manager owns the components that hold the state. Each component knows only those declared before it here. The
+/// extensions of the manager check the requests of clients, and pass them on to the components.
 ///
-/// Nothing refers to the manager weakly: that would slow down its reference counting, which each frame needs.
+/// Do not refer to the manager weakly: that would slow down its reference counting, which runs for each frame.
 package final class QueueManager: QueueService {
     let context: QueueContext
     let scheduler: QueueScheduler
@@ -38,7 +38,7 @@ package final class QueueManager: QueueService {
         dispatcher = Dispatcher(context, scheduler, monitor, registry, reader, log, scanner, lifecycle, deadLetters)
     }
 
-    /// False once leadership has ended. Requests are then refused, and other calls do nothing.
+    /// False once leadership has ended. The manager then refuses requests, and ignores all other calls.
     package var isOpen: Bool { context.isOpen }
     /// Whether sessions must defer their next frames until the next turn of the event loop.
     package var isBusy: Bool { context.budget.isSpent(.requests) }
@@ -50,8 +50,9 @@ package final class QueueManager: QueueService {
         lifecycle.disconnect(client, cascade)
     }
 
-    /// Calls `done` when all that the manager has got so far is committed, and a majority has confirmed this leader
-    /// since the call. Calls come in order, at the end of a turn. `done` gets false if leadership has ended instead.
+    /// Calls `done` with true when all changes so far are committed, and a majority has confirmed this leader since the
+    /// call. `done` gets false if leadership ends first. Callbacks run in order, at the end of a turn of the event
+    /// loop.
     package func whenStored(_ done: @escaping (Bool) -> Void) { log.whenStored(done) }
 
     // MARK: QueueService
@@ -59,7 +60,7 @@ package final class QueueManager: QueueService {
     package var openBytes: Int { log.unproposedBytes }
     package var arrivalTime: Int64 { writer.arrivalTime }
 
-    /// The last batch that a queue takes from a producer may exceed its length limit.
+    /// Whether the queue has room for a Kafka producer's next batch. That batch may then exceed the length limit.
     package func takesRecords(at key: PartitionKey) -> Bool {
         guard let queue = registry.queue(QueueID(key.topic)), let applied = context.broker.partition(key)?.endOffset
         else { return true }
@@ -109,7 +110,7 @@ package final class QueueManager: QueueService {
         return hasWork && !context.budget.isSpent(.queues) || log.hasResults && !context.budget.isSpent(.answers)
     }
 
-    /// Serves each queue once that is due, as far as the budget allows.
+    /// Serves each due queue once, as far as the work budget allows.
     private func serveQueues() {
         let isJustConfirmed = log.takeConfirmation()
         if isJustConfirmed { scheduler.onLeadershipConfirmed() }
@@ -129,7 +130,8 @@ package final class QueueManager: QueueService {
 
     package func close(answers: Bool) {
         context.close()
-        // All parts forget their state before the first answer, because a client may call the manager again.
+        // All components clear their state before the first reply, because a client's callback may call the manager
+        // again.
         var commits = log.close()
         let (cascades, awaited) = (lifecycle.close(), registry.close())
         scheduler.close()

@@ -24,7 +24,7 @@ package struct Receipt: Equatable, Sendable {
 /// A message for a client.
 package struct Delivery: Sendable {
     package let message: QueueMessage
-    /// Nil if the client does not acknowledge messages. The message is then settled already.
+    /// Receipt for settling the message; nil if the client does not acknowledge, and the message is already settled.
     package let receipt: Receipt?
     /// False only if no leader has delivered this message before.
     package let isRedelivered: Bool
@@ -47,11 +47,11 @@ package enum Disposition: Sendable {
 package protocol QueueConsumer: AnyObject {
     /// Whether the client can take another message now. Call `QueueManager.wake` when this becomes true.
     var hasCapacity: Bool { get }
-    /// Number of messages that the client waits for. They need not fit into its socket at once.
+    /// Number of messages that the client's prefetch limit still allows, regardless of the space in its socket.
     var credit: Int { get }
     /// Number of this consumer's deliveries that the client has not settled.
     var unacked: Int { get }
-    /// Sends a message to the client. It must not call the queue manager.
+    /// Sends a message to the client. The implementation must not call the `QueueManager`.
     func deliver(_ delivery: Delivery)
     /// Called after `QueueManager.wake(_:for:)`, when the queue has had a chance to deliver.
     func onServed()
@@ -63,7 +63,8 @@ package struct ConsumerOptions: Sendable {
     /// Whether the queue must have no other consumer.
     package var isExclusive = false
     package var acknowledges = true
-    /// Consumers get messages only while all with a higher priority have no capacity.
+    /// Priority of the consumer (`x-priority`). It gets messages only while no consumer with a higher priority has
+    /// capacity.
     package var priority: Int64 = 0
     /// Maximum size of a message's properties that the client can receive, in bytes.
     package var maximumPropertyBytes = Int.max
@@ -78,16 +79,16 @@ package protocol Publisher {
     func mayWrite(to queue: QueueName) -> Bool
 }
 
-/// Rights and quotas of users, for the work that the leader does for them by itself.
+/// Rights and quotas of users, for work that the leader does on their behalf, such as dead-lettering.
 package protocol QueuePolicy: AnyObject {
     func mayWrite(_ user: ByteString, to queue: QueueName) -> Bool
-    /// Whether a rule denies the user to write to an exchange. That is more than the lack of a rule that allows it.
+    /// Whether a deny rule forbids the user to write to the exchange. The lack of an allow rule does not count.
     func isDenied(_ user: ByteString, exchange: QueueName) -> Bool
     /// Charges bytes to the user's `producer_byte_rate`. Returns the milliseconds that the user must wait.
     func chargeProduce(_ bytes: Int, to user: ByteString) -> Int
 }
 
-/// A binding as clients name it.
+/// A binding as a client describes it, with names instead of ids.
 package struct BindingRequest: Equatable, Sendable {
     package enum Target: Sendable {
         case queue, exchange
@@ -109,12 +110,13 @@ package struct BindingRequest: Equatable, Sendable {
     }
 }
 
-/// A message and the queues that get a copy of it. In a later turn, it needs `QueueManager.withoutDeletedQueues`.
+/// A message and the queues that get a copy of it. If it is kept for a later turn of the event loop, queues may be
+/// deleted meanwhile: pass it through `QueueManager.withoutDeletedQueues`.
 package struct Publication: Sendable {
-    /// Approximate size in bytes of a record's own fields, with its share of the batch header and the table row.
+    /// Approximate storage overhead of one message, in bytes: record fields, batch header and `ProduceTable` row.
     private static let overhead = 192
 
-    /// Empty if the message is unroutable.
+    /// Target queues; empty if the message is unroutable.
     package var queues: [QueueID]
     let message: QueueMessage
     /// Key of the message's record.

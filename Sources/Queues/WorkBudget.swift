@@ -23,14 +23,14 @@ extension Steps {
 
 /// Work that the queues may do in one turn of the event loop. The rest waits for the next turn.
 ///
-/// Each kind of work has its own account, so that no kind starves another. Work is charged after it is done. So an
-/// account can exceed the limit by one operation, and `NodeSettings.maximumRoutingSteps` and the limits on sizes bound
-/// that.
+/// Each kind of work has its own account, so that no kind starves another. Work is charged after it is done, so an
+/// account can exceed the limit by one operation. `NodeSettings.maximumRoutingSteps` and the size limits bound this
+/// excess.
 struct WorkBudget {
     enum Account: Int {
         /// Publishes, acknowledgements and other frames of clients.
         case requests
-        /// Requests that have waited for a commit.
+        /// Replies to requests that have waited for a commit.
         case answers
         /// Deliveries, expiry, dead letters and deletions.
         case queues
@@ -39,7 +39,7 @@ struct WorkBudget {
     private let limit: Int
     /// Account that `charge` and `isSpent` refer to.
     var account = Account.requests
-    /// Number of the present turn of the event loop, from 0 on.
+    /// Counter of the event loop's turns, from 0.
     private(set) var turn = 0
     private var spent = SIMD4<Int>.zero
 
@@ -51,7 +51,7 @@ struct WorkBudget {
     func isSpent(_ account: Account) -> Bool { steps(of: account) >= limit }
     func steps(of account: Account) -> Int { spent[account.rawValue] }
 
-    /// Begins the next turn, and returns the work of the last one.
+    /// Resets the budget for the next turn, and returns the work done in the last turn.
     mutating func renew() -> TurnWork {
         defer { (spent, turn) = (.zero, turn + 1) }
         return TurnWork(steps: spent.wrappedSum(), isCutShort: spent.max() >= limit)

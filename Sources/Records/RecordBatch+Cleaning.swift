@@ -1,9 +1,9 @@
 import HoldfastBytes
 
-/// Removal of records from stored batches. The offset and timestamp of a record are stored as differences to values in
-/// the header. These values are kept, so the bytes of the remaining records do not change.
+/// Removal of records from stored batches. The offset and timestamp of a record are stored as deltas from base values
+/// in the header. The base values are kept, so the bytes of the remaining records do not change.
 extension RecordBatch {
-    /// Returns `batch` with `body` in place of its records: the `recordCount` remaining ones, compressed with `codec`.
+    /// Returns a copy of `batch` with `body` as its records. `body` has `recordCount` records, compressed with `codec`.
     package static func changing(
         _ batch: ByteSlice, body: ByteSlice, _ codec: CompressionCodec, recordCount: Int32, maxTimestamp: Int64
     ) -> ByteSlice {

@@ -5,8 +5,8 @@ extension RecordBatch {
     /// Size of every marker, in bytes.
     package static let markerBytes = 78
 
-    /// Builds a marker: a control batch with one record. Its key has a version and a type (0 abort, 1 commit). Its
-    /// value has a version and the coordinator's epoch, for which the leader epoch is used.
+    /// Builds a marker: a control batch with one record. The record's key has a version and a type (0 abort, 1 commit).
+    /// Its value has a version and the coordinator epoch, which is set to the leader epoch.
     package static func marker(
         commits: Bool, producerId: Int64, producerEpoch: Int16, baseOffset: Int64, leaderEpoch: Int32,
         timestamp: Int64

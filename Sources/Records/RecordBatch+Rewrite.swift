@@ -1,7 +1,7 @@
 import HoldfastBytes
 
-/// Changes the bytes of a batch in place. Only the code that has received these bytes may do that. Once the disk,
-/// another node or another thread has got them, they must not change any more.
+/// Functions that change the bytes of a batch in place. Only the code that has received the batch may call them, and
+/// only before it passes the bytes to the disk, another node or another thread.
 extension RecordBatch {
     /// Sets the offset and the leader epoch of the batch. The checksum does not cover them, so it stays valid.
     package static func assign(baseOffset: Int64, leaderEpoch: Int32, in batch: ByteSlice) {

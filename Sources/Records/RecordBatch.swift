@@ -6,8 +6,8 @@ package enum RecordBatch {
     package static let logAppendTimeBit: Int16 = 1 << 3
     package static let transactionalBit: Int16 = 1 << 4
     package static let controlBit: Int16 = 1 << 5
-    /// Marks a batch that a Kafka client has written to a queue. Kafka does not use this bit, and its clients ignore
-    /// it. A client can set the bit, but cannot keep the broker from setting it.
+    /// Attribute bit that the broker sets on batches that a Kafka client writes to a queue. So a client cannot pass its
+    /// batch off as the broker's own. Kafka does not use this bit, and its clients ignore it.
     package static let clientBit: Int16 = 1 << 14
     /// Size in bytes of a record without key, value and headers: seven fields with at least one byte each.
     static let minimumRecordSize = 7
@@ -49,7 +49,8 @@ package enum RecordBatch {
         if computed != header.crc { throw .badChecksum(stored: header.crc, computed: computed) }
     }
 
-    /// Splits a produce request's records for one partition into batches, and checks these. Throws if there are none.
+    /// Splits a produce request's records for one partition into batches, and validates each. Throws if `field` is
+    /// empty.
     package static func split(_ field: ByteSlice) throws(RecordError) -> [ByteSlice] {
         var batches: [ByteSlice] = []
         var rest = field
@@ -75,8 +76,8 @@ package enum RecordBatch {
         return CRC32C.checksum(slice.slice(from, header.totalLength - from))
     }
 
-    /// Returns the batches of `stored` for a fetch from `offset`. The first one contains `offset`, or is the next one
-    /// after it. Together they have at most `maximumBytes`, but a larger first batch is returned alone.
+    /// Returns the batches of `stored` for a fetch from `offset`. The first batch contains `offset`, or is the next
+    /// batch after it. Together they have at most `maximumBytes`, but a larger first batch is returned alone.
     package static func window(
         of stored: ByteSlice, from offset: Int64, maximumBytes: Int
     ) throws(RecordError) -> ByteSlice {

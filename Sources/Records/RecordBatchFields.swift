@@ -6,7 +6,7 @@ import HoldfastBytes
     @usableFromInline let bytes: ByteSlice
     @usableFromInline let start: Int
 
-    /// The batch begins at `start` in `bytes`.
+    /// Wraps the batch that begins at position `start` in `bytes`.
     @inlinable package init(_ bytes: ByteSlice, at start: Int = 0) { (self.bytes, self.start) = (bytes, start) }
 
     package var totalLength: Int {

@@ -52,6 +52,6 @@ package struct RecordBatchHeader: Equatable, Sendable {
     /// Whether a Kafka client has written this batch to a queue.
     package var isFromClient: Bool { attributes & RecordBatch.clientBit != 0 }
     package var hasProducer: Bool { producerId >= 0 }
-    /// Offset of the last record. Clients may send any values, so an overflow must not stop the process.
+    /// Offset of the last record. The sum wraps on overflow instead of trapping, because clients may send any values.
     package var lastOffset: Int64 { baseOffset &+ Int64(lastOffsetDelta) }
 }

@@ -7,17 +7,17 @@ package struct RecordIterator {
     private var reader: ByteReader
     private var index = 0
     private var lastDelta: Int64 = -1
-    /// Position of the record that was returned last: its range of bytes in the body, with the length prefix.
+    /// Range of bytes in the body that the last returned record occupies, including its length prefix.
     package private(set) var extent = 0..<0
     /// Size of the last record's key and headers in bytes, plus four for each header. This is an upper bound for their
     /// size as AMQP headers.
     package private(set) var headerBytes = 0
-    /// Maximum `headerBytes`. A larger record is returned without its headers, which are not checked. A record can have
-    /// millions of headers.
+    /// Maximum `headerBytes` up to which headers are decoded. A record above it is returned without its headers, which
+    /// are not checked. The limit is needed because one record can have millions of headers.
     package var maximumHeaderBytes = Int.max
 
-    /// `body` has the decompressed records. With `skipsHeaders`, the records are returned without their headers, and
-    /// the names of these headers need not be valid UTF-8.
+    /// Creates an iterator over `body`, the decompressed records. With `skipsHeaders`, the records are returned without
+    /// their headers, and header names need not be valid UTF-8.
     package init(header: RecordBatchHeader, body: ByteSlice, skipsHeaders: Bool = false) {
         self.header = header
         self.skipsHeaders = skipsHeaders

@@ -9,24 +9,25 @@ package enum DeadLetterReason: Sendable {
     /// The message is a Kafka record that cannot be converted, or its properties are too large for a consumer.
     case undeliverable
 
-    /// Whether a limit that the user has set is the reason. Only such a message may be dropped on its way.
+    /// Whether the reason is a time to live or a length limit. Only such dead letters may be dropped if they have no
+    /// target.
     var isLimit: Bool { self == .expired || self == .maximumLength }
 }
 
-/// A message on its way from one queue to others.
+/// A message that is being moved from its queue to the targets of the dead-letter exchange.
 ///
-/// Its properties tell applications where it has been. A client may have written them, so all decisions rest on
-/// `history`.
+/// The message's properties tell applications where it has been. A client can forge them, so the broker bases all
+/// decisions on `history`.
 struct DeadLetter {
     private(set) var message: QueueMessage
     private(set) var properties: any ProtocolProperties
     var history: MessageHistory
     /// The routing keys that consumers can see.
     private(set) var keys: [ByteString]
-    /// Whether the properties tell of the last `DeadLetterEvent`. False if they would have become too large.
+    /// Whether the properties include the last `DeadLetterEvent`. False if they would have become too large.
     private(set) var isAnnotated = true
 
-    /// `message` and `history` are from a `StoredMessage` or a `Publication`, so they have been decoded before.
+    /// Decodes a stored or published message. `message` and `history` were decoded once before, so they must be valid.
     init(_ message: QueueMessage, history stored: ByteSlice?, format: any ProtocolProperties.Type) {
         self.message = message
         do throws(DecodeError) {
@@ -40,7 +41,7 @@ struct DeadLetter {
 
     /// Approximate size of one copy, in bytes.
     var size: Int { publication(to: []).size }
-    /// Cost of decoding or encoding the properties once.
+    /// Cost of decoding or encoding the properties once, in `Steps`.
     var codingSteps: Int { Steps.coding(properties.attributes, bytes: message.properties.count) }
 
     /// Records that the message leaves `queue`, and addresses it to the queue's dead-letter exchange. `time` is in
@@ -49,7 +50,7 @@ struct DeadLetter {
         history.origin = MessageHistory.Origin(
             queue: queue.name.name, exchange: message.exchange, routingKey: message.routingKey,
             keysAreDenied: history.keysAreDenied)
-        // A consumer has had the message, so it does not circle by itself.
+        // A consumer has handled the message, so it is not in an automatic cycle. Reset the cycle detection.
         if reason == .rejected || reason == .deliveryLimit {
             (history.visited, history.copies) = ([], 1)
         } else {
@@ -73,8 +74,8 @@ struct DeadLetter {
         message.properties = properties.encoded
     }
 
-    /// Gives the message the address that it had before it last became a dead letter. Returns the queue that it was
-    /// in then; nil if the broker has recorded none.
+    /// Restores the exchange and routing key that the message had before it last became a dead letter. Returns the name
+    /// of the queue that it left then; nil if the broker has recorded none.
     mutating func restoreOrigin() -> ByteString? {
         guard let origin = history.origin.take() else { return nil }
         (message.exchange, message.routingKey) = (origin.exchange, origin.routingKey)

@@ -2,21 +2,22 @@ import HoldfastBytes
 
 /// Messages of one queue that are neither ready nor unacked, and wait to become dead letters, oldest first.
 final class DeadLetterBacklog {
-    /// Time for which the first message may wait before it raises an alarm.
+    /// Time that the first message may wait before the queue's alarm is raised.
     private static let alarmDelay = Duration.seconds(10)
-    /// Minimum and maximum time between two attempts.
+    /// Minimum and maximum time between two attempts to move the first message.
     private static let retryDelay = Duration.milliseconds(20)...Duration.seconds(1)
 
-    /// Whether the messages have expired or exceeded a length limit. These may wait for long, so all others have a
-    /// backlog of their own.
+    /// Whether this backlog is for messages that have expired or exceeded a length limit. Such messages may wait for a
+    /// long time, so a queue keeps all other dead letters in a second backlog.
     let isForLimits: Bool
     private var runs = Deque<(offsets: Range<Int64>, reason: DeadLetterReason)>()
-    /// Number of messages, and size of their bodies in bytes.
+    /// Number of messages in the backlog.
     private(set) var count: Int64 = 0
+    /// Total size of the messages' bodies, in bytes.
     private(set) var bytes: Int64 = 0
     /// Reason why the first message waits, and the time when it began to wait.
     private var blocked: (reason: UnroutedReason, since: Instant)?
-    /// No attempt is made before this time.
+    /// Earliest time for the next attempt to move the first message.
     var retryAt = Instant.zero
 
     init(isForLimits: Bool) { self.isForLimits = isForLimits }
@@ -45,7 +46,7 @@ final class DeadLetterBacklog {
         retryAt = now + min(max((now - since) / 2, Self.retryDelay.lowerBound), Self.retryDelay.upperBound)
     }
 
-    /// Reason why the first message waits, if it has waited long enough for an alarm.
+    /// Reason why the first message waits; nil unless it has waited long enough for an alarm.
     func alarmReason(now: Instant) -> UnroutedReason? {
         blocked.flatMap { now - $0.since >= Self.alarmDelay ? $0.reason : nil }
     }

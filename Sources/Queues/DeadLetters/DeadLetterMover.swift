@@ -3,13 +3,13 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastRecords
 
-/// Progress of `QueueManager.redrive`.
+/// Progress of `QueueManager.redrive`, which moves dead letters back to their source queues.
 final class Redrive {
     /// Number of messages that may still move.
     fileprivate var remaining: Int
     /// Offset of the next message to look at.
     fileprivate var next: Int64 = 0
-    /// Offset at which the run ends. Messages that are dead-lettered again while it runs are not moved again.
+    /// Offset at which the redrive ends. So messages that are dead-lettered again meanwhile are not moved twice.
     fileprivate let end: Int64
     fileprivate var moved = 0
     let answer: QueueAnswer<(moved: Int, left: Int)>
@@ -19,13 +19,13 @@ final class Redrive {
     }
 }
 
-/// Moves dead letters to other queues, and back. The copies and the settling of the original are in one log entry.
+/// Moves dead letters to other queues, and back again. One log entry both stores the copies and settles the original.
 final class DeadLetterMover {
-    /// Maximum number of times that a message is dead-lettered in a row, without a consumer that rejects it.
+    /// Maximum number of times that a message is dead-lettered in a row without a consumer rejecting it.
     private static let maximumHops = 100
 
     private enum Decision {
-        /// The reason is nil unless the message goes to `dlq.<queue>`.
+        /// Store the dead letter in these queues. The `UnroutedReason` is nil unless the target is `dlq.<queue>`.
         case store(DeadLetter, in: [LeaderQueue], UnroutedReason?)
         case drop(DropReason)
         case wait(UnroutedReason)
@@ -50,7 +50,8 @@ final class DeadLetterMover {
         (self.reader, self.log, self.lifecycle, self.router, self.writer) = (reader, log, lifecycle, router, writer)
     }
 
-    /// Makes a dead letter of a message that is neither ready nor unacked any more. `moveBacklogs` moves it.
+    /// Queues a message for dead-lettering, which `moveBacklogs` then does. The message must be neither ready nor
+    /// unacked. Without a dead-letter exchange, a rejected, expired or overflowing message is dropped instead.
     func add(_ message: ReadyMessages.Summary, of queue: LeaderQueue, _ reason: DeadLetterReason) {
         queue.alarm.onRemoved(message.offset..<message.offset + 1)
         let drop: DropReason? =
@@ -73,7 +74,7 @@ final class DeadLetterMover {
         queue.backlogs.removeAll { $0.count == 0 }
     }
 
-    /// Returns false if there is nothing to do now.
+    /// Tries to move the backlog's first message. Returns false if there is nothing to do now.
     private func moveFirst(of backlog: DeadLetterBacklog, _ queue: LeaderQueue) -> Bool {
         guard let (offset, reason) = backlog.first else { return false }
         guard backlog.retryAt <= context.now else {
@@ -101,8 +102,8 @@ final class DeadLetterMover {
         return true
     }
 
-    /// Dead-letters a message that a full queue has refused. Its publisher is told, so the dead letter is only a copy,
-    /// and is left out if it would have to wait.
+    /// Dead-letters a message that a full queue has refused (`reject-publish-dlx`). The publisher learns of the
+    /// refusal, so the dead letter is dropped if it cannot be stored at once.
     func add(refused publication: Publication, by queue: LeaderQueue) {
         guard queue.settings.deadLetterExchange != nil else { return }
         let letter = DeadLetter(publication.message, history: publication.history, format: context.environment.format)
@@ -115,7 +116,7 @@ final class DeadLetterMover {
 
     // MARK: Deciding
 
-    /// Decides where a message goes. It changes nothing, but may begin to create `dlq.<queue>`.
+    /// Decides where a dead letter goes. The only change this may make is to begin creating `dlq.<queue>`.
     private func decide(
         _ original: DeadLetter, of queue: LeaderQueue, _ reason: DeadLetterReason, isConverted: Bool
     ) -> Decision {
@@ -131,7 +132,8 @@ final class DeadLetterMover {
         if reason.isLimit {
             switch (unrouted, queue.settings.isAtLeastOnce) {
             case (.missingExchange, true), (.noRoute, true), (.targetFull, true): return .wait(unrouted)
-            // A missing exchange is probably a mistake, so expired messages are kept. A length limit bounds the disk.
+            // A missing exchange is probably a mistake, so expired messages are kept in `dlq.<queue>`. Messages over a
+            // length limit are dropped, because that limit must bound the disk usage.
             case (.missingExchange, false) where reason == .maximumLength, (.noRoute, false): return .drop(.noRoute)
             case (.targetFull, false): return .drop(.targetFull)
             case (.cycle, false): return .drop(.cycle)
@@ -146,7 +148,7 @@ final class DeadLetterMover {
         return admit(letter, of: queue, to: [fallback], unrouted)
     }
 
-    /// Finds the queues that take a dead letter. The `UnroutedReason` has a meaning only if there are none.
+    /// Finds the queues that accept a dead letter. If the list is empty, the `UnroutedReason` says why.
     private func route(
         _ letter: DeadLetter, of queue: LeaderQueue, _ reason: DeadLetterReason
     ) -> ([LeaderQueue], UnroutedReason) {
@@ -162,8 +164,8 @@ final class DeadLetterMover {
         }
         guard let found, letter.history.visited.count <= Self.maximumHops else { return ([], .tooCostly) }
         if found.queues.isEmpty { return ([], found.isDenied ? .denied : .noRoute) }
-        // All dead letters that come from one message have the limits of one publish. Eleven full queues that pass
-        // theirs to each other would otherwise make 40 million.
+        // All dead letters that descend from one message share the limits of one publish. Otherwise, 11 full queues
+        // that dead-letter to each other would make 40 million copies.
         let visited = Set(letter.history.visited)
         let unvisited = found.queues.compactMap(registry.queue).filter { !visited.contains($0.name.name) }
         let copies = Int(letter.history.copies) * unvisited.count
@@ -178,7 +180,7 @@ final class DeadLetterMover {
         return (needsAll && available.count < unvisited.count ? [] : available, .targetFull)
     }
 
-    /// Makes the checks that a client's publish must pass: size, disks and quota.
+    /// Checks a dead letter like a client's publish: its size, the free disk space and the quota.
     private func admit(
         _ letter: DeadLetter, of queue: LeaderQueue, to targets: [LeaderQueue], _ unrouted: UnroutedReason?
     ) -> Decision {
@@ -190,7 +192,7 @@ final class DeadLetterMover {
         return .store(letter, in: targets, unrouted)
     }
 
-    /// Counts and charges a dead letter that is about to be stored.
+    /// Counts a dead letter that is about to be stored, and charges it to a quota. Returns its publication.
     private func accept(
         _ letter: DeadLetter, of queue: LeaderQueue, for targets: [LeaderQueue], _ unrouted: UnroutedReason?
     ) -> Publication {
@@ -203,13 +205,15 @@ final class DeadLetterMover {
         return publication
     }
 
-    /// Charges the publisher's quota, or else that of the queue's user. Returns the time to wait, in milliseconds.
+    /// Charges `bytes` to the publisher's quota, or else to the quota of the queue's user. Returns the throttle time,
+    /// in milliseconds.
     private func chargeQuota(bytes: Int, for letter: DeadLetter, of queue: LeaderQueue) -> Int {
         let user = letter.history.payer.isEmpty ? queue.user : letter.history.payer
         return user.isEmpty ? 0 : context.environment.policy?.chargeProduce(bytes, to: user) ?? 0
     }
 
-    /// The queue `dlq.<queue>`, for dead letters that have no other target. If it is missing, its creation begins.
+    /// Finds the queue `dlq.<queue>`, for dead letters that have no other target. If that queue is missing, begins to
+    /// create it and returns nil.
     private func fallbackQueue(for queue: LeaderQueue) -> LeaderQueue? {
         for attempt in DeadLetterQueue.attempts {
             context.charge(Steps.request)
@@ -235,7 +239,7 @@ final class DeadLetterMover {
 
     // MARK: Redrive
 
-    /// Looks at the next message of the redrive that is the queue's first request. Returns false if it must wait.
+    /// Handles the next message of a redrive, which must be the queue's first request. Returns false if it must wait.
     func advance(_ redrive: Redrive, of queue: LeaderQueue) -> Bool {
         guard redrive.remaining > 0, !context.areWritesBlocked,
             let offset = queue.messages.ready.first(from: redrive.next), offset < redrive.end

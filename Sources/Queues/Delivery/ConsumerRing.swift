@@ -3,7 +3,7 @@ import HoldfastBytes
 /// Consumers of one queue. Those with the same priority take turns.
 struct ConsumerRing {
     final class Member {
-        /// Nil after the consumer was removed.
+        /// The consumer; nil after it was removed.
         fileprivate(set) var consumer: (any QueueConsumer)?
         let options: ConsumerOptions
 
@@ -13,24 +13,24 @@ struct ConsumerRing {
         }
     }
 
-    /// Consumers with one priority, oldest first, and the index of the one whose turn it is.
+    /// Consumers with the same priority, oldest first. `turn` selects the consumer that gets the next message.
     private struct Level {
         let priority: Int64
         var members: [Member]
         var turn = 0
     }
 
-    /// Highest priority first. Removed members stay until they are the majority, so that a removal is cheap.
+    /// Consumers by priority, highest first. For speed, removed members stay in the lists until they are the majority.
     private var levels: [Level] = []
     private var removedCount = 0
     private var memberOfConsumer: [ObjectIdentifier: Member] = [:]
     /// Whether only one consumer gets messages, until it leaves (`x-single-active-consumer`).
     private let hasSingleActive: Bool
-    /// Whether the active consumer also yields to one with a higher priority, once it holds no message.
+    /// Whether a consumer with a higher priority replaces the active consumer, once that has no unacked messages.
     private let yieldsToPriority: Bool
     private var active: Member?
     private(set) var hasExclusive = false
-    /// Consumers that wait for `QueueConsumer.onServed`.
+    /// Consumers that wait for a call of `QueueConsumer.onServed`.
     var woken: [any QueueConsumer] = []
 
     init(hasSingleActive: Bool, yieldsToPriority: Bool = false) {
@@ -54,7 +54,7 @@ struct ConsumerRing {
         }
     }
 
-    /// Returns false if the queue does not have this consumer.
+    /// Removes a consumer. Returns false if the queue does not have this consumer.
     mutating func remove(_ consumer: any QueueConsumer) -> Bool {
         guard let member = memberOfConsumer.removeValue(forKey: ObjectIdentifier(consumer)) else { return false }
         member.consumer = nil
@@ -67,8 +67,8 @@ struct ConsumerRing {
         return true
     }
 
-    /// The consumer for the next message; nil if none has capacity. It stays the same until `advance` is called. Each
-    /// consumer that is asked adds one to `steps`.
+    /// The consumer for the next message; nil if none has capacity. The result stays the same until `advance` is
+    /// called. `steps` grows by one for each consumer that is checked.
     mutating func next(steps: inout Int) -> Member? {
         if hasSingleActive {
             return activeMember(steps: &steps).flatMap { $0.consumer?.hasCapacity == true ? $0 : nil }
@@ -91,7 +91,8 @@ struct ConsumerRing {
         levels[levels.lowerBound { $0.priority > member.options.priority }].turn += 1
     }
 
-    /// Number of messages that the consumers wait for, but at most `wanted`. `steps` is as for `next`.
+    /// Total credit of the consumers, in messages, but at most `wanted`. `steps` grows by one for each consumer
+    /// checked.
     mutating func credit(upTo wanted: Int64, steps: inout Int) -> Int64 {
         if hasSingleActive { return min(Int64(activeMember(steps: &steps)?.consumer?.credit ?? 0), wanted) }
         var sum: Int64 = 0
@@ -105,8 +106,9 @@ struct ConsumerRing {
         return sum
     }
 
-    /// The oldest consumer with the highest priority replaces one that was removed or yields. The result is nil
-    /// while the yielding one holds messages: two consumers must never work at the same time.
+    /// Returns the single active consumer. If it was removed or has too low a priority, the oldest consumer with the
+    /// highest priority replaces it. The result is nil while the old consumer has unacked messages: two consumers must
+    /// never work at the same time.
     private mutating func activeMember(steps: inout Int) -> Member? {
         let isRemoved = active?.consumer == nil
         guard isRemoved || yieldsToPriority && levels[0].priority != active?.options.priority else { return active }

@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastRecords
 
-/// The dispatcher's knowledge of when the messages of one queue expire.
+/// The dispatcher's state for the expiry of one queue's messages.
 struct ExpiryState {
     /// A message with a time to live. Both times are in milliseconds.
     fileprivate struct Expiry {
@@ -11,7 +11,7 @@ struct ExpiryState {
         let timestamp: Int64
         let lifetime: Int64
 
-        /// Returns nil if the message never expires.
+        /// Computes when a message expires; nil if it never does.
         init?(of stored: StoredMessage, in queue: LeaderQueue) {
             guard let lifetime = queue.settings.messageLifetime ?? stored.lifetime else { return nil }
             (offset, timestamp) = (stored.offset, stored.timestamp)
@@ -19,9 +19,9 @@ struct ExpiryState {
         }
     }
 
-    /// The oldest ready message, and when it expires; nil for never. This saves reading it again.
+    /// Cached offset and expiry of the oldest ready message, which saves reading it again. A nil expiry means never.
     fileprivate var head: (offset: Int64, expiry: Expiry?)?
-    /// All messages below `end` were in the queue at the time `at`.
+    /// All messages below the offset `end` were already in the queue at the time `at`. This gives their minimum age.
     fileprivate var observed: (end: Int64, at: Instant) = (0, .zero)
 }
 
@@ -29,7 +29,7 @@ struct ExpiryState {
 final class Dispatcher {
     /// Maximum number of messages of one queue that are handled before the next queue gets its turn.
     private static let messagesPerVisit = 4_096
-    /// Maximum time for which a request lets consumers go first.
+    /// Maximum time that a client's request waits while consumers are served first.
     private static let requestTimeout = Duration.seconds(1)
 
     private typealias Expiry = ExpiryState.Expiry
@@ -37,7 +37,7 @@ final class Dispatcher {
     /// Result of applying the limits to the oldest message.
     private enum HeadOutcome {
         case dropped, kept
-        /// The message must be read first.
+        /// The message must be read from the log first.
         case pending
     }
 
@@ -45,11 +45,12 @@ final class Dispatcher {
     private struct Visit {
         let queue: LeaderQueue
         let mayDeliver: Bool
-        /// Whether a client has wanted a message.
+        /// Whether a consumer or a `basic.get` has wanted a message during this visit.
         var hasDemand = false
-        /// Whether enough priorities are known for a delivery.
+        /// Whether the scanner has read enough priorities to choose the next message.
         var knowsPriorities = true
-        /// Time by which messages expire, once it was needed. The inner value is nil if too few clocks are known.
+        /// Cluster time for expiry checks, read on first use. The inner value is nil if too few nodes' clocks are
+        /// known.
         var time: Int64??
     }
 
@@ -79,7 +80,8 @@ final class Dispatcher {
         registry.refresh(queue)
         reader.finishRead(of: queue)
         if queue.owner != nil { queue.expiringAtOnce = MessageCount() }
-        // A queue that cannot be read, or has much to drop, must not hold up its own deletion.
+        // Run overdue operations first. Otherwise a queue that is unreadable, or has much to drop, could not be
+        // deleted.
         while let first = queue.waiters.operations.first, context.now >= first.timeout.deadline, !context.isBudgetSpent
         {
             queue.waiters.operations.removeFirst()
@@ -110,8 +112,8 @@ final class Dispatcher {
         lifecycle.deleteIfUnused(queue)
     }
 
-    /// Frees a deleted exclusive queue. Its dead letters go first: a client may reject a message and close its
-    /// connection at once.
+    /// Frees a deleted exclusive queue, after moving its dead letters. A client may reject a message and close its
+    /// connection at once, and that dead letter must not be lost.
     private func drain(_ queue: LeaderQueue) {
         guard registry.exclusive.draining[queue.id] != nil else { return }
         deadLetters.moveBacklogs(of: queue)
@@ -140,8 +142,8 @@ final class Dispatcher {
         scheduler.markDue(queue)
     }
 
-    /// Continues a request of `QueueLog.perform` when waiting consumers have their messages, and the limits are
-    /// applied.
+    /// Runs `body` after waiting consumers have got their messages, and after expiry and length limits are applied. It
+    /// is called from within a request of `QueueLog.perform`.
     func afterServing<Value>(
         _ queue: LeaderQueue, _ answer: @escaping QueueAnswer<Value>, _ body: @escaping () throws(QueueError) -> Void
     ) throws(QueueError) {
@@ -163,10 +165,11 @@ final class Dispatcher {
 
     // MARK: Delivering
 
-    /// Does the next thing at the head of the queue. Returns false if there is nothing to do now.
+    /// Does one step at the head of the queue: a delivery, a drop or a request. Returns false if there is nothing to
+    /// do.
     ///
-    /// Consumers with capacity go first, then the limits, then all other clients. That is the order in which they would
-    /// act if a message were ready at the moment of its publish, and not one commit later.
+    /// Consumers with capacity come first, then expiry and length limits, then the requests of other clients. This
+    /// order gives the same result as if each message were ready when it is published, and not one commit later.
     private func advance(_ visit: inout Visit) -> Bool {
         let queue = visit.queue
         if case .redrive(let redrive) = queue.waiters.requests.first { return deadLetters.advance(redrive, of: queue) }
@@ -198,8 +201,8 @@ final class Dispatcher {
         }
     }
 
-    /// Passes the next message to `use`, or dead-letters it if the client must not get it. Returns false if the
-    /// message must wait.
+    /// Passes the next message to `use`, or dead-letters it if it has expired or the client cannot receive it. Returns
+    /// false if the delivery must wait.
     private func offer(to client: ConsumerOptions, _ visit: inout Visit, use: (StoredMessage, Visit) -> Bool) -> Bool {
         let queue = visit.queue
         guard visit.knowsPriorities, let offset = queue.messages.next else { return false }
@@ -232,14 +235,14 @@ final class Dispatcher {
         return true
     }
 
-    /// Takes a ready message for a client.
+    /// Removes a message from the ready ones, and makes its delivery. Without `acknowledges`, it is settled at once.
     private func makeDelivery(of stored: StoredMessage, from queue: LeaderQueue, acknowledges: Bool) -> Delivery {
         let summary = queue.summary(of: stored)
         let (isRedelivered, attempts) = queue.messages.deliver(summary)
         if !queue.assigned.offsets.isEmpty { queue.assigned.offsets.remove(stored.offset) }
         queue.traffic.onDelivered(isRedelivered: isRedelivered, now: context.now)
         queue.assigned.deliveriesBeforeLimit = max(queue.assigned.deliveriesBeforeLimit - 1, 0)
-        // The session adds a header to a message that has failed.
+        // After a failed delivery, the session must decode the properties to add a header. Charge that work, too.
         let size = stored.message.properties.count
         context.charge(Steps.copying(size) + (attempts.failures > 0 ? Steps.decoding(bytes: size) : 0))
         if acknowledges { queue.unacked.count += 1 } else { log.settle(stored.offset, in: queue) }
@@ -281,9 +284,9 @@ final class Dispatcher {
         return .dropped
     }
 
-    /// Whether a message has expired. If not, the queue is served again by then. The clocks of a majority decide.
-    /// But a fast clock may have made the timestamp, or too few clocks may be right. So a message also expires when
-    /// this leader has seen it wait for its whole lifetime.
+    /// Whether a message has expired. If it has not, the queue is scheduled for its expiry. The age is measured by the
+    /// clocks of a majority. But the timestamp may come from a fast clock, or too few clocks may be known. So a message
+    /// also expires when this leader has seen it wait for its whole lifetime.
     private func isExpired(_ expiry: Expiry?, _ visit: inout Visit) -> Bool {
         guard let expiry else { return false }
         let (queue, time) = (visit.queue, visit.time ?? context.replica.clusterClock.agreedMilliseconds)
@@ -319,7 +322,8 @@ final class Dispatcher {
         apply(disposition, to: receipt)
     }
 
-    /// Makes returned messages ready. Returns false if some are left for a later turn.
+    /// Makes the messages in `pendingRequeues` ready. Returns false if some are left for a later turn of the event
+    /// loop.
     private func finishRequeues(of queue: LeaderQueue) -> Bool {
         while let (receipt, disposition) = queue.unacked.pendingRequeues.popFirst() {
             apply(disposition, to: receipt)
@@ -328,7 +332,7 @@ final class Dispatcher {
         return queue.unacked.pendingRequeues.isEmpty
     }
 
-    /// Carries a client's decision out now, in the pending entry.
+    /// Applies a client's ack, reject or requeue now. Any change for the log goes into the pending entry.
     func apply(_ disposition: Disposition, to receipt: Receipt) {
         guard let queue = registry.loaded[receipt.queue] else { return }
         endDelivery(from: queue)
@@ -348,7 +352,7 @@ final class Dispatcher {
         if attempts.returns < .max { attempts.returns += 1 }
         if attempts.returns > QueueSettings.defaultDeliveryLimit { queue.alarm.onFailing(receipt.offset) }
         queue.messages.requeue(receipt.message, attempts)
-        // In RabbitMQ, only a quorum queue delivers a returned message before it applies its length limit.
+        // In RabbitMQ, only a quorum queue delivers a requeued message before it applies its length limit.
         if queue.settings.isQuorum, queue.consumers.count > 0 { queue.assigned.deliveriesBeforeLimit += 1 }
     }
 

@@ -1,15 +1,15 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// The queues' log entries on their way to the commit, and the clients that wait for them.
+/// Tracks the queues' log entries until they are applied, and the clients that wait for them.
 ///
-/// A read barrier proves that this node still led at some time after the barrier began. Each entry that this leader
-/// commits proves the same, so it counts as a barrier, too. Without one, a deposed leader could confirm a message as
-/// unroutable that its successor has a binding for, or deliver a message that was acknowledged there.
+/// A read barrier proves that this node was still the leader at some time after the barrier began. Each entry that this
+/// leader commits proves the same, so it counts as a barrier, too. Without a barrier, a deposed leader could act on
+/// stale state. For example, it could deliver a message that was already acknowledged at the new leader.
 struct CommitOrder {
     enum Proposal {
         case update(PendingQueueUpdate, [QueueBatch], [QueueUpdate.Step])
-        /// The closure gets the result; nil if leadership has ended.
+        /// A command, and the closure that gets its result. The result is nil if leadership has ended.
         case command(Command, (ApplyResult?) -> Void)
     }
 
@@ -19,7 +19,7 @@ struct CommitOrder {
         let done: (Bool) -> Void
     }
 
-    /// Entries that Raft has not taken yet, because this node is handing over its leadership.
+    /// Entries that are not proposed yet. Raft refuses proposals while this node transfers its leadership.
     private(set) var unproposed = Deque<Proposal>()
     private(set) var unproposedBytes = 0
     private var proposed = Deque<(proposal: Proposal, barrier: UInt64)>()
@@ -27,15 +27,17 @@ struct CommitOrder {
     private var results = Deque<(done: (ApplyResult?) -> Void, result: ApplyResult)>()
     private var waits = Deque<Wait>()
 
-    /// Numbers of entries that were added and applied.
+    /// Number of entries that were added in this term.
     private var added: UInt64 = 0
+    /// Number of those entries that are applied.
     private var applied: UInt64 = 0
-    /// Numbers of the last barrier that has begun, and of the newest one that has succeeded.
+    /// Id of the last read barrier that has begun. Ids grow by one with each barrier or proposed entry.
     private var lastBarrier: UInt64 = 0
+    /// Id of the newest read barrier that has succeeded.
     private var confirmedBarrier: UInt64 = 0
     private var isConfirmed = false
     private var isBarrierPending = false
-    /// False after a read barrier has failed, until the next tick.
+    /// False from the failure of a read barrier until the next tick, so that retries do not spin.
     private var mayBeginBarrier = true
 
     var isIdle: Bool { applied == added }
@@ -80,7 +82,7 @@ struct CommitOrder {
 
     mutating func allowBarrier() { mayBeginBarrier = true }
 
-    /// Begins a read barrier if deliveries or waiting clients need one, and none is under way. Returns its number.
+    /// Begins a read barrier if deliveries or waiting clients need one, and none is under way. Returns its id, or nil.
     mutating func beginBarrier(forDeliveries: Bool) -> UInt64? {
         guard mayBeginBarrier, !isBarrierPending, forDeliveries || waits.last?.barrier ?? 0 > lastBarrier else {
             return nil
@@ -94,8 +96,7 @@ struct CommitOrder {
         isBarrierPending = false
         guard !hasSucceeded else { return confirm(barrier) }
         mayBeginBarrier = false
-        // The clients of the failed barrier need another one. Its number can be used again if no later barrier has
-        // begun.
+        // The clients of the failed barrier need a new barrier. The id can be reused if no later barrier has begun.
         if lastBarrier == barrier { lastBarrier -= 1 }
     }
 
@@ -116,7 +117,7 @@ struct CommitOrder {
         waits.append(Wait(entries: added + (includingPendingEntry ? 1 : 0), barrier: lastBarrier + 1, done: done))
     }
 
-    /// Takes the next answer that is due, in order.
+    /// Removes and returns the next client callback that is due; nil if none is. Callbacks keep their order.
     mutating func takeAnswer() -> (() -> Void)? {
         if !results.isEmpty {
             let (done, result) = results.removeFirst()
@@ -127,7 +128,7 @@ struct CommitOrder {
         return { wait.done(true) }
     }
 
-    /// Answers all clients, because leadership has ended.
+    /// Calls all remaining client callbacks, because leadership has ended. Unfinished requests fail.
     mutating func end() {
         while let answer = takeAnswer() { answer() }
         for case .command(_, let done) in proposed.takeAll().map(\.proposal) + unproposed.takeAll() { done(nil) }

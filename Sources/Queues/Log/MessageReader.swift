@@ -7,19 +7,21 @@ import HoldfastRecords
 struct ReadCache {
     fileprivate enum State {
         case idle
-        /// The disk or another thread is at work.
+        /// A read from the disk, or decoding on another thread, is under way.
         case reading
-        /// Batches wait until the queue has budget to decode them.
+        /// The batches are read, and wait until the queue has the work budget to decode them.
         case read(MessageWindow.Source)
         case decoded(MessageWindow)
     }
 
-    /// Two windows, so that returned messages and dead letters do not displace the ones that are delivered next.
+    /// The most recently used window of decoded messages.
     private var recent: MessageWindow?
+    /// A second window, so that reading requeued messages or dead letters does not evict the next deliveries.
     private var other: MessageWindow?
     fileprivate var state = State.idle
-    /// Whether the queue has one of the permits for slow reads, or waits for one.
+    /// Whether the queue has one of the `MessageReader.permits`.
     fileprivate var hasPermit = false
+    /// Whether the queue waits for a permit.
     fileprivate var awaitsPermit = false
     /// Whether the queue is in `MessageReader.evictionOrder`.
     fileprivate var isEvictable = false
@@ -29,7 +31,7 @@ struct ReadCache {
     var isReading: Bool { if case .idle = state { awaitsPermit } else { true } }
     fileprivate var byteCount: Int { (recent?.byteCount ?? 0) + (other?.byteCount ?? 0) }
 
-    /// Looks into the windows; nil if neither has the offset.
+    /// Looks up an offset in the two cached windows; nil if neither has the offset.
     fileprivate mutating func find(_ offset: Int64) -> MessageLookUp? {
         if recent?.offsets.contains(offset) != true {
             guard other?.offsets.contains(offset) == true else { return nil }
@@ -38,7 +40,7 @@ struct ReadCache {
         return recent?.lookUp(offset)
     }
 
-    /// Replaces the older window, unless only that one has the offset `kept`.
+    /// Adds a window in place of the less recently used one. A window that has the offset `kept` is not evicted.
     fileprivate mutating func add(_ window: MessageWindow, keeping kept: Int64?) {
         if let kept { _ = find(kept) }
         (recent, other) = (window, recent)
@@ -49,8 +51,8 @@ struct ReadCache {
 
 /// Reads messages from the log, and limits the memory and the number of slow reads of all queues together.
 final class MessageReader {
-    /// Maximum number of reads that wait for the disk or another thread, or for their queue's turn after that. Their
-    /// memory is not in `cachedBytes`.
+    /// Maximum number of concurrent slow reads: those that need the disk or another thread. A read holds its permit
+    /// until its messages are cached, because until then its memory is not counted in `cachedBytes`.
     static let permits = 16
     /// Maximum number of ranges of the log in one read.
     private static let maximumRanges = 64
@@ -60,9 +62,9 @@ final class MessageReader {
     private(set) var usedPermits = 0
     /// Queues that wait for a permit.
     private var waiting = Deque<LeaderQueue>()
-    /// Queues that may have windows, in the order in which they first got one.
+    /// Queues that may have cached messages, in the order in which they were first cached.
     private var evictionOrder = Deque<LeaderQueue>()
-    /// Size of the windows of all queues, in bytes.
+    /// Size of the cached messages of all queues, in bytes.
     private var cachedBytes = 0
 
     init(_ context: QueueContext, _ scheduler: QueueScheduler) { (self.context, self.scheduler) = (context, scheduler) }
@@ -85,8 +87,8 @@ final class MessageReader {
         return queue.cache.find(offset) ?? .pending
     }
 
-    /// Timestamp of the oldest unsettled message. For old log segments the index has only a later one. With `reads`,
-    /// the message is then read, so that the next result is exact.
+    /// Timestamp of the oldest unsettled message. For old log segments, the offset index gives only an estimate that
+    /// may be too late. With `reads`, the message is then read, so that a later call returns the exact time.
     func oldestTimestamp(of queue: LeaderQueue, reads: Bool) -> Int64? {
         guard let key = queue.key else { return queue.memory.oldest?.timestamp }
         guard let (estimate, isExact) = context.broker.firstTimestamp(of: key),
@@ -108,7 +110,7 @@ final class MessageReader {
 
     // MARK: Permits
 
-    /// Returns false if the queue must wait for a permit. It is served again when one is free.
+    /// Takes a permit for a slow read. Returns false if the queue must wait; it is served again when a permit is free.
     private func acquirePermit(for queue: LeaderQueue) -> Bool {
         if queue.cache.hasPermit { return true }
         if usedPermits < Self.permits {
@@ -121,7 +123,7 @@ final class MessageReader {
         return queue.cache.hasPermit
     }
 
-    /// Passes the permit of a queue on, unless its read is still under way.
+    /// Releases the queue's permit, or passes it to a waiting queue. Does nothing while the queue's read is under way.
     func releasePermit(of queue: LeaderQueue) {
         guard queue.cache.hasPermit, queue.isDeleted || !queue.cache.isReading else { return }
         queue.cache.hasPermit = false
@@ -140,7 +142,7 @@ final class MessageReader {
         reader.needsOnlyRecords = true
         queue.cache.state = .reading
         var isInCall = true
-        // A turn could not decode more than this.
+        // Read no more than one turn of the event loop can decode.
         let maximumBytes = min(256 << 10, 3 * context.settings.stepsPerTurn)
         reader.next(maximumBytes: maximumBytes, maximumRanges: Self.maximumRanges) { [self] stretch in
             guard context.isOpen, !queue.isDeleted else { return }
@@ -148,7 +150,7 @@ final class MessageReader {
             guard let stretch, stretch.forEachBatch({ batches.append(($0, $1)) }),
                 let partition = context.broker.partition(key)
             else {
-                // The entry is being repaired, or was moved.
+                // The log entry is being repaired, or its batches were moved. Try again later.
                 queue.cache.state = .idle
                 releasePermit(of: queue)
                 return scheduler.scheduleRetry(queue)
@@ -190,7 +192,7 @@ final class MessageReader {
             evict(oldest)
         }
         cachedBytes -= queue.cache.byteCount
-        // New messages are read for their priorities. They must not displace those that are delivered next.
+        // Reading new messages for their priorities must not evict the messages that are delivered next.
         queue.cache.add(window, keeping: queue.hasPriorities ? queue.messages.next : nil)
         cachedBytes += queue.cache.byteCount
         if !queue.cache.isEvictable { evictionOrder.append(queue) }
@@ -211,14 +213,14 @@ final class MessageReader {
         releasePermit(of: queue)
     }
 
-    /// Forgets deleted queues, if they are many. `queueCount` is the number of the others.
+    /// Removes deleted queues from `evictionOrder` if they are the majority. `queueCount` is the number of live queues.
     func prune(queueCount: Int) {
         if evictionOrder.count > 2 * queueCount { evictionOrder.removeAll(where: \.isDeleted) }
     }
 
     func close() { (usedPermits, waiting, evictionOrder, cachedBytes) = (0, [], [], 0) }
 
-    /// Describes the first broken invariant; nil if all hold. `queues` are all that are loaded.
+    /// Describes the first broken invariant; nil if all hold. `queues` must be all loaded queues.
     func checkInvariants(_ queues: some Swift.Sequence<LeaderQueue>) -> String? {
         var (bytes, permits) = (0, 0)
         for queue in queues {

@@ -6,12 +6,12 @@ import HoldfastRecords
 
 struct StoredMessage: Sendable {
     let offset: Int64
-    /// Time when the leader took the message, in milliseconds since 1970.
+    /// Time when the leader accepted the message, in milliseconds since 1970.
     let timestamp: Int64
     /// The message's own time to live, in milliseconds.
     let lifetime: Int64?
     let priority: UInt8?
-    /// Whether this stands for a Kafka record that cannot be converted. The body is then a batch with that record.
+    /// Whether this is a placeholder for a Kafka record that cannot be converted. Its body is a batch with that record.
     var isUnreadable = false
     let message: QueueMessage
     /// A valid `MessageHistory`; nil if the broker has recorded none.
@@ -21,20 +21,21 @@ struct StoredMessage: Sendable {
 /// Result of looking for the message at an offset.
 enum MessageLookUp {
     case message(StoredMessage)
-    /// These offsets have no messages: they belong to transaction markers or aborted records, or were deleted.
+    /// These offsets have no messages: they are transaction markers or aborted records, or were deleted.
     case gap(Range<Int64>)
-    /// The message must be read first. The queue is served again after that.
+    /// The message must be read from the log first. The queue is served again after the read.
     case pending
 }
 
 /// Decoded messages of a range of offsets in one queue.
 struct MessageWindow: Sendable {
-    /// Decoding ends after this many messages or bytes, because a small compressed batch can have millions of records.
+    /// Maximum number of messages in a window. A small compressed batch can have millions of records.
     private static let maximumMessages = 16_384
+    /// Size of a window in bytes from which no further batch is decoded.
     private static let maximumBytes = 1 << 20
     /// Approximate memory for a message besides its record, in bytes.
     private static let overhead = 192
-    /// Headers of a record are not decoded if they are larger. The broker's own are always smaller.
+    /// Maximum size of a record's headers that is decoded, in bytes. Headers that the broker writes are always smaller.
     private static let maximumHeaderBytes = 320 << 10
 
     private(set) var offsets: Range<Int64>
@@ -53,7 +54,7 @@ struct MessageWindow: Sendable {
         let batches: [(bytes: ByteSlice, header: RecordBatchHeader)]
         let aborted: [PartitionTransactions.Aborted]
 
-        /// Whether decoding may take too long for the event loop. The broker's own batches never do.
+        /// Whether decoding may take too long for the event loop. This is never true for batches that the broker built.
         var needsOtherThread: Bool {
             batches.contains { _, header in
                 header.codec != CompressionCodec.none
@@ -62,7 +63,7 @@ struct MessageWindow: Sendable {
         }
     }
 
-    /// Decoding ends after about `maximumSteps`, but not before the first message.
+    /// Decodes the batches of `source`. Decoding stops after about `maximumSteps`, but yields at least one message.
     init(_ source: Source, maximumSteps: Int = .max) {
         offsets = source.offsets
         self.maximumSteps = maximumSteps
@@ -75,8 +76,8 @@ struct MessageWindow: Sendable {
             do {
                 try decode(bytes, header, of: source.queue)
             } catch {
-                // To skip the batch would lose data, and to wait for it would block the queue. So the whole batch
-                // becomes one message, at the offset of the first unreadable record.
+                // Skipping the batch would lose data, and waiting would block the queue. So the whole batch becomes one
+                // message, at the offset of the first unreadable record.
                 let decoded = messages.count > before ? messages[messages.count - 1].offset + 1 : header.baseOffset
                 addUnreadable(bytes, header, at: min(max(decoded, offsets.lowerBound), header.lastOffset), source.queue)
             }
@@ -87,7 +88,7 @@ struct MessageWindow: Sendable {
         let body = try Compression.records(of: batch, header)
         byteCount += body.count
         var records = RecordIterator(header: header, body: body)
-        // The headers of earlier records are skipped, and not decoded.
+        // Records before the wanted offsets are skipped without decoding their headers.
         records.maximumHeaderBytes = header.baseOffset < offsets.lowerBound ? 0 : Self.maximumHeaderBytes
         var earlier = records
         while let record = try records.next() {
@@ -121,7 +122,7 @@ struct MessageWindow: Sendable {
         byteCount += batch.count
     }
 
-    /// Returns false, and adds nothing, if the properties are too large or the history does not decode.
+    /// Adds a record as a message. Returns false instead if its properties are too large or its history is invalid.
     private mutating func add(_ record: Record, of queue: ByteString, _ isFromClient: Bool) -> Bool {
         let (message, decoded) = QueueMessage.read(record, of: queue, isFromClient: isFromClient)
         let attributes = decoded.attributes
@@ -142,7 +143,7 @@ struct MessageWindow: Sendable {
         return true
     }
 
-    /// `offset` must be one of `offsets`.
+    /// Finds the message at `offset`, which must be in `offsets`.
     func lookUp(_ offset: Int64) -> MessageLookUp {
         var index = Int(offset - offsets.lowerBound)
         if index >= messages.count || messages[index].offset != offset {

@@ -7,12 +7,12 @@ struct PendingQueueUpdate {
     struct Part {
         let queue: LeaderQueue
         var step: QueueUpdate.Step
-        /// Messages that `step` moves, so that they can be routed again if their targets are deleted. The reason is
-        /// nil unless the message is a dead letter.
+        /// Messages that `step` moves to other topics, kept so that they can be routed again if their targets are
+        /// deleted. `reason` is nil unless the message is a dead letter.
         var moved: [(message: ReadyMessages.Summary, reason: DeadLetterReason?)] = []
         /// New messages of the queue.
         var added = MessageCount()
-        /// Priority of the new messages; nil if they have several.
+        /// Priority of the new messages; nil if their priorities differ.
         var priority: UInt8?
         fileprivate var batches: [ByteSlice] = []
         fileprivate var builder: RecordBatchBuilder?
@@ -26,14 +26,14 @@ struct PendingQueueUpdate {
     private var topicBatches: [QueueBatch] = []
     /// Approximate size of the entry, in bytes.
     private(set) var byteCount = 0
-    /// Whether clients wait for this entry. Otherwise it has only acknowledgements, which can wait for more.
+    /// Whether clients wait for this entry. Otherwise it has only acknowledgements, and can wait to collect more.
     private(set) var isUrgent = false
-    /// Timestamp of all new messages of queues in the entry, in milliseconds since 1970; nil while it has none.
+    /// Timestamp that all new queue messages in this entry share, in milliseconds since 1970; nil before the first.
     private(set) var timestamp: Int64?
 
     var isEmpty: Bool { parts.isEmpty && topicBatches.isEmpty }
 
-    /// Index in `parts` of the part for a queue that is in the log. The part is added if it is missing.
+    /// Index of the queue's part in `parts`. The part is added if it is missing. The queue must not be exclusive.
     private mutating func index(of queue: LeaderQueue) -> Int {
         if let index = queue.pendingPart { return index }
         queue.pendingPart = parts.count
@@ -42,8 +42,8 @@ struct PendingQueueUpdate {
         return parts.count - 1
     }
 
-    /// Adds a copy of a message. A batch has at most 128 KiB or one message, because it stays on the disk as a whole
-    /// while one of its messages is unsettled.
+    /// Adds a copy of a message for `queue`. Batches are limited to 128 KiB, or one larger message: a whole batch stays
+    /// on disk while any of its messages is unsettled.
     mutating func append(_ publication: Publication, headers: [RecordHeader], timestamp: Int64, to queue: LeaderQueue) {
         let (index, size) = (index(of: queue), publication.size)
         self.timestamp = timestamp

@@ -3,10 +3,10 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastRecords
 
-/// Writes the queues' changes to the log, and answers clients after the commit. All that clients do in one turn of
-/// the event loop becomes one `QueueUpdate`, unless it is large.
+/// Writes the queues' changes to the log, and replies to clients after the commit. All changes from one turn of the
+/// event loop become one `QueueUpdate`, unless they are too large.
 final class QueueLog: CommitWaiter {
-    /// Ticket of a proposal that is not in `commits`.
+    /// Ticket for proposals whose outcome is ignored. Such proposals are not tracked in `commits`.
     private static let untrackedTicket: UInt64 = 1
 
     private let context: QueueContext
@@ -25,20 +25,22 @@ final class QueueLog: CommitWaiter {
     var pendingBytes: Int { pending.byteCount }
     /// Size of the messages that are accepted and not in the log yet, in bytes.
     var unproposedBytes: Int { pending.byteCount + commits.unproposedBytes }
-    /// Whether a command was applied or leadership was confirmed, and the turn has not acted on that yet.
+    /// Whether a command was applied or leadership was confirmed, and `endTurn` has not handled that yet.
     var hasResults: Bool { commits.hasResults }
 
     // MARK: Requests
 
-    /// Calls `done` when all changes so far are committed, and a majority has confirmed this leader since the call.
-    /// Calls come in order, at the end of a turn. `done` gets false if leadership has ended instead.
+    /// Calls `done` with true when all changes so far are committed, and a majority has confirmed this leader since the
+    /// call. `done` gets false if leadership ends first. Callbacks run in order, at the end of a turn of the event
+    /// loop.
     func whenStored(_ done: @escaping (Bool) -> Void) {
         guard context.isOpen else { return done(false) }
         commits.wait(includingPendingEntry: !pending.isEmpty, done)
     }
 
-    /// Runs a client's request after `whenStored`, and when no command is creating or deleting one of `names`. So the
-    /// request sees all earlier ones. `body` answers by itself, unless it throws.
+    /// Runs a client's request once all earlier changes are committed (`whenStored`), and no command is creating or
+    /// deleting one of `names`. So the request sees the effects of all earlier requests. `body` must call `reply` or
+    /// throw.
     func perform<Value>(
         on names: [QueueName], _ answer: @escaping QueueAnswer<Value>, _ body: @escaping () throws(QueueError) -> Void
     ) {
@@ -49,7 +51,7 @@ final class QueueLog: CommitWaiter {
         }
     }
 
-    /// Runs a client's request now. `answer` gets the error if `body` throws.
+    /// Runs a client's request now. `reply` gets the error if `body` throws.
     func run<Value>(_ body: () throws(QueueError) -> Void, _ answer: QueueAnswer<Value>) {
         context.charge(Steps.request)
         do throws(QueueError) {
@@ -86,7 +88,8 @@ final class QueueLog: CommitWaiter {
         if pending.byteCount + bytes > context.settings.maximumEntryBytes { sealEntry() }
     }
 
-    /// Adds a copy of a message. `time` is asked only for the first message of an entry; the others share it.
+    /// Adds a copy of a message. `time` is called only for an entry's first message; later messages share its
+    /// timestamp.
     func append(_ publication: Publication, headers: [RecordHeader], to queue: LeaderQueue, time: () -> Int64) {
         let timestamp = pending.timestamp ?? time()
         pending.append(publication, headers: headers, timestamp: timestamp, to: queue)
@@ -96,7 +99,7 @@ final class QueueLog: CommitWaiter {
     /// Adds a batch for a partition of an ordinary topic.
     func append(_ batch: ByteSlice, to key: PartitionKey) { pending.append(batch, to: key) }
 
-    /// Removes messages from their queue for good.
+    /// Settles messages: removes them from their queue permanently.
     func settle(_ offsets: Range<Int64>, in queue: LeaderQueue) {
         queue.alarm.onRemoved(offsets)
         queue.messages.onSettled(offsets)
@@ -114,8 +117,8 @@ final class QueueLog: CommitWaiter {
         settle(offsets, in: queue)
     }
 
-    /// Settles a message of a queue in the log, on condition that one of the topics `targets` takes its copy. If none
-    /// does, the message is dead-lettered again for `reason`, or is ready again if `reason` is nil.
+    /// Settles a message of a replicated queue, on condition that one of the topics `targets` accepts its copy. If none
+    /// does, the message is dead-lettered again for `reason`, or becomes ready again if `reason` is nil.
     func settle(
         moved message: ReadyMessages.Summary, in queue: LeaderQueue, to targets: [UInt32], _ reason: DeadLetterReason?
     ) {
@@ -148,8 +151,8 @@ final class QueueLog: CommitWaiter {
 
     // MARK: Proposing and committing
 
-    /// Proposes all sealed entries. The pending one goes too, unless it has only acknowledgements and can wait for
-    /// more. With `flushes`, it goes in any case.
+    /// Proposes all sealed entries, and begins a read barrier if one is needed. The pending entry is proposed, too,
+    /// unless it has only acknowledgements and can wait for more. With `flushes`, it is proposed in any case.
     func proposeEntries(flushes: Bool = false) {
         if flushes || pending.isUrgent || commits.isIdle || commits.awaitsPendingEntry { sealEntry() }
         let leader = context.leader
@@ -170,7 +173,7 @@ final class QueueLog: CommitWaiter {
         leader.readBarrier { [self] in if context.isOpen { commits.endBarrier(barrier, hasSucceeded: $0) } }
     }
 
-    /// Saves the scanner from reading the messages of a part that was just proposed, if they have one priority.
+    /// Tells the scanner the priority of newly proposed messages if they all have the same, so it need not read them.
     private func rememberPriority(of part: PendingQueueUpdate.Part) {
         guard let priority = part.priority, let end = part.queue.key.flatMap(context.proposedEndOffset) else { return }
         part.queue.priorityScan.remember(priority, of: part.added, endingAt: end)
@@ -189,7 +192,8 @@ final class QueueLog: CommitWaiter {
         }
     }
 
-    /// A message whose targets were deleted meanwhile is not settled. It returns to where it was before the move.
+    /// Completes the moves of an applied entry. A message whose targets were all deleted meanwhile is not settled: it
+    /// goes back to its dead-letter backlog, or becomes ready again.
     private func finishMoves(of part: PendingQueueUpdate.Part) {
         guard let settled = context.broker.queue(ofTopic: part.step.queue)?.settled,
             let start = context.broker.partition(PartitionKey(queue: part.step.queue))?.logStartOffset
@@ -205,7 +209,7 @@ final class QueueLog: CommitWaiter {
         }
     }
 
-    /// Answers the clients whose entries are committed, as far as the budget allows.
+    /// Replies to the clients whose entries are committed, as far as the work budget allows.
     func answerClients() {
         while context.isOpen, !context.isBudgetSpent, let answer = commits.takeAnswer() {
             context.charge(Steps.message)
@@ -218,7 +222,7 @@ final class QueueLog: CommitWaiter {
 
     func tick() { commits.allowBarrier() }
 
-    /// Forgets all entries. Returns the clients that wait for them; `CommitOrder.end` answers these.
+    /// Forgets all entries. Returns the waiting clients, to which the caller replies with `CommitOrder.end`.
     func close() -> CommitOrder {
         defer { (pending, commits) = (PendingQueueUpdate(), CommitOrder()) }
         return commits

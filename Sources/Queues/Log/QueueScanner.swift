@@ -3,19 +3,20 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastRecords
 
-/// The progress of one queue in learning the priorities of its messages.
+/// Progress of reading the priorities of one queue's messages.
 struct PriorityScan {
-    /// Maximum number of ranges in `known`. An open Kafka transaction makes them pile up.
+    /// Maximum number of ranges in `known`. Ranges pile up while an open Kafka transaction holds back messages.
     private static let maximumKnown = 64
 
     /// Deliveries wait until the priorities of all ready messages below this offset are known.
     fileprivate var goal: Int64?
     /// Recent publishes that need not be read, because all messages of their entry have the same priority.
     fileprivate var known = Deque<(offsets: Range<Int64>, priority: UInt8)>()
-    /// Work on the priorities since their index was last saved in the log, in messages and KiB.
+    /// Work on priorities since the `PriorityIndex` was last saved in the log: the number of messages plus their KiB.
     fileprivate var unsavedWork = 0
 
-    /// Called for a client's request or ack, so that the client meets all messages that were confirmed before.
+    /// Clears `goal` after a client's request or ack, so that the next delivery considers all messages confirmed so
+    /// far.
     mutating func resetGoal() { goal = nil }
 
     mutating func remember(_ priority: UInt8, of added: MessageCount, endingAt end: Int64) {
@@ -27,13 +28,14 @@ struct PriorityScan {
 
 /// Reads ready messages before their delivery, for queues that need their sizes or priorities.
 final class QueueScanner {
-    /// Values for `ReadyMessages.maximumSpans`. A span covers at least 64 offsets. Below level 4, snapshots and older
-    /// builds need 16 bytes for each gap.
+    /// Values for `ReadyMessages.maximumSpans`, with and without a saved `PriorityIndex`. The index is saved from
+    /// `ClusterLevel.transactionsV2` on. Before that level, the limit is lower, because snapshots need 16 bytes for
+    /// each gap.
     private static let maximumSpans = (saved: 1 << 18, unsaved: 1 << 14)
-    /// Number of offsets whose priorities a delivery waits for, below level 4. No index is saved there, and a new
-    /// leader would have to read the whole queue first.
+    /// Number of messages whose priorities are read before a delivery, if the cluster level is too low to save a
+    /// `PriorityIndex`. Without this limit, a new leader would have to read the whole queue first.
     private static let lookAhead: Int64 = 16_384
-    /// Number of sizes that are read before the next queue gets its turn.
+    /// Number of messages whose sizes are read before the next queue gets its turn.
     private static let sizesPerVisit = 4_096
 
     private let context: QueueContext
@@ -47,12 +49,12 @@ final class QueueScanner {
 
     private var savesPriorities: Bool { context.broker.level >= .transactionsV2 }
 
-    /// Reads the sizes of new messages, if the queue limits them. Returns false if deliveries must wait for that.
+    /// Reads the sizes of new messages, if the queue has a byte limit. Returns false if deliveries must wait for that.
     @discardableResult func scanSizes(of queue: LeaderQueue) -> Bool {
         guard queue.settings.maximumBytes != nil else { return true }
         var count = 0
         while let offset = queue.messages.nextToMeasure {
-            // After a change of leader a long queue is read in steps, while deliveries go on.
+            // After a change of leader, a long queue is read a part at a time, while deliveries continue.
             let isFarEnough = queue.messages.measured.count >= 4 * Self.sizesPerVisit
             if context.isBudgetSpent || isFarEnough && count >= Self.sizesPerVisit {
                 scheduler.markDue(queue)
@@ -70,7 +72,8 @@ final class QueueScanner {
 
     /// Reads the priorities of new messages. Returns false if deliveries must wait for that.
     ///
-    /// The goal stays until deliveries have had their turn. Otherwise fast publishers could keep them waiting for ever.
+    /// `PriorityScan.goal` stays fixed until deliveries have had their turn. Otherwise fast publishers could block
+    /// deliveries for ever.
     func scanPriorities(of queue: LeaderQueue) -> Bool {
         guard queue.hasPriorities else { return true }
         queue.messages.maximumSpans = savesPriorities ? Self.maximumSpans.saved : Self.maximumSpans.unsaved
@@ -109,14 +112,15 @@ final class QueueScanner {
         return queue.messages.confirmNext(queue.summary(of: stored))
     }
 
-    /// Ends a visit of the queue. `isServed` is false if deliveries have not had their turn since the goal was set.
+    /// Ends a call of `Dispatcher.serve`, and saves the priority index if that is due. `isServed` is true if deliveries
+    /// have had their turn since `PriorityScan.goal` was set.
     func endVisit(of queue: LeaderQueue, isServed: Bool) {
         guard queue.hasPriorities else { return }
         if isServed {
             queue.priorityScan.goal = nil
             if queue.messages.nextToRank != nil { scheduler.markDue(queue) }
         }
-        // The next leader repeats the work since the last save. That takes it a few turns.
+        // Save the index after enough work. The next leader repeats only the unsaved work, within a few turns.
         guard queue.owner == nil, savesPriorities, queue.priorityScan.unsavedWork > context.settings.stepsPerTurn / 8,
             !queue.messages.ready.isEmpty, let index = queue.messages.savedPriorities
         else { return }

@@ -5,12 +5,12 @@ import HoldfastNode
 /// The monitor's state for one queue.
 struct AlarmState {
     fileprivate(set) var current: QueueAlarm?
-    /// Offset of a message that consumers keep returning.
+    /// Offset of a message that consumers keep requeuing; nil if there is none.
     fileprivate var failingOffset: Int64?
 
     mutating func onFailing(_ offset: Int64) { failingOffset = failingOffset ?? offset }
 
-    /// Called for messages that will not be delivered again.
+    /// Clears `failingOffset` if it is among these messages, which will not be delivered again.
     mutating func onRemoved(_ offsets: Range<Int64>) {
         if let offset = failingOffset, offsets.contains(offset) { failingOffset = nil }
     }
@@ -29,10 +29,11 @@ final class QueueMonitor {
 
     init(_ context: QueueContext) { self.context = context }
 
-    /// Counts messages that are gone without an acknowledgement.
+    /// Counts messages that were dropped: removed from `queue` without an acknowledgement.
     func countDrop(_ reason: DropReason, in queue: LeaderQueue, count: Int64 = 1) {
         guard count > 0 else { return }
-        // A spool replaces its progress messages and empties its outboxes as a matter of course. Nothing is lost there.
+        // A spool (the local store-and-forward buffer) routinely drops messages from its own queues. That is no data
+        // loss.
         let isRoutine = context.settings.isSpool || reason == .maximumLength && queue.settings.maximumLength == 1
         if isRoutine, queue.name.name.hasPrefix("holdfast.spool.") { return }
         // The counters of a deleted queue are in `otherCounters` already.
@@ -56,7 +57,7 @@ final class QueueMonitor {
         otherCounters += queue.traffic.counters
     }
 
-    /// Raises or ends the alarm of a queue.
+    /// Raises or clears the alarm of a queue.
     func updateAlarm(of queue: LeaderQueue) {
         guard queue.alarm.current != nil || queue.alarm.failingOffset != nil || !queue.backlogs.isEmpty else { return }
         let now = context.now

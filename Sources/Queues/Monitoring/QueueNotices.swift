@@ -2,12 +2,13 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 
-/// Reason why a message is gone without an acknowledgement. The raw values are the names in metrics and documents.
+/// Reason why a message was dropped without an acknowledgement. Metrics and the handbook use the raw values.
 package enum DropReason: String, CaseIterable, Sendable {
     /// The queue has no dead-letter exchange, and the message was rejected, has expired, or exceeded a length limit.
     case rejected, expired
     case maximumLength = "maxlen"
-    /// A dead letter has no target. The message has exceeded a limit, or its queue ends with its clients.
+    /// A dead letter has no target, and may be dropped: it has expired or exceeded a length limit, or its queue is
+    /// temporary.
     case noRoute = "no_route"
     case targetFull = "target_full"
     case cycle
@@ -16,7 +17,7 @@ package enum DropReason: String, CaseIterable, Sendable {
     case deleted
     /// A publish without the flag `mandatory` has reached no queue.
     case unroutable
-    /// The receiver of a direct reply could not take it.
+    /// A direct reply (`amq.rabbitmq.reply-to`) could not be delivered to its receiver.
     case replyLost = "reply_lost"
 }
 
@@ -49,18 +50,18 @@ package struct QueueNotice: Sendable {
     }
 
     package let kind: Kind
-    /// The queue; for unroutable messages, the exchange. Nil stands for all that have no notice of their own.
+    /// Name of the queue, or of the exchange for unroutable messages. Nil if the notice sums up several queues.
     package let name: QueueName?
     package fileprivate(set) var count: Int64
 }
 
-/// State of a queue that does not end without an operator or an application.
+/// Problem of a queue that lasts until an operator or an application acts.
 package enum QueueAlarm: Equatable, Sendable {
-    /// Consumers keep returning the message at this offset, and no delivery limit has stopped that.
+    /// Consumers keep requeuing the message at this offset, and no delivery limit has stopped that.
     case failingMessage(offset: Int64)
     case deadLettersWait(UnroutedReason)
 
-    /// Description for people. It completes a sentence that begins with the queue.
+    /// Description for operators. It completes a sentence that begins with the queue's name.
     package var text: String {
         switch self {
         case .failingMessage(let offset): "has a message at offset \(offset) that consumers keep returning"
@@ -81,9 +82,10 @@ package enum QueueAlarm: Equatable, Sendable {
     }
 }
 
-/// Adds up notices, so that the log gets few lines however many messages are dropped.
+/// Aggregates notices, so that the operator's log gets few lines, however many messages are dropped.
 struct QueueNotices {
-    /// Maximum number of alarms in one interval, and of other notices with a name.
+    /// Maximum number of notices in one interval that name their queue. Alarms and other notices are counted
+    /// separately.
     private static let maximumNamed = 10
     private static let interval = Duration.seconds(5)
 
@@ -99,7 +101,7 @@ struct QueueNotices {
             if kind.isAlarm { return }
             index = pending.firstIndex { $0.kind == kind && $0.name == nil }
         }
-        // Each target would make a notice of its own.
+        // Above the limit, omit the target queue. Otherwise each target would still make a separate notice.
         if index == nil, !isNamed, case .diverted(_, let reason) = kind, kind != .diverted(to: "", reason) {
             return add(.diverted(to: "", reason), of: name, count: count)
         }

@@ -1,10 +1,10 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// Adds up the metrics of all queues in steps, so that 100,000 queues do not hold up the event loop.
+/// Adds up the metrics of all queues, a few at a time, so that 100,000 queues do not block the event loop.
 ///
-/// It counts the queues that existed when it began, also those that are deleted meanwhile. So no counter is missed or
-/// counted twice, and the sums of the counters never fall.
+/// The scan counts the queues that existed when it began, including those that are deleted meanwhile. So no counter is
+/// missed or counted twice, and the sums never decrease.
 package struct QueueTotalsScan {
     private let manager: QueueManager
     private let loaded: [QueueID: LeaderQueue]
@@ -20,13 +20,14 @@ package struct QueueTotalsScan {
         totals = QueueTotals(counters: manager.monitor.otherCounters)
     }
 
-    /// Looks at up to `limit` topics and as many exclusive queues. Returns the sums when none is left.
+    /// Scans up to `limit` topics and `limit` exclusive queues. Returns the sums once the scan is complete; otherwise
+    /// nil.
     package mutating func proceed(limit: Int) -> QueueTotals? {
         var left = limit
         while left > 0, let number = topics.popFirst() {
             left -= 1
             guard let queue = loaded[QueueID(number)] ?? manager.registry.restored(number) else { continue }
-            // Large arguments take as long to decode as several queues.
+            // Large arguments count extra, because decoding them takes as long as scanning several queues.
             left -= queue.declaration.argumentBytes / 128
             add(queue)
         }

@@ -1,13 +1,13 @@
 import HoldfastBytes
 
-/// Numbers of messages since this node began to lead.
+/// Counts of messages since this node became leader.
 package struct QueueCounters: Equatable, Sendable {
     package var published: UInt64 = 0
     package var delivered: UInt64 = 0
     package var acked: UInt64 = 0
     package var redelivered: UInt64 = 0
     package var deadLettered: UInt64 = 0
-    /// Messages that are gone without an acknowledgement. Reasons without any are missing.
+    /// Number of dropped messages for each reason. Reasons with a count of 0 are left out.
     package private(set) var drops: [DropReason: UInt64] = [:]
 
     package init() {}
@@ -32,7 +32,7 @@ struct QueueTraffic {
     struct Rate {
         private static let seconds: UInt64 = 5
         private static let period = Duration.seconds(seconds)
-        /// Resolution of the weight of the previous period.
+        /// The previous period is weighted in units of 1 / `steps`.
         private static let steps: Int64 = 1000
 
         /// Start of the present period.

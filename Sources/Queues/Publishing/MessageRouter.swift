@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastRecords
 
-/// Finds the queues for a message, with the rights and limits that apply to it. It stores nothing.
+/// Finds the queues for a message, and checks the access rights and routing limits. It does not store the message.
 final class MessageRouter {
     private let context: QueueContext
     private let registry: QueueRegistry
@@ -29,7 +29,7 @@ final class MessageRouter {
         return publication
     }
 
-    /// Encodes what the dead letters of a message need to know. Returns nil if they need nothing.
+    /// Encodes the `MessageHistory` that is needed if the message becomes a dead letter. Returns nil if none is needed.
     private func history(
         of publisher: (any Publisher)?, _ keys: [ByteString], hidden: [ByteString], host: ByteString,
         for targets: [QueueID]
@@ -47,11 +47,12 @@ final class MessageRouter {
         return history == MessageHistory() ? nil : history.encode()
     }
 
-    /// Queues that `exchange` leads to. Nil stands for the default exchange. The result is nil if that is too costly.
+    /// Routes a message through `exchange`, or through the default exchange if that is nil. Returns the target queues;
+    /// nil if routing exceeds its limits.
     ///
-    /// The default exchange leads to every queue. So it needs the right to write to the queue: for the sender, which
-    /// `isAllowed` checks, and for the owner of each exchange that has it as its alternate exchange. `isDenied` tells
-    /// whether a queue was left out for that reason.
+    /// The default exchange can reach every queue, so it requires the right to write to the queue. `isAllowed` checks
+    /// this for the sender. If the default exchange is reached as an alternate exchange, the first exchange's owner
+    /// needs the right, too. `isDenied` is true if a queue was left out for lack of rights.
     func targets(
         of exchange: ExchangeDeclaration?, keys: [ByteString], headers: FieldTable?, host: ByteString,
         isAllowed: (QueueName) -> Bool

@@ -10,7 +10,7 @@ final class MessageWriter {
     private let registry: QueueRegistry
     private let log: QueueLog
     private let scanner: QueueScanner
-    /// Last `arrivalTime` that the clocks of a majority have confirmed, and when they did.
+    /// Last timestamp that the clocks of a majority have confirmed, and the monotonic time of that confirmation.
     private var knownTime: (milliseconds: Int64, at: Instant)
 
     init(
@@ -22,8 +22,9 @@ final class MessageWriter {
         knownTime = (time, context.now)
     }
 
-    /// Timestamp for new messages: the latest time that no majority of the clocks contradicts. So slow clocks on a
-    /// minority cannot make messages expire early. Without new readings, the last result is carried forward.
+    /// Timestamp for new messages: the latest time that is plausible by the clocks of a majority. So slow clocks on a
+    /// minority cannot make messages expire early. If no such time is known, the last one is advanced by the monotonic
+    /// clock.
     var arrivalTime: Int64 {
         let now = context.now
         if let time = context.replica.clusterClock.plausibleMilliseconds?.upperBound { knownTime = (time, now) }
@@ -36,7 +37,8 @@ final class MessageWriter {
         hasCapacity(in: queue, for: 1, bytes: message.body.count, memory: message.memoryBytes)
     }
 
-    /// Whether a queue takes `count` more messages, with `bytes` in their bodies and `memory` bytes in all.
+    /// Whether a queue accepts `count` more messages. `bytes` is the size of their bodies, and `memory` their total
+    /// size.
     func hasCapacity(in queue: LeaderQueue, for count: Int, bytes: Int, memory: Int) -> Bool {
         if let client = queue.owner {
             let (user, limit) = (queue.declaration.owner, context.settings.exclusiveQueueBytes)
@@ -48,13 +50,13 @@ final class MessageWriter {
         scanner.scanSizes(of: queue)
         var more = queue.uncommitted - queue.expiringAtOnce
         (more.count, more.bytes) = (more.count + Int64(count) + queue.unstable, more.bytes + Int64(bytes))
-        // Dead letters that cannot leave count, too. Otherwise the limit would not bound the queue.
+        // Dead letters that are stuck in the backlog count, too. Otherwise the limit would not bound the queue's size.
         var stuck = MessageCount()
         if queue.settings.isAtLeastOnce, let backlog = queue.backlogs.first(where: \.isForLimits) {
             stuck = MessageCount(count: backlog.count, bytes: backlog.bytes)
         }
         if !queue.exceedsLimit(adding: more.count + stuck.count, bytes: more.bytes + stuck.bytes) { return true }
-        // Messages that consumers are waiting for do not count. Their sizes are taken to be the average.
+        // Messages for which consumers have credit do not count. Their size is estimated as the average size.
         let (ready, all) = (queue.messages.ready.count, queue.messages.ready.count + more.count)
         let awaited = max(queue.credit(upTo: all, context), min(queue.assigned.offsets.count, all))
         if awaited == all { return true }
@@ -65,13 +67,14 @@ final class MessageWriter {
 
     // MARK: Storing
 
-    /// Adds a message to all its queues, whatever their limits are.
+    /// Adds a message to all its queues, without checking their limits.
     func store(_ publication: Publication) {
         var headers: [RecordHeader] = []
         for case let queue? in publication.queues.map(registry.queue) { store(publication, &headers, in: queue) }
     }
 
-    /// Adds one copy of a message. `headers` are those of its record: the first copy makes them for all others.
+    /// Adds one copy of a message. `headers` caches the record headers: the first copy fills it, and later copies reuse
+    /// it.
     func store(_ publication: Publication, _ headers: inout [RecordHeader], in queue: LeaderQueue) {
         queue.traffic.onPublished(now: context.now)
         let newPart = queue.pendingPart == nil ? 2 * Steps.queue : 0
@@ -107,14 +110,14 @@ final class MessageWriter {
 
     // MARK: Moving
 
-    /// Stores the copies of a message in queues, and settles the original in the same entry. `reason` is nil for a
-    /// redrive.
+    /// Stores the copies of a message in queues, and settles the original in the same log entry. `reason` is nil if a
+    /// dead letter is moved back to its source queue (a redrive).
     func move(_ stored: StoredMessage, of queue: LeaderQueue, as publication: Publication, _ reason: DeadLetterReason?)
     {
         log.ensureCapacity(for: publication.byteCount)
         store(publication)
         let targets = publication.queues.compactMap { UInt32(exactly: $0) }
-        // An exclusive queue has its copy already, and is not in the log.
+        // Exclusive queues are not in the log, so a move from or to one settles the original unconditionally.
         guard queue.owner == nil, !targets.isEmpty, targets.count == publication.queues.count else {
             return log.settle(stored.offset, in: queue)
         }
@@ -126,7 +129,8 @@ final class MessageWriter {
     func move(
         _ message: ReadyMessages.Summary, of queue: LeaderQueue, to key: PartitionKey, as record: TopicRecord
     ) throws(QueueError) {
-        // The entry settles the message if the topic exists. No topic loses a partition, so this check stays true.
+        // The entry settles the message if the topic still exists. Topics never lose partitions, so one check here is
+        // enough.
         guard context.broker.partition(key) != nil else { throw .broker(.unknownPartition) }
         let topic = context.broker.settings(ofTopic: key.topic)
         if topic.isQueue { throw .targetIsQueue }

@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastRecords
 
-/// A message with all that the queues need to know of it, whatever its protocol is. The code of the protocol makes it.
+/// A message and the data that routing needs, independent of its protocol. The protocol's gateway creates it.
 package struct RoutableMessage {
     /// The message as it is stored. The queues do not look into its properties.
     package var message: QueueMessage
@@ -24,8 +24,8 @@ package struct RoutableMessage {
     var allKeys: [ByteString] { hiddenKeys.isEmpty ? routingKeys : routingKeys + hiddenKeys }
 }
 
-/// The decoded properties of a stored message, in the format of their protocol. The queues decode them only to make
-/// a dead letter. The model is the behaviour `mc` of RabbitMQ.
+/// The decoded properties of a stored message, in the format of their protocol. The queues decode them only to make a
+/// dead letter. This is modelled on RabbitMQ's message container (`mc`).
 package protocol ProtocolProperties {
     /// Decodes `QueueMessage.properties`.
     init(_ bytes: ByteSlice) throws(DecodeError)
@@ -35,16 +35,16 @@ package protocol ProtocolProperties {
     var attributes: MessageAttributes { get }
     var recordKey: ByteSlice? { get }
     var headers: FieldTable? { get }
-    /// Routing keys that the message has besides its own; nil if its publisher gave no list of them.
+    /// Additional routing keys, such as those of AMQP's header `CC`; nil if the publisher gave none.
     var extraRoutingKeys: [ByteString]? { get }
 
-    /// Removes the time to live, and tells applications of the event. Returns false if that information does not fit.
+    /// Removes the time to live, and adds the event to the headers. Returns false if the headers would be too large.
     mutating func record(_ event: DeadLetterEvent) -> Bool
-    /// Tells applications why the message goes to `dlq.<queue>`, if that information fits.
+    /// Adds a header that says why the message goes to `dlq.<queue>`, unless the headers would be too large.
     mutating func record(_ reason: UnroutedReason)
 }
 
-/// A message has become a dead letter.
+/// Describes when and why a message became a dead letter.
 package struct DeadLetterEvent {
     package let queue: ByteString
     package let reason: DeadLetterReason

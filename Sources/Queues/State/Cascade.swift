@@ -1,5 +1,5 @@
-/// Deletions that follow from what a client has done: of auto-delete queues and exchanges, and of exclusive queues.
-/// Each may cause further ones. The client's answer waits for all of them, or for the end of leadership.
+/// Tracks the deletions that a client's request triggers: of auto-delete queues and exchanges, and of exclusive queues.
+/// Each deletion may trigger more. The reply to the client waits for all of them, or for the end of leadership.
 package final class Cascade {
     fileprivate var pending = 0
     private var waiters: [() -> Void] = []
@@ -18,14 +18,14 @@ package final class Cascade {
     }
 }
 
-/// Several clients may wait for the same deletion. Each `begin` needs one `end`.
+/// Cascades that wait for the same deletion. Each call of `begin` needs one call of `end`.
 extension [Cascade] {
     func begin() { for cascade in self { cascade.pending += 1 } }
     func end() { for cascade in self { cascade.endOne() } }
 }
 
 extension QueueManager {
-    /// Makes a cascade, and an answer that waits for it unless the request fails.
+    /// Makes a cascade, and wraps `reply` so that a success is reported only when the cascade is done.
     func cascade<Value>(before answer: @escaping QueueAnswer<Value>) -> ([Cascade], QueueAnswer<Value>) {
         let cascade = Cascade()
         let later: QueueAnswer<Value> = { [self] result in

@@ -5,7 +5,7 @@ import HoldfastRecords
 /// The unsettled messages of one exclusive queue.
 struct InMemoryMessages {
     fileprivate(set) var byOffset: [Int64: StoredMessage] = [:]
-    /// No message has a smaller offset.
+    /// Offset of the oldest unsettled message, or the queue's end if there is none.
     fileprivate var start: Int64 = 0
     /// Memory of the queue and its messages, in bytes.
     fileprivate var byteCount = 0
@@ -33,7 +33,7 @@ struct ExclusiveQueues {
     func count(of client: QueueClient) -> Int { byClient[client]?.count ?? 0 }
     func queues(of client: QueueClient) -> [LeaderQueue] { byClient[client]?.values.sorted { $0.id < $1.id } ?? [] }
 
-    /// Number of bytes that a connection may still add. A user gets half of `limit`, and a connection half of that.
+    /// Number of bytes that a connection may still add. One user can get half of `limit`, and one connection a quarter.
     func availableBytes(for client: QueueClient, of user: ByteString, limit: Int) -> Int {
         (byUser.availableBytes(for: user, limit: limit) - byConnection[client]) / 2
     }
@@ -48,7 +48,7 @@ struct ExclusiveQueues {
         return queue
     }
 
-    /// Moves a queue to `draining`.
+    /// Deletes a queue. It stays in `draining` until `release` frees it.
     mutating func delete(_ queue: LeaderQueue) {
         guard let client = queue.owner, byClient[client]?.removeValue(forKey: queue.id) != nil else { return }
         if count(of: client) == 0 { byClient[client] = nil }
@@ -57,7 +57,7 @@ struct ExclusiveQueues {
         draining[queue.id] = queue
     }
 
-    /// Frees a queue of `draining`.
+    /// Frees a deleted queue, and removes it from `draining`.
     mutating func release(_ queue: LeaderQueue) {
         draining[queue.id] = nil
         charge(-queue.memory.byteCount, to: queue)

@@ -14,20 +14,20 @@ struct MessageCount: Equatable {
     }
 }
 
-/// Everything that only the leader knows of one queue. It is made when the queue is first needed in a term.
+/// State of one queue that only the leader has. It is created when the queue is first needed in a term.
 ///
-/// The parts of the `QueueManager` keep their state for this queue in `cache`, `memory`, `priorityScan`, `expiry`,
-/// `alarm` and `schedule`. The fields of these types are private to their parts.
+/// The components of the `QueueManager` keep their state for this queue in `cache`, `memory`, `priorityScan`, `expiry`,
+/// `alarm` and `schedule`. The fields of each are private to its component.
 final class LeaderQueue {
-    /// First id of the queues that are not in the log.
+    /// First id of exclusive queues, which are not in the log.
     static let firstExclusiveID: QueueID = 1 << 32
 
     let id: QueueID
     let declaration: QueueDeclaration
     let settings: QueueSettings
-    /// Connection to which the queue is exclusive; nil for a queue in the log.
+    /// Connection to which the queue is exclusive; nil for a replicated queue.
     let owner: QueueClient?
-    /// User whose rights and quota count for the dead letters: the last one who has declared the queue.
+    /// User whose rights and quota apply to the queue's dead letters: the user who declared the queue last.
     var user: ByteString
     /// `QueueState.marks`, including those that are not applied yet.
     var marks: QueueState.Marks = []
@@ -50,7 +50,8 @@ final class LeaderQueue {
     var traffic = QueueTraffic()
     /// Index of this queue's part in the `PendingQueueUpdate`; nil if it has none.
     var pendingPart: Int?
-    /// Time of the last use (`x-expires`), and time until which the queue is not deleted.
+    /// `lastAt` is the time of the last use, for `x-expires`. The queue is not deleted automatically before
+    /// `keptUntil`.
     var usage: (lastAt: Instant, keptUntil: Instant)
 
     var cache = ReadCache()
@@ -91,32 +92,32 @@ final class LeaderQueue {
         return backlogs[backlogs.count - 1]
     }
 
-    /// Whether a dead letter without another target goes to `dlq.<queue>`. That queue is durable, so it would outlive
-    /// a temporary queue. A temporary queue in the log uses it only for messages that no client has agreed to lose.
+    /// Whether a dead letter without another target goes to `dlq.<queue>`. That queue is durable, and would outlive a
+    /// temporary queue. So exclusive queues never use it. Other temporary queues use it only for messages that must not
+    /// be lost.
     func usesFallbackQueue(for reason: DeadLetterReason) -> Bool {
         guard owner == nil else { return false }
         guard declaration.isAutoDelete || settings.unusedLifetime != nil else { return true }
         return reason == .undeliverable || settings.isAtLeastOnce || reason == .deliveryLimit && settings.isQuorum
     }
 
-    /// Whether the queue can have work without any client: messages may expire, be dropped or have priorities, or the
-    /// queue may be deleted.
+    /// Whether the queue needs work even without clients: for expiry, length limits, priorities or automatic deletion.
     var hasBackgroundWork: Bool {
         mayExpire || settings.hasLengthLimit || settings.unusedLifetime != nil || declaration.isAutoDelete
             || hasPriorities
     }
 
-    /// Whether the ready messages and `count` more, with `bytes` in their bodies, exceed a length limit.
+    /// Whether the queue would exceed a length limit with `count` more ready messages, whose bodies have `bytes`.
     func exceedsLimit(adding count: Int64 = 0, bytes: Int64 = 0) -> Bool {
         messages.ready.count + count > settings.maximumLength ?? .max
             || messages.measured.bytes + bytes > settings.maximumBytes ?? .max
     }
 
-    /// Whether the oldest ready message must go because of a length limit.
+    /// Whether the oldest ready message must be removed because of a length limit.
     var isOverflowing: Bool { settings.hasLengthLimit && settings.overflow == .dropHead && exceedsLimit() }
 
-    /// Number of messages that the consumers are waiting for, but at most `wanted`. It is 0 if the consumers are
-    /// behind: some ready message is not assigned to them. The last `arrived` ready messages do not count for that.
+    /// Total credit of the consumers, in messages, but at most `wanted`. The result is 0 if the consumers lag, that is,
+    /// if some ready message is not in `assigned`. This check ignores the newest `arrived` ready messages.
     func credit(upTo wanted: Int64, ignoring arrived: Int64 = 0, _ context: QueueContext) -> Int64 {
         guard consumers.count > 0, messages.ready.count - arrived <= assigned.offsets.count else { return 0 }
         var steps = 0
@@ -124,8 +125,8 @@ final class LeaderQueue {
         return consumers.credit(upTo: wanted, steps: &steps)
     }
 
-    /// Assigns the messages that have just become ready, from `start` on, to consumers that are waiting for them. So
-    /// the time of the commit counts neither against a time to live nor against a length limit.
+    /// Assigns the messages that have just become ready, from `start` on, to consumers with credit. So the time that
+    /// their commit took cannot make them expire or exceed a length limit.
     func assignArrivals(from start: Int64, _ context: QueueContext) {
         let arrived = messages.end - start
         guard arrived > 0, mayExpire || settings.hasLengthLimit else { return }
@@ -137,7 +138,7 @@ final class LeaderQueue {
         assigned.offsets.insert(start..<start + count)
     }
 
-    /// Whether a request or an operation has let consumers go first for long enough.
+    /// Whether a waiting request or operation has reached its timeout, and must now be served before the consumers.
     func hasOverdueClient(now: @autoclosure () -> Instant) -> Bool {
         func isOver(_ timeout: QueueWaiters.Timeout) -> Bool {
             traffic.counters.delivered >= timeout.deliveries || now() >= timeout.deadline
@@ -146,7 +147,7 @@ final class LeaderQueue {
         return waiters.operations.first.map { isOver($0.timeout) } ?? false
     }
 
-    /// Answers all waiting clients with an error.
+    /// Fails all waiting requests with `error`.
     func failWaiters(_ error: QueueError) {
         for request in waiters.requests.takeAll() { request.fail(error) }
         for operation in waiters.operations.takeAll() { operation.run(error) }
@@ -162,7 +163,8 @@ final class LeaderQueue {
     }
 }
 
-/// Ready messages that consumers were waiting for when they arrived. They neither expire nor count for a length limit.
+/// Ready messages for which consumers had credit when they arrived. These messages neither expire nor count towards a
+/// length limit.
 struct AssignedMessages {
     /// Time for which the messages wait for a consumer whose socket is full.
     static let timeout = Duration.seconds(1)
@@ -170,20 +172,20 @@ struct AssignedMessages {
     var offsets = OffsetRanges()
     /// Time when the assignment ends, if no consumer can take a message then.
     var deadline = Instant.zero
-    /// Number of deliveries that go before a length limit, because consumers had credit when the last message arrived.
+    /// Number of deliveries to make before a length limit applies: the consumers' credit when the last message arrived.
     var deliveriesBeforeLimit: Int64 = 0
 }
 
 /// Messages of one queue that are delivered and not settled.
 struct UnackedMessages {
     var count = 0
-    /// Returned messages for which a turn had no budget left. They are part of `count` until they are ready again.
+    /// Requeues that were postponed because the work budget was spent. They are part of `count` until they are ready.
     var pendingRequeues = Deque<(receipt: Receipt, disposition: Disposition)>()
 }
 
 /// Clients that wait for one queue.
 struct QueueWaiters {
-    /// Limit for the time in which a request lets waiting consumers go first. A busy queue must still answer it.
+    /// Limit on how long a request waits while consumers are served first. Without it, a busy queue would never reply.
     struct Timeout {
         /// The wait ends when `QueueCounters.delivered` reaches this value, or at `deadline`.
         let deliveries: UInt64
@@ -203,10 +205,10 @@ struct QueueWaiters {
         }
     }
 
-    /// A request, such as a purge, that waits until consumers and limits have taken their messages.
+    /// A request, such as a purge, that waits until deliveries, expiry and length limits have removed their messages.
     struct Operation {
         let timeout: Timeout
-        /// Carries the operation out, or answers it with the error.
+        /// Carries the operation out if the argument is nil; otherwise fails it with that error.
         let run: (QueueError?) -> Void
     }
 

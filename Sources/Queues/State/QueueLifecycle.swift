@@ -3,12 +3,12 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
 
-/// Creates and deletes queues, and deletes exchanges. It also makes the deletions that no client asks for: by
-/// auto-delete, by `x-expires`, and at the end of a connection.
+/// Creates and deletes queues, and deletes exchanges. This includes automatic deletions: by auto-delete, by
+/// `x-expires`, and at the end of a connection.
 final class QueueLifecycle {
     /// Time for which a deleted exclusive queue may still move its dead letters.
     private static let drainTimeout = Duration.seconds(60)
-    /// Interval at which a queue checks whether a restore still holds back its expiry.
+    /// Interval at which a queue checks whether its expiry is still suspended after a restore.
     private static let holdCheckMilliseconds = 2_000
 
     private let context: QueueContext
@@ -22,8 +22,9 @@ final class QueueLifecycle {
     private var clients: Set<QueueClient> = []
     /// Exclusive queues whose connection has ended.
     private var orphaned = Deque<(queue: LeaderQueue, cascades: [Cascade])>()
-    /// Auto-delete exchanges that have lost a binding, and the clients that wait for each.
+    /// Auto-delete exchanges that have lost a binding, and must be checked for deletion.
     private var unbound = Deque<QueueName>()
+    /// For each exchange in `unbound`, the clients that wait for its check.
     private var cascadesOfUnbound: [QueueName: [Cascade]] = [:]
 
     init(
@@ -44,14 +45,14 @@ final class QueueLifecycle {
 
     // MARK: Creating queues
 
-    /// Whether the owner's share of the memory for queues is enough for one more.
+    /// Whether the queue's owner has enough memory left to declare this queue.
     func hasCapacity(for queue: QueueDeclaration) -> Bool {
         let limit = context.settings.queueStateBytes
         return queue.memoryBytes <= context.broker.queueUsage.availableBytes(for: queue.owner, limit: limit)
     }
 
-    /// Whether a topic keeps a new queue from its name. A topic that a mere reader may have caused does not: it was
-    /// created automatically, has no settings of its own, and has never had a record.
+    /// Whether a topic blocks this name for a new queue. An auto-created topic without settings that never had a record
+    /// does not block it, because any consumer may have caused such a topic.
     func isTakenByTopic(_ name: QueueName) -> Bool {
         guard let number = context.broker.topicNumber(named: name.topicName),
             let topic = context.broker.topic(number: number)
@@ -65,14 +66,14 @@ final class QueueLifecycle {
 
     /// Creates a queue in the log. The caller has just checked `isTakenByTopic`.
     func create(_ declaration: QueueDeclaration, _ answer: @escaping QueueAnswer<Void>) {
-        // The deletion of the empty topic goes into the log at once, so that no record can come before it.
+        // An empty, auto-created topic has the name. Propose its deletion at once, before it can get a record.
         if let number = context.broker.topicNumber(named: declaration.name.topicName) {
             guard log.proposeAtOnce(.topics(.delete(number))) else { return answer(.failure(.notLeading)) }
         }
         let entropy = context.environment.entropy
         let id = TopicID(high: entropy.next() | 1, low: entropy.next())
         log.propose(.queues(.declare(declaration, id: id)), changing: declaration.name) { [self] result in
-            // Only a loaded queue does background work.
+            // Load the new queue, because only a loaded queue does background work.
             if case .success = result { _ = registry.queue(named: declaration.name) }
             answer(result)
         }
@@ -98,13 +99,13 @@ final class QueueLifecycle {
             return answer(.success(()))
         }
         cascades.begin()
-        // A later publish would be confirmed, and then vanish with the queue.
+        // Stop routing to the queue now. Otherwise a later publish would be confirmed, and then vanish with the queue.
         registry.router.deleting.insert(queue.id)
         let sources = context.broker.routing.bindings.autoDeleteSources(of: .queue(queue.id), near: queue.name)
         log.propose(.topics(.delete(UInt32(queue.id))), changing: queue.name) { [self] result in
             if context.isOpen { onUnbound(sources, for: cascades) }
             cascades.end()
-            // A Kafka client may have deleted the topic first.
+            // Ignore a refusal: a Kafka client may have deleted the topic first.
             answer(context.isOpen ? .success(()) : result)
         }
     }
@@ -130,7 +131,7 @@ final class QueueLifecycle {
 
     /// Deletes an auto-delete queue that has lost its consumers, or a queue that was unused for `x-expires`.
     func deleteIfUnused(_ queue: LeaderQueue) {
-        // Clients wait for the deletion only if it lacks nothing but budget or capacity in the log.
+        // Clients keep waiting only if the deletion is merely delayed by the work budget or by a congested log.
         var cascades: [Cascade] = []
         swap(&cascades, &queue.waiters.cascades)
         defer { cascades.end() }
@@ -146,8 +147,8 @@ final class QueueLifecycle {
         delete(queue, for: cascades) { [scheduler] _ in scheduler.endOwnCommand() }
     }
 
-    /// Whether a restore holds back the expiry of the queue and of its messages. Ask this when something is about to
-    /// expire. If the answer is true, the queue is served again later.
+    /// Whether expiry is suspended for the queue and its messages after a restore. Call this when something is about to
+    /// expire. If the result is true, the queue is scheduled for another check.
     func isExpiryHeld(_ queue: LeaderQueue) -> Bool {
         guard let key = queue.key, context.broker.holdsExpiry(of: key) else { return false }
         scheduler.schedule(queue, afterMilliseconds: Self.holdCheckMilliseconds)
@@ -162,7 +163,7 @@ final class QueueLifecycle {
         return lastClient
     }
 
-    /// Deletes the exclusive queues of a connection that has ended. If they are many, later turns go on with that.
+    /// Deletes the exclusive queues of a connection that has ended. If there are many, later turns delete the rest.
     func disconnect(_ client: QueueClient, _ cascade: Cascade) {
         clients.remove(client)
         for (number, queue) in registry.exclusive.queues(of: client).enumerated() {
@@ -190,7 +191,8 @@ final class QueueLifecycle {
         context.broker.routing.bindings.needsSweep || registry.router.transient.needsSweep
     }
 
-    /// Whether an auto-delete exchange can be checked now. Before a sweep, that would pass over all removed bindings.
+    /// Whether an auto-delete exchange can be checked now. The check waits until removed bindings are swept, because it
+    /// would have to scan them all.
     private var hasUnboundExchange: Bool { !unbound.isEmpty && !hasUnsweptBindings }
 
     func hasBindings(_ exchange: QueueName) -> Bool {
@@ -216,7 +218,7 @@ final class QueueLifecycle {
         }
     }
 
-    /// Records that auto-delete exchanges have lost a binding. `cascades` wait until they are checked.
+    /// Records that auto-delete exchanges have lost a binding. `cascades` wait until these exchanges are checked.
     func onUnbound(_ exchanges: [QueueName], for cascades: [Cascade]) {
         for name in exchanges {
             if cascadesOfUnbound[name] == nil { unbound.append(name) }
@@ -226,7 +228,7 @@ final class QueueLifecycle {
         }
     }
 
-    /// Deletes auto-delete exchanges that have lost their last binding, for about `steps`.
+    /// Deletes auto-delete exchanges that have lost their last binding. Stops after about `steps` of work.
     func deleteUnboundExchanges(steps: Int) {
         var steps = steps
         while steps > 0, hasUnboundExchange, scheduler.hasLogCapacity {

@@ -4,7 +4,7 @@ import HoldfastNode
 
 /// Finds queues by name or id. It loads a `LeaderQueue` when it is first needed, and keeps it up to date with the log.
 final class QueueRegistry {
-    /// Time that consumers have to return after a change of leader, before their queues are deleted as unused.
+    /// Time that consumers have to reconnect after a change of leader, before their queues are deleted as unused.
     private static let gracePeriod = Duration.seconds(60)
 
     private let context: QueueContext
@@ -18,7 +18,7 @@ final class QueueRegistry {
     /// Queues that are in use in this term, including the exclusive ones.
     private(set) var loaded: [QueueID: LeaderQueue] = [:]
     private var queueOfName: [QueueName: LeaderQueue] = [:]
-    /// Queue that was last found by its name. Most messages go where the last one went.
+    /// Cache of the queue that was last found by name. Consecutive messages usually go to the same queue.
     private var recent: LeaderQueue?
     /// Topics that this leader has not looked at yet. Some may be queues with background work.
     private var unexamined: ArraySlice<UInt32>
@@ -45,7 +45,8 @@ final class QueueRegistry {
         return recent
     }
 
-    /// Returns nil if the queue is deleted, or if the id is the number of an ordinary topic.
+    /// Finds a queue, and loads it if needed. Returns nil if it is deleted, or if `id` is the number of an ordinary
+    /// topic.
     func queue(_ id: QueueID) -> LeaderQueue? {
         if let recent, recent.id == id { return recent }
         if let known = loaded[id] { return known }
@@ -55,7 +56,7 @@ final class QueueRegistry {
         return made
     }
 
-    /// Returns the queue, with all that is applied. Throws if it is missing, or exclusive to another client.
+    /// Returns the queue, updated with all applied entries. Throws if it is missing, or exclusive to another client.
     func existing(queue name: QueueName, for client: QueueClient) throws(QueueError) -> LeaderQueue {
         guard let queue = queue(named: name) else { throw .notFound(.queue(name)) }
         if let owner = queue.owner, owner != client, client != 0 { throw .locked(queue.name) }
@@ -69,7 +70,8 @@ final class QueueRegistry {
         return exchange
     }
 
-    /// Makes the leader's view of a queue that it has not used yet. The registry does not keep the result.
+    /// Builds a `LeaderQueue` from the replicated state, without adding it to `loaded`; nil if the topic is not a
+    /// queue.
     func restored(_ number: UInt32) -> LeaderQueue? {
         guard let state = context.broker.queue(ofTopic: number),
             let partition = context.broker.partition(PartitionKey(queue: number))
@@ -130,7 +132,7 @@ final class QueueRegistry {
         if !loaded.isEmpty { changedTopics += changes.changedTopics }
     }
 
-    /// Makes the queues due that applied entries have changed, and removes the deleted ones.
+    /// Schedules the queues that applied entries have changed, and removes the deleted queues.
     func processChanges() {
         if changedTopics.isEmpty { return }
         let numbers = changedTopics
@@ -141,7 +143,7 @@ final class QueueRegistry {
         }
     }
 
-    /// Looks at further topics of earlier terms, for about `steps`. Loads the queues that have background work.
+    /// Examines more of the `unexamined` topics, and loads the queues with background work. Stops after about `steps`.
     func examineTopics(steps: Int) {
         var steps = steps
         while steps > 0, let number = unexamined.popFirst() {

@@ -6,22 +6,25 @@ import HoldfastNode
 struct ScheduleState {
     /// Tick in which the queue is served again; nil if it has no timer.
     fileprivate var timer: Int?
-    /// Whether a majority has confirmed this leader since the queue began to wait for that.
+    /// Whether a majority has confirmed this leader since the queue began to wait for a read barrier.
     fileprivate var isConfirmed = false
-    /// Whether the queue is in the scheduler's lists `due`, `awaitingReadBarrier` and `blocked`.
+    /// Whether the queue is in the scheduler's list `due`.
     fileprivate var isDue = false
+    /// Whether the queue is in the scheduler's list `awaitingReadBarrier`.
     fileprivate(set) var awaitsReadBarrier = false
+    /// Whether the queue is in the scheduler's list `blocked`.
     fileprivate var isBlocked = false
     /// Value of `WorkBudget.turn` when the queue was last served.
     fileprivate(set) var servedInTurn = 0
 }
 
-/// Decides in which order the queues are served. Work that no client waits for joins `due` in small batches. So a
-/// client is served soon, even if all queues have work in the same second.
+/// Decides in which order the queues are served. Background work is added to `due` in small batches. So a client is
+/// served soon, even if all queues have work in the same second.
 final class QueueScheduler {
-    /// Maximum number of queues that join `due` from each other list at a time.
+    /// Maximum number of queues that move to `due` at a time, from `elapsed` or from `blocked`.
     static let batchSize = 256
-    /// Maximum number of uncommitted commands that no client has asked for. A follower may apply them in one turn.
+    /// Maximum number of uncommitted commands that the queues propose by themselves, such as automatic deletions. A
+    /// follower may have to apply them all in one turn of its event loop.
     private static let maximumOwnCommands = 256
 
     private let context: QueueContext
@@ -53,7 +56,8 @@ final class QueueScheduler {
         due.append(queue)
     }
 
-    /// Serves the queue again, at the latest after this time. Ticks may come late, so a long wait is made in steps.
+    /// Schedules the queue to be served within `wait`. Ticks may come late, so the timer fires early and is then set
+    /// again.
     func schedule(_ queue: LeaderQueue, afterMilliseconds wait: some BinaryInteger) {
         let tick = max(context.replica.tick(in: Int(min(wait, 80_000)) * 3 / 4), context.replica.ticks + 1)
         guard tick < queue.schedule.timer ?? .max else { return }
@@ -69,7 +73,7 @@ final class QueueScheduler {
         awaitingReadBarrier.append(queue)
     }
 
-    /// Whether a queue may add work of its own to the log now. If not, the queue is served again when it may.
+    /// Whether a queue may propose background work, such as dead letters, now. If not, it is served again when it may.
     func mayPropose(for queue: LeaderQueue) -> Bool {
         if context.isBudgetSpent {
             markDue(queue)
@@ -99,7 +103,7 @@ final class QueueScheduler {
         awaitingReadBarrier = []
     }
 
-    /// Makes a batch of the queues due whose timer has fired. `find` returns nil for a queue that no longer exists.
+    /// Marks some of the queues whose timer has fired as due. `find` returns nil for a queue that no longer exists.
     func admitElapsed(find: (QueueID) -> LeaderQueue?) {
         for _ in 0..<min(elapsed.count, Self.batchSize) {
             let id = elapsed.removeFirst()
@@ -110,7 +114,7 @@ final class QueueScheduler {
         }
     }
 
-    /// Makes a batch of the blocked queues due, if the log has capacity.
+    /// Marks up to `batchSize` blocked queues as due, if the log has capacity.
     func admitBlocked() {
         guard !blocked.isEmpty, hasLogCapacity else { return }
         for _ in 0..<min(blocked.count, Self.batchSize) {

@@ -14,8 +14,8 @@ package struct FieldTable: Equatable, Sendable, ExpressibleByDictionaryLiteral {
 
     /// Maximum nesting depth of tables and arrays. The decoder calls itself for each level.
     package static let maximumDepth = 64
-    /// Maximum number of values that are decoded, on all levels together. A value of one byte takes many bytes in
-    /// memory.
+    /// Maximum number of values in a decoded table, including nested values. The limit bounds memory: a value of one
+    /// encoded byte takes many bytes when decoded.
     package static let maximumValues = 1 << 16
 
     package var fields: [Field] = []
@@ -27,10 +27,11 @@ package struct FieldTable: Equatable, Sendable, ExpressibleByDictionaryLiteral {
     }
 
     package var isEmpty: Bool { fields.isEmpty }
-    /// Number of values, on all levels together.
+    /// Number of values, including nested values.
     package var valueCount: Int { fields.reduce(0) { $0 + $1.value.valueCount } }
 
-    /// The first value with this name. A new name goes to the end; nil removes all fields with the name.
+    /// The first value with this name. Setting a new name appends a field; setting nil removes all fields with the
+    /// name.
     package subscript(name: ByteString) -> FieldValue? {
         get { fields.first { $0.name == name }?.value }
         set {

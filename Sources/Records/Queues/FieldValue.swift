@@ -22,7 +22,7 @@ package enum FieldValue: Equatable, Sendable {
     case table(FieldTable)
     case void
 
-    /// The value of any integer type.
+    /// The number if this is an integer of any type; otherwise nil.
     package var integer: Int64? {
         switch self {
         case .int8(let value): Int64(value)
@@ -40,7 +40,7 @@ package enum FieldValue: Equatable, Sendable {
     package var table: FieldTable? { if case .table(let value) = self { value } else { nil } }
     package var array: [FieldValue]? { if case .array(let value) = self { value } else { nil } }
 
-    /// Number of values in this one, itself included.
+    /// Number of values, including this value and all nested values.
     var valueCount: Int {
         switch self {
         case .array(let values): values.reduce(1) { $0 + $1.valueCount }
@@ -49,7 +49,7 @@ package enum FieldValue: Equatable, Sendable {
         }
     }
 
-    /// `depth` is the number of tables and arrays around the value.
+    /// Decodes a value. `depth` is the number of tables and arrays around the value.
     init(from reader: inout ByteReader, depth: Int) throws(DecodeError) {
         guard reader.remainingElements > 0 else { throw .badValue("number of table values", Int64(reader.position)) }
         reader.remainingElements -= 1

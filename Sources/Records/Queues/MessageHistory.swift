@@ -1,9 +1,10 @@
 import HoldfastBytes
 
-/// Facts that the broker has recorded about a message since it was published. They are in the record header
-/// `hf.history`, which no client can write. The header `x-death` is only for applications: they may publish it again.
+/// Facts that the broker has recorded about a message since it was published. They are stored in the record header
+/// `hf.history`, which no client can write. The broker does not rely on the header `x-death`, because clients can set
+/// it.
 package struct MessageHistory: Equatable, Sendable {
-    /// The queue and the address that a message had before it became a dead letter.
+    /// The queue, exchange and routing key that a message had before it became a dead letter.
     package struct Origin: Equatable, Sendable {
         package let queue: ByteString
         package let exchange: ByteString
@@ -20,25 +21,25 @@ package struct MessageHistory: Equatable, Sendable {
 
     /// User whose quota pays for the dead letters of the message; empty if the publisher had no quota.
     package var payer: ByteString = ""
-    /// Whether the user who chose the routing keys may not write to the queues that have these names.
+    /// True if the user who chose the routing keys may not write to queues with these names. Dead letters then cannot
+    /// reach those queues through the default exchange.
     package var keysAreDenied = false
-    /// Number of dead letters that the message may have become since a consumer last rejected it. Each
-    /// dead-lettering multiplies it by the number of its copies.
+    /// Upper bound for the number of dead letters made from this message since a consumer last rejected it. Each
+    /// dead-lettering multiplies this value by the number of target queues.
     package var copies: UInt32 = 1
     /// Queues that have dead-lettered the message since a consumer last rejected it; at most 255.
     package var visited: [ByteString] = []
     /// Routing keys that consumers cannot see, such as those of AMQP's header `BCC`; at most 1,000.
     package var hiddenKeys: [ByteString] = []
-    /// Whether a dead-letter routing key has replaced the further keys that the properties still show.
+    /// Whether a dead-letter routing key has replaced the additional keys (`CC`) that are still in the properties.
     package var ignoresExtraKeys = false
-    /// Nil unless the message is a dead letter.
+    /// Source of a dead letter; nil if the message is not a dead letter.
     package var origin: Origin?
 
     package init() {}
 
-    /// Format: payer, flag, copies (u32), number of visited queues (u8) and their names, number of hidden keys (u16)
-    /// and the keys, then the origin if there is one, and a flag if `ignoresExtraKeys` is set. Later versions may add
-    /// fields.
+    /// Decodes a history. Format: `payer`, `keysAreDenied`, `copies` (u32), `visited` (count u8), `hiddenKeys` (count
+    /// u16), the optional `origin`, and a last byte if `ignoresExtraKeys` is set. Later versions may add fields.
     package init(_ bytes: ByteSlice) throws(DecodeError) {
         var reader = ByteReader(bytes)
         payer = try reader.longString()

@@ -22,7 +22,7 @@ package struct MessageProperties: Equatable, Sendable {
 
     package init() {}
 
-    /// Throws if `bytes` holds more or less than the properties.
+    /// Decodes the properties. Throws if `bytes` is too short, or has bytes left over.
     package init(_ bytes: ByteSlice) throws(DecodeError) {
         var reader = ByteReader(bytes)
         let flags = try reader.uint16()

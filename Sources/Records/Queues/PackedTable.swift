@@ -1,11 +1,11 @@
 import HoldfastBytes
 
-/// A `FieldTable` in its encoded form, for tables that stay in memory. A decoded table takes up to 30 times as much.
+/// A `FieldTable` in its encoded form, for tables that stay in memory. A decoded table takes up to 30 times the memory.
 package struct PackedTable: Comparable, Sendable {
     /// The encoded fields, without the size before them.
     private let content: ByteString
 
-    /// `table` must be within the limits of the decoder. Every decoded table is.
+    /// Encodes `table`, which must be within the decoder's limits on depth and size. Any decoded table meets them.
     package init(_ table: FieldTable) {
         guard !table.isEmpty else {
             content = ByteString([])
@@ -19,7 +19,7 @@ package struct PackedTable: Comparable, Sendable {
     /// Size of the encoded fields, in bytes.
     package var byteCount: Int { content.count }
 
-    /// Decodes the table. Each call does that again.
+    /// The decoded table. Each access decodes it again.
     package var table: FieldTable {
         if content.isEmpty { return FieldTable() }
         var writer = ByteWriter(capacity: 4 + content.count)
@@ -32,7 +32,7 @@ package struct PackedTable: Comparable, Sendable {
         }
     }
 
-    /// Writes the same bytes as `FieldTable.encode`. `last` is a further field.
+    /// Writes the same bytes as `FieldTable.encode`. `last`, if given, is appended as an extra field.
     package func encode(into writer: inout ByteWriter, adding last: FieldTable.Field? = nil) {
         writer.container { writer in
             writer.bytes(content.bytes)

@@ -13,12 +13,14 @@ package struct QueueMessage: Equatable, Sendable {
     package static let historyHeader = "hf.history"
     /// Maximum size of the properties, in bytes. They must fit into one AMQP frame of 128 KiB.
     package static let maximumPropertyBytes = (128 << 10) - 20
-    /// Maximum `RecordIterator.headerBytes` of a Kafka client's record. The rest is for the other properties.
+    /// Maximum `RecordIterator.headerBytes` of a Kafka client's record. It leaves 64 bytes for the other AMQP
+    /// properties.
     package static let maximumHeaderBytes = maximumPropertyBytes - 64
     package static let keyHeader: ByteString = "x-record-key"
 
-    /// Exchange and routing key of the publish, at most 255 bytes each.
+    /// Exchange to which the message was published; at most 255 bytes.
     package var exchange: ByteString
+    /// Routing key of the publish; at most 255 bytes.
     package var routingKey: ByteString
     /// Valid `MessageProperties`, as they are on the wire.
     package var properties: ByteSlice
@@ -42,11 +44,11 @@ package struct QueueMessage: Equatable, Sendable {
         return writer.finish()
     }
 
-    /// Reads a record of the queue `queue`. Also returns the decoded properties.
+    /// Converts a record of `queue` into a message. Also returns the decoded properties.
     ///
-    /// A Kafka client may copy a record with its header `hf.amqp` (`isFromClient`). The message then keeps its
-    /// properties, but loses all that the broker checks at a publish: exchange, routing keys and `user-id`. If the
-    /// header does not decode, it counts as an ordinary one.
+    /// A Kafka client may copy a record together with its header `hf.amqp` (`isFromClient`). The message then keeps its
+    /// properties, but not the fields that the broker checks at a publish: exchange, routing keys and `user-id`. An
+    /// invalid `hf.amqp` is treated as an ordinary header.
     package static func read(
         _ record: Record, of queue: ByteString, isFromClient: Bool = false
     ) -> (QueueMessage, MessageProperties) {
