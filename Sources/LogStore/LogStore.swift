@@ -54,7 +54,7 @@ package final class LogStore {
 
     package var lastIndex: UInt64 { last.index }
     package var lastTerm: UInt64 { last.term }
-    package var lastChain: UInt64 { last.chain }
+    package var lastChainChecksum: UInt64 { last.chain }
     /// Lowest index in the log; `lastIndex + 1` if the log is empty.
     package var firstIndex: UInt64 { max(segments[0].first, state.begin.index + 1) }
     package var term: UInt64 { state.term }

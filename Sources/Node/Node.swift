@@ -44,7 +44,7 @@ package final class Node {
 
     package func tick() {
         replica.tick()
-        for answer in forwards.takeExpired(now: clock.now) { answer(nil) }
+        for respond in forwards.takeExpired(now: clock.now) { respond(nil) }
     }
 
     /// Proposes the log entry with the records of all produce requests in this turn of the event loop, and lets
@@ -69,7 +69,7 @@ package final class Node {
             connectedPeers.remove(peer)
             peersWithRefusedTerm.remove(peer)
             onPeerEvent?(.disconnected(peer))
-            for answer in forwards.takeAll(of: peer) { answer(nil) }
+            for respond in forwards.takeAll(of: peer) { respond(nil) }
             relay?.onDisconnected(peer)
             replica.onDisconnected(peer)
         case .frame(let peer, let bytes):
@@ -97,7 +97,7 @@ package final class Node {
             return
         }
         switch decoded.frame {
-        case .forward(let channel, let id, let request): answerForward(id: id, request, on: channel, from: peer)
+        case .forward(let channel, let id, let request): serveForwarded(id: id, request, on: channel, from: peer)
         case .forwardReply(let id, let reply): forwards.take(id: id, from: peer)?(reply)
         case .relay(let message, let position): relay?.receive(message, at: position, from: peer)
         default:
@@ -115,7 +115,7 @@ package final class Node {
         forwardHandlers[channel] = handler
     }
 
-    private func answerForward(id: UInt64, _ request: ByteSlice, on channel: ProtocolID, from peer: NodeID) {
+    private func serveForwarded(id: UInt64, _ request: ByteSlice, on channel: ProtocolID, from peer: NodeID) {
         guard let handler = forwardHandlers[channel] else {
             return replica.consensus.send(.forwardReply(id: id, reply: .empty), to: peer)
         }
@@ -126,23 +126,23 @@ package final class Node {
         }
     }
 
-    /// Forwards a request to the leader. `answer` gets the reply, or nil if the link breaks or `deadline` passes first.
-    /// The leader may still have executed the request.
+    /// Forwards a request to the leader. `respond` gets the reply, or nil if the link breaks or `deadline` passes
+    /// first. The leader may still have executed the request.
     /// - Returns: false if no leader is connected, or if too many bytes are queued for the leader.
     package func forwardToLeader(
-        _ request: ByteSlice, on channel: ProtocolID, deadline: Instant, _ answer: @escaping (ByteSlice?) -> Void
+        _ request: ByteSlice, on channel: ProtocolID, deadline: Instant, _ respond: @escaping (ByteSlice?) -> Void
     ) -> Bool {
-        replica.leaderID.map { forward(request, to: $0, on: channel, deadline: deadline, answer) } ?? false
+        replica.leaderID.map { forward(request, to: $0, on: channel, deadline: deadline, respond) } ?? false
     }
 
     /// Like `forwardToLeader`, for any other node.
     package func forward(
         _ request: ByteSlice, to peer: NodeID, on channel: ProtocolID, deadline: Instant,
-        _ answer: @escaping (ByteSlice?) -> Void
+        _ respond: @escaping (ByteSlice?) -> Void
     ) -> Bool {
         guard peer != identity.node, connectedPeers.contains(peer), transport.hasCapacity(for: request.count, to: peer)
         else { return false }
-        let id = forwards.add(peer: peer, deadline: deadline, answer)
+        let id = forwards.add(peer: peer, deadline: deadline, respond)
         replica.consensus.send(.forward(channel, id: id, request: request), to: peer)
         return true
     }
@@ -177,7 +177,7 @@ package struct ProtocolID: RawRepresentable, Hashable, Sendable {
 }
 
 /// Handles one request that another node has forwarded. An empty reply ends the client's connection.
-package typealias ForwardHandler = (_ request: ByteSlice, _ answer: @escaping (ByteSlice) -> Void) -> Void
+package typealias ForwardHandler = (_ request: ByteSlice, _ respond: @escaping (ByteSlice) -> Void) -> Void
 
 package enum PeerEvent {
     case connected(NodeID)

@@ -59,15 +59,15 @@ extension PeerFrame {
                 term: try reader.uint64(), source: try position(&reader), offset: try reader.uint64(),
                 total: try reader.uint64(), bytes: try reader.bytes(reader.remaining))
         case .repairRead: .repairRead(first: try reader.uint64(), last: try reader.uint64())
-        case .repairEntries: .repairAnswer(first: try reader.uint64(), .entries(try entries(&reader)))
-        case .repairAbsent: .repairAnswer(first: try reader.uint64(), .absent(base: .zero))
+        case .repairEntries: .repairReply(first: try reader.uint64(), .entries(try entries(&reader)))
+        case .repairAbsent: .repairReply(first: try reader.uint64(), .absent(base: .zero))
         case .repairDeleted:
-            .repairAnswer(
+            .repairReply(
                 first: try reader.uint64(),
                 .absent(
                     base: LogPoint(index: try reader.uint64(), term: try reader.uint64(), chain: try reader.uint64())))
         case .repairDamaged:
-            .repairAnswer(
+            .repairReply(
                 first: try reader.uint64(), .damaged(first: try reader.uint64(), last: try reader.uint64()))
         case .chain: .chain(index: try reader.uint64(), chain: try reader.uint64())
         case .clock: .clock(milliseconds: try time(&reader))

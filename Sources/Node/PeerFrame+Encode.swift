@@ -43,9 +43,9 @@ extension PeerFrame {
         case .repairRead(let first, let last):
             writer.bytes.uint64(first)
             writer.bytes.uint64(last)
-        case .repairAnswer(let first, let answer):
+        case .repairReply(let first, let reply):
             writer.bytes.uint64(first)
-            Self.encode(answer, &writer)
+            Self.encode(reply, &writer)
         case .chain(let index, let chain):
             writer.bytes.uint64(index)
             writer.bytes.uint64(chain)
@@ -75,10 +75,10 @@ extension PeerFrame {
         case .snapshotRead: .snapshotRead
         case .snapshotPart: .snapshotPart
         case .repairRead: .repairRead
-        case .repairAnswer(_, .entries): .repairEntries
-        case .repairAnswer(_, .absent(.zero)): .repairAbsent
-        case .repairAnswer(_, .absent): .repairDeleted
-        case .repairAnswer(_, .damaged): .repairDamaged
+        case .repairReply(_, .entries): .repairEntries
+        case .repairReply(_, .absent(.zero)): .repairAbsent
+        case .repairReply(_, .absent): .repairDeleted
+        case .repairReply(_, .damaged): .repairDamaged
         case .chain: .chain
         case .clock: .clock
         case .space: .space
@@ -144,8 +144,8 @@ extension PeerFrame {
         }
     }
 
-    private static func encode(_ answer: RepairAnswer, _ writer: inout FrameWriter) {
-        switch answer {
+    private static func encode(_ reply: RepairReply, _ writer: inout FrameWriter) {
+        switch reply {
         case .absent(.zero): break
         case .absent(let base):
             writer.bytes.uint64(base.index)

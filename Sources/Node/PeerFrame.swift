@@ -22,7 +22,7 @@ enum PeerFrame {
     case snapshotPart(term: UInt64, source: Position, offset: UInt64, total: UInt64, bytes: ByteSlice)
     /// Asks for entries `first ... last`, which are damaged at the sender.
     case repairRead(first: UInt64, last: UInt64)
-    case repairAnswer(first: UInt64, RepairAnswer)
+    case repairReply(first: UInt64, RepairReply)
     /// Chain checksum of an entry that the sender has applied. Equal checksums mean equal logs up to this entry.
     case chain(index: UInt64, chain: UInt64)
     /// The sender's clock, milliseconds since 1970.

@@ -7,7 +7,7 @@ struct PendingForwards {
         let id: UInt64
         let peer: NodeID
         let deadline: Instant
-        let answer: (ByteSlice?) -> Void
+        let respond: (ByteSlice?) -> Void
     }
 
     private var pending: [Pending] = []
@@ -17,16 +17,16 @@ struct PendingForwards {
     /// before a restart cannot match a new request.
     init(first: UInt64) { nextID = first }
 
-    mutating func add(peer: NodeID, deadline: Instant, _ answer: @escaping (ByteSlice?) -> Void) -> UInt64 {
+    mutating func add(peer: NodeID, deadline: Instant, _ respond: @escaping (ByteSlice?) -> Void) -> UInt64 {
         defer { nextID &+= 1 }
-        pending.append(Pending(id: nextID, peer: peer, deadline: deadline, answer: answer))
+        pending.append(Pending(id: nextID, peer: peer, deadline: deadline, respond: respond))
         return nextID
     }
 
     /// Removes request `id` and returns its handler, which the caller must run. Nil if there is no such request.
     mutating func take(id: UInt64, from peer: NodeID) -> ((ByteSlice?) -> Void)? {
         guard let position = pending.firstIndex(where: { $0.id == id && $0.peer == peer }) else { return nil }
-        return pending.remove(at: position).answer
+        return pending.remove(at: position).respond
     }
 
     mutating func takeAll(of peer: NodeID) -> [(ByteSlice?) -> Void] { take { $0.peer == peer } }
@@ -36,6 +36,6 @@ struct PendingForwards {
     private mutating func take(_ isOver: (Pending) -> Bool) -> [(ByteSlice?) -> Void] {
         let ended = pending.filter(isOver)
         if !ended.isEmpty { pending.removeAll(where: isOver) }
-        return ended.map(\.answer)
+        return ended.map(\.respond)
     }
 }

@@ -128,7 +128,7 @@ package final class QueueManager: QueueService {
         }
     }
 
-    package func close(answers: Bool) {
+    package func close(notifiesWaiters: Bool) {
         context.close()
         // All components clear their state before the first reply, because a client's callback may call the manager
         // again.
@@ -137,7 +137,9 @@ package final class QueueManager: QueueService {
         scheduler.close()
         reader.close()
         monitor.close()
-        guard answers else { return awaited.forEach { ($0.waiters.requests, $0.waiters.operations) = ([], []) } }
+        guard notifiesWaiters else {
+            return awaited.forEach { ($0.waiters.requests, $0.waiters.operations) = ([], []) }
+        }
         monitor.reportNotices(now: nil)
         commits.end()
         cascades.end()

@@ -47,14 +47,14 @@ extension Progress {
         stalledAt = nil
         // An index below `matched` means that the reply is an old duplicate, or that the follower has found damage
         // since. After damage, only `arrived` shows whether this is the reply to the current probe.
-        let answersProbe = index >= matched || arrived + 1 >= next
+        let isProbeReply = index >= matched || arrived + 1 >= next
         matched = max(matched, index)
         written = max(written, end, matched)
         let arrived = max(written, arrived)
         next = max(next, arrived + 1)
         inflight.release(through: arrived)
         switch state {
-        case .probe where answersProbe: becomeReplicate(after: arrived)
+        case .probe where isProbeReply: becomeReplicate(after: arrived)
         case .snapshot where matched >= offered.index: becomeReplicate(after: arrived)
         default: break
         }

@@ -61,10 +61,10 @@ extension FuzzTarget {
         })
 
     private static let segment = SegmentHeader(
-        group: 0, first: 10, salt: 7, previousChain: 8, previous: .none, epoch: 0, previousFirst: 1)
+        group: 0, first: 10, salt: 7, previousChainChecksum: 8, previous: .none, epoch: 0, previousFirst: 1)
 
     private static let segmentIndexes = [1, 3, 40].map {
-        SegmentIndex(directory: "d", header: segment, count: $0, lastChain: 7)
+        SegmentIndex(directory: "d", header: segment, count: $0, lastChainChecksum: 7)
     }
 
     static let segmentIndex = FuzzTarget(

@@ -71,7 +71,7 @@ extension FuzzTarget {
             try run(store.onMaintenanceDone(job, failure: nil), on: disk)
         }
         let entry = LogEntry.make(
-            after: store.lastChain, index: store.lastIndex + 1, term: max(store.lastTerm, 1), kind: .command,
+            after: store.lastChainChecksum, index: store.lastIndex + 1, term: max(store.lastTerm, 1), kind: .command,
             timestamp: 1000, payload: [ByteSlice([UInt8](repeating: UInt8(store.lastIndex & 0xff), count: size))])
         try run(store.append([entry]), on: disk)
         store.onFlushed(through: entry.index)

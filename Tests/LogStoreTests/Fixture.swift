@@ -128,7 +128,7 @@ extension LogStore {
     /// Creates an entry that continues the log. Its payload depends on index, term and `salt`.
     func entry(term: UInt64, size: Int, kind: EntryKind = .command, salt: UInt64 = 0) -> LogEntry {
         .make(
-            after: lastChain, index: lastIndex + 1, term: term, kind: kind, timestamp: 1_000 + Int64(lastIndex),
+            after: lastChainChecksum, index: lastIndex + 1, term: term, kind: kind, timestamp: 1_000 + Int64(lastIndex),
             payload: [ByteSlice(payload(index: lastIndex + 1, term: term, size: size, salt: salt))])
     }
 }

@@ -33,7 +33,7 @@ import Testing
 
     @Test func segmentHeaderRoundTripsInBothCopies() {
         let segment = SegmentHeader(
-            group: 4, first: 10, salt: 1, previousChain: 2,
+            group: 4, first: 10, salt: 1, previousChainChecksum: 2,
             previous: EntryIdentity(term: 3, payloadLength: 0, payloadChecksum: 0, isKnown: false), epoch: 5,
             previousFirst: 6)
         let region = segment.encode()

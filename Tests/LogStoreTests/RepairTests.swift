@@ -174,11 +174,11 @@ import Testing
         }
 
         let store = try fixture.open().store
-        #expect(store.knownLastChain == truth[7].chain)
+        #expect(store.knownLastChainChecksum == truth[7].chain)
         fixture.complete(store.truncate(after: 5), of: store)
-        #expect(store.knownLastChain == nil && store.chain(at: 5) == nil)
+        #expect(store.knownLastChainChecksum == nil && store.chain(at: 5) == nil)
         fixture.complete(store.append([truth[5]]), of: store)
-        #expect(store.knownLastChain == truth[5].chain)
+        #expect(store.knownLastChainChecksum == truth[5].chain)
         try repair(try #require(store.damagedRanges.first), with: Array(truth[3...4]), store, fixture)
         fixture.disk.losePower()
         let again = try fixture.open().recovered

@@ -167,7 +167,7 @@ import Testing
         let store = try fixture.created()
         let large = ByteSlice([UInt8](repeating: 7, count: 10_000))
         var added: [LogEntry] = []
-        var chain = store.lastChain
+        var chain = store.lastChainChecksum
         for index in UInt64(1)...6 {
             let pieces = index == 4 ? [ByteSlice([1, 2, 3]), large] : [ByteSlice([1, 2, 3])]
             let entry = LogEntry.make(
@@ -195,7 +195,7 @@ import Testing
             let store = try fixture.created()
             fixture.maintain(store)
             let first = LogEntry.make(
-                after: store.lastChain, index: 1, term: 1, kind: .relaxedCommand, timestamp: 0,
+                after: store.lastChainChecksum, index: 1, term: 1, kind: .relaxedCommand, timestamp: 0,
                 payload: [ByteSlice([UInt8](repeating: 1, count: 8000))])
             fixture.submit(store.write([first]).operations)
             let left = store.segments[0].file
@@ -394,7 +394,7 @@ import Testing
         let again = try fixture.open()
         #expect(again.recovered.lastIndex == 5 && again.recovered.damaged.isEmpty)
         fixture.fill(again.store, term: 2, sizes: [1500, 1500])
-        let written = again.store.lastChain
+        let written = again.store.lastChainChecksum
         fixture.disk.losePower()
         let last = try fixture.open().recovered.last
         #expect(last == LogPoint(index: 7, term: 2, chain: written))

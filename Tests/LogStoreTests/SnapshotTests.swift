@@ -146,7 +146,7 @@ import Testing
         let received = try #require(install.result)
         #expect(received.point == metadata.point && received.stateChecksum == metadata.stateChecksum)
         fixture.complete(try #require(store.reset(to: received, base: received.point)), of: store)
-        #expect(store.firstIndex == 41 && store.lastIndex == 40 && store.lastChain == leader.lastChain)
+        #expect(store.firstIndex == 41 && store.lastIndex == 40 && store.lastChainChecksum == leader.lastChainChecksum)
         fixture.complete(store.append([store.entry(term: 3, size: 10)]), of: store)
         fixture.disk.losePower()
         let (again, recovered) = try fixture.open()
@@ -207,7 +207,7 @@ import Testing
             try fixture.removeSegmentIndexes()
             let (again, recovered) = try fixture.open()
             starts.insert(again.firstIndex)
-            #expect(recovered.lastIndex == 12 && recovered.last.chain == store.lastChain)
+            #expect(recovered.lastIndex == 12 && recovered.last.chain == store.lastChainChecksum)
             if again.firstIndex == 1 { continue }
             #expect(again.firstIndex == end + 1 && recovered.damaged.isEmpty)
             #expect(recovered.snapshot?.point == received.point)
@@ -237,7 +237,7 @@ import Testing
             try fixture.removeSegmentIndexes()
             let (again, recovered) = try fixture.open()
             starts.insert(again.firstIndex)
-            #expect(recovered.lastIndex == 24 && recovered.last.chain == store.lastChain)
+            #expect(recovered.lastIndex == 24 && recovered.last.chain == store.lastChainChecksum)
             if again.firstIndex == 1 {
                 #expect(recovered.damaged.count == 1)
                 continue

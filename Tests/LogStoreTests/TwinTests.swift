@@ -82,7 +82,7 @@ private final class TwinRun {
         }
         var terms = [max(now.entries.last?.term ?? now.base.term, now.term, 1)]
         for _ in 0..<random.below(6) { terms.append(terms[terms.count - 1] + UInt64(random.below(8) / 7)) }
-        let added = newEntries(after: LogPoint(index: store.lastIndex, term: 0, chain: store.lastChain), terms)
+        let added = newEntries(after: LogPoint(index: store.lastIndex, term: 0, chain: store.lastChainChecksum), terms)
         submit(store.append(added)) { $0.entries += added.map { Content($0) } }
     }
 
@@ -267,7 +267,7 @@ private final class TwinRun {
         found.vote = recovered.vote
         found.base = LogPoint(
             index: recovered.firstIndex - 1, term: store.segments[0].header.previous.term,
-            chain: store.segments[0].header.previousChain)
+            chain: store.segments[0].header.previousChainChecksum)
         found.snapshot = recovered.snapshot?.index ?? 0
         let before = states[0]
         let after = states.count > 1 ? states[1] : before
@@ -276,7 +276,7 @@ private final class TwinRun {
         let isPlausible = isBetween(found, before, after)
         #expect(isPlausible, "found \(found.first)...\(found.last), \(before.last) -> \(after.last)")
         #expect(recovered.last.index == found.last)
-        #expect(recovered.lastChain == (found.entries.last?.chain ?? found.base.chain))
+        #expect(recovered.lastChainChecksum == (found.entries.last?.chain ?? found.base.chain))
         let configurations = found.entries.filter { $0.kind == .configuration }
         #expect(recovered.configurations.map { $0.index } == configurations.map { $0.index })
         #expect(recovered.configurations.map { $0.payload.array } == configurations.map { $0.payload })
@@ -291,7 +291,7 @@ private final class TwinRun {
             Issue.record("verifier: \(verdict)")
             return
         }
-        #expect(summary.chain == recovered.lastChain)
+        #expect(summary.chain == recovered.lastChainChecksum)
     }
 
     private func isBetween(_ found: Twin, _ before: Twin, _ after: Twin) -> Bool {

@@ -99,7 +99,7 @@ import Testing
                 return cluster.members.allSatisfy { member in
                     guard let replica = member.node?.replica else { return true }
                     let hasAll = replica.appliedIndex == leader.log.lastIndex
-                        && replica.log.lastChain == leader.log.lastChain
+                        && replica.log.lastChainChecksum == leader.log.lastChainChecksum
                     return hasAll || !leader.membership.configuration.membership.contains(member.id.rawValue)
                 }
             })
@@ -487,7 +487,7 @@ import Testing
         try #require(cluster.run(until: { cluster.leader?.id == lost.id }, limit: 5_000))
         try story.produce(5)
         cluster.run(milliseconds: 500)
-        #expect(away.node?.replica.log.lastChain == lost.node?.replica.log.lastChain)
+        #expect(away.node?.replica.log.lastChainChecksum == lost.node?.replica.log.lastChainChecksum)
     }
 
     /// The cluster began as one node. Another machine gets that node's id and the beginning of its log, by which it is
@@ -565,7 +565,7 @@ import Testing
         let leader = try #require(cluster.leader)
         let configuration = try #require(leader.node?.replica.membership.configuration)
         for member in cluster.members where configuration.membership.contains(member.id.rawValue) {
-            #expect(member.node?.replica.log.lastChain == leader.node?.replica.log.lastChain, "\(member.id)")
+            #expect(member.node?.replica.log.last.chain == leader.node?.replica.log.last.chain, "\(member.id)")
             #expect(member.node?.replica.membership.configuration == configuration, "\(member.id)")
         }
         #expect(story.writer.endOffset(at: leader) ?? 0 >= Int64(story.writer.acknowledged))

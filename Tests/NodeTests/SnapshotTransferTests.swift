@@ -84,7 +84,8 @@ import Testing
         func isEqual(_ member: SimulatedCluster.Member, _ leader: SimulatedCluster.Member) -> Bool {
             guard let mine = member.node?.replica, let theirs = leader.node?.replica else { return false }
             return mine.appliedIndex == theirs.appliedIndex && mine.log.flushedIndex == theirs.log.flushedIndex
-                && mine.log.lastChain == theirs.log.lastChain && theirs.appliedIndex == theirs.log.lastIndex
+                && mine.log.lastChainChecksum == theirs.log.lastChainChecksum
+                && theirs.appliedIndex == theirs.log.lastIndex
         }
 
         /// Runs until all running nodes have the leader's log and state, and checks that every record can be read.

@@ -25,8 +25,8 @@ private struct SampleReplica: ObservedReplica {
     var isLossUnknown = false
 
     var lastIndex: UInt64 { UInt64(chains.count - 1) }
-    var lastChain: UInt64 { chains[chains.count - 1] }
-    var lastEntry: (term: UInt64, chain: UInt64)? { (1, lastChain) }
+    var lastChainChecksum: UInt64 { chains[chains.count - 1] }
+    var lastEntry: (term: UInt64, chain: UInt64)? { (1, lastChainChecksum) }
     var view: ReplicaView {
         ReplicaView(
             term: term, isLeader: isLeader, firstIndex: firstIndex, lastIndex: lastIndex, writtenIndex: written,

@@ -73,10 +73,10 @@ struct EntryHeader: Equatable {
             epoch: slice.uint32(at: 80), group: slice.uint32(at: 84))
     }
 
-    /// Whether this entry directly follows the entry whose chain checksum is `previousChain`.
-    func continues(_ previousChain: UInt64) -> Bool {
+    /// Whether this entry directly follows the entry whose chain checksum is `previousChainChecksum`.
+    func continues(_ previousChainChecksum: UInt64) -> Bool {
         chain == Chain.next(
-            after: previousChain, index: index, term: term, kind: kind, timestamp: timestamp, length: payloadLength,
-            checksum: payloadChecksum)
+            after: previousChainChecksum, index: index, term: term, kind: kind, timestamp: timestamp,
+            length: payloadLength, checksum: payloadChecksum)
     }
 }

@@ -31,9 +31,9 @@ package struct LogEntry: Sendable {
     /// Maximum payload size of an entry, in bytes. Length fields from disk and from peers are checked against it.
     package static let maximumPayload = 1 << 30
 
-    /// Creates an entry and its checksums. `previousChain`: chain checksum of the entry before; 0 for entry 1.
+    /// Creates an entry and its checksums. `previousChainChecksum`: chain checksum of the entry before; 0 for entry 1.
     package static func make(
-        after previousChain: UInt64, index: UInt64, term: UInt64, kind: EntryKind, timestamp: Int64,
+        after previousChainChecksum: UInt64, index: UInt64, term: UInt64, kind: EntryKind, timestamp: Int64,
         payload: [ByteSlice]
     ) -> LogEntry {
         var length = 0
@@ -41,17 +41,17 @@ package struct LogEntry: Sendable {
         guard length <= maximumPayload else { fatalError("LogEntry: payload of \(length) bytes at index \(index)") }
         let checksum = CRC32C.checksum(payload)
         let chain = Chain.next(
-            after: previousChain, index: index, term: term, kind: kind, timestamp: timestamp, length: length,
+            after: previousChainChecksum, index: index, term: term, kind: kind, timestamp: timestamp, length: length,
             checksum: checksum)
         return LogEntry(
             index: index, term: term, kind: kind, timestamp: timestamp, payload: payload, payloadLength: length,
             payloadChecksum: checksum, chain: chain)
     }
 
-    /// Whether this entry directly follows the entry whose chain checksum is `previousChain`.
-    package func continues(_ previousChain: UInt64) -> Bool {
+    /// Whether this entry directly follows the entry whose chain checksum is `previousChainChecksum`.
+    package func continues(_ previousChainChecksum: UInt64) -> Bool {
         chain == Chain.next(
-            after: previousChain, index: index, term: term, kind: kind, timestamp: timestamp, length: payloadLength,
-            checksum: payloadChecksum)
+            after: previousChainChecksum, index: index, term: term, kind: kind, timestamp: timestamp,
+            length: payloadLength, checksum: payloadChecksum)
     }
 }

@@ -23,7 +23,7 @@ struct LogDirectory {
         try onDisk { () throws(DiskError) in
             let unknown = EntryIdentity(termOnly: base.term)
             let header = SegmentHeader(
-                group: settings.group, first: base.index + 1, salt: salt, previousChain: base.chain,
+                group: settings.group, first: base.index + 1, salt: salt, previousChainChecksum: base.chain,
                 previous: base == .zero ? .none : unknown, epoch: 0, previousFirst: 0)
             disk.close(try createSegment(header: header, size: settings.segmentBytes))
             var state = LogState()

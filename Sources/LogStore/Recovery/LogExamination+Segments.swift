@@ -94,7 +94,7 @@ extension LogExamination {
         }
         report(path, "both copies of the segment header are damaged; rebuilt from the first entry")
         let header = SegmentHeader(
-            group: group, first: first, salt: entry.salt, previousChain: 0, previous: entry.previous,
+            group: group, first: first, salt: entry.salt, previousChainChecksum: 0, previous: entry.previous,
             epoch: entry.epoch, previousFirst: 0)
         return ExaminedSegment(
             header: header, size: size, needsHeaderRewrite: true, hasSegmentIndex: hasSegmentIndex,
@@ -132,8 +132,8 @@ extension LogExamination {
             if let failure = segments[number].scan.unreadable?.failure {
                 report(path(FileNames.segment(segments[number].header.first)), failure.description)
             }
-            if let next, next.previousChain != 0, segments[number].scan.lastChain == nil {
-                segments[number].scan.lastChain = next.previousChain
+            if let next, next.previousChainChecksum != 0, segments[number].scan.lastChainChecksum == nil {
+                segments[number].scan.lastChainChecksum = next.previousChainChecksum
             }
             for range in segments[number].scan.damage where range.last > state.begin.index {
                 report(path(range.segment), "\(range)")
@@ -155,23 +155,25 @@ extension LogExamination {
     private func readSegmentIndex(
         _ segment: ExaminedSegment, next: SegmentHeader, isReleased: Bool
     ) throws(LogStoreError) -> SegmentScan? {
-        guard usesSegmentIndexes && segment.hasSegmentIndex && next.previousChain != 0 else { return nil }
+        guard usesSegmentIndexes && segment.hasSegmentIndex && next.previousChainChecksum != 0 else { return nil }
         let segmentIndex = SegmentIndex(
             directory: directory, header: segment.header, count: Int(clamping: next.first - segment.header.first),
-            lastChain: next.previousChain)
+            lastChainChecksum: next.previousChainChecksum)
         return try onDisk { () throws(DiskError) in
             guard let summary = try segmentIndex.readSummary(disk), summary.end > SegmentHeader.regionSize,
                 summary.end <= segment.size, let records = isReleased ? [] : try segmentIndex.readAll(disk)
             else { return nil }
             return SegmentScan(
-                records: records, summary: isReleased ? summary : nil, end: summary.end, lastChain: summary.lastChain)
+                records: records, summary: isReleased ? summary : nil, end: summary.end,
+                lastChainChecksum: summary.lastChainChecksum)
         }
     }
 
     private mutating func compareSegmentIndex(_ number: Int) throws(LogStoreError) {
         let (header, scan) = (segments[number].header, segments[number].scan)
-        let chain = scan.lastChain ?? segments[number + 1].header.previousChain
-        let segmentIndex = SegmentIndex(directory: directory, header: header, count: scan.count, lastChain: chain)
+        let chain = scan.lastChainChecksum ?? segments[number + 1].header.previousChainChecksum
+        let segmentIndex = SegmentIndex(
+            directory: directory, header: header, count: scan.count, lastChainChecksum: chain)
         let records = try onDisk { [disk] () throws(DiskError) in try segmentIndex.readAll(disk) }
         // Skip entries before the log's beginning. They may be damaged, and the log ignores them.
         let skipped = Int(max(state.begin.index + 1, header.first) - header.first)
@@ -185,9 +187,9 @@ extension LogExamination {
         let state = state
         let flushedMark = max(state.flushed.index, newestOwnSnapshot?.index ?? 0)
         try requireCapacity(for: limit ?? flushedMark, in: segment, path)
-        var chainBefore: UInt64? = segment.header.previousChain
+        var chainBefore: UInt64? = segment.header.previousChainChecksum
         if chainBefore == 0 && segment.header.first > 1 {
-            chainBefore = number > 0 ? segments[number - 1].scan.lastChain : nil
+            chainBefore = number > 0 ? segments[number - 1].scan.lastChainChecksum : nil
         }
         return try onDisk { () throws(DiskError) in
             let file = try disk.open(path, .readOnly)
@@ -228,8 +230,8 @@ extension LogExamination {
     func matchesLog(_ snapshot: SnapshotMetadata) -> Bool? {
         for (number, segment) in segments.enumerated() {
             if snapshot.index + 1 == segment.header.first {
-                let previous = segment.header.previousChain
-                let known = number == 0 ? (previous == 0 ? nil : previous) : segments[number - 1].scan.lastChain
+                let previous = segment.header.previousChainChecksum
+                let known = number == 0 ? (previous == 0 ? nil : previous) : segments[number - 1].scan.lastChainChecksum
                 return known.map { $0 == snapshot.chain }
             }
             guard snapshot.index >= segment.header.first else { return false }
@@ -287,7 +289,7 @@ extension LogExamination {
             last = LogPoint(index: index, term: record.term, chain: record.chain)
             lastIdentity = record.identity
         } else {
-            last = LogPoint(index: index, term: active.header.previous.term, chain: active.header.previousChain)
+            last = LogPoint(index: index, term: active.header.previous.term, chain: active.header.previousChainChecksum)
             lastIdentity = active.header.previous
         }
         if active.scan.hasTornTail {
@@ -317,7 +319,7 @@ extension SegmentScan {
         records[records.count - 1].term = point.term
         damage[damage.count - 1].chainAfter = point.chain == 0 ? nil : point.chain
         damage[damage.count - 1].identity = EntryIdentity(termOnly: point.term)
-        lastChain = damage[damage.count - 1].chainAfter
+        lastChainChecksum = damage[damage.count - 1].chainAfter
         lastTerm = point.term
     }
 }

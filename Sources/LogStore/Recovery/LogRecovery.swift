@@ -56,16 +56,16 @@ struct LogRecovery {
             var header = found.header
             // A segment header that was rebuilt from its first entry lacks the fields about the previous segment. Fill
             // them in.
-            if header.previousChain == 0, let before = store.segments.last {
+            if header.previousChainChecksum == 0, let before = store.segments.last {
                 header.previousFirst = before.first
-                header.previousChain = chainBefore ?? 0
+                header.previousChainChecksum = chainBefore ?? 0
             }
-            chainBefore = found.scan.lastChain
+            chainBefore = found.scan.lastChainChecksum
             let file = try onDisk { () throws(DiskError) in try disk.open(path, .readWrite) }
             let segment = Segment(file: file, header: header)
             segment.positions = found.scan.records.map { $0.position }
             if let summary = found.scan.summary {
-                store.release(segment, count: summary.count, lastChain: summary.lastChain)
+                store.release(segment, count: summary.count, lastChainChecksum: summary.lastChainChecksum)
             }
             segment.end = found.scan.end
             segment.hasSegmentIndex = found.hasSegmentIndex

@@ -37,5 +37,5 @@ package struct RecoveredLog {
 
     package var lastIndex: UInt64 { last.index }
     package var lastTerm: UInt64 { last.term }
-    package var lastChain: UInt64 { last.chain }
+    package var lastChainChecksum: UInt64 { last.chain }
 }

@@ -19,7 +19,7 @@ struct SegmentScan {
     /// Entries up to this index were certainly durable. If one cannot be found now, it is lost, and not just unwritten.
     var flushedMark: UInt64 = 0
     /// Chain checksum of the last entry found; nil if unknown.
-    var lastChain: UInt64?
+    var lastChainChecksum: UInt64?
     var lastTerm: UInt64 = 0
     /// Kind of an entry with a valid header, if this build does not know it.
     var unknownKind: UInt32?
@@ -60,7 +60,7 @@ struct SegmentScanner {
         expected = header.first
         epoch = header.epoch
         scan.flushedMark = max(flushedMark, limit ?? 0)
-        scan.lastChain = chainBefore
+        scan.lastChainChecksum = chainBefore
         scan.lastTerm = header.previous.term
     }
 
@@ -101,7 +101,7 @@ struct SegmentScanner {
         guard let bytes = try window.bytes(at: offset, count: EntryHeader.size),
             let found = decodeCurrentHeader(bytes)
         else { return (.absent, nil) }
-        let continues = scan.lastChain.map { found.continues($0) } ?? true
+        let continues = scan.lastChainChecksum.map { found.continues($0) } ?? true
         if found.index == expected && continues && found.term >= scan.lastTerm { return (.intact, found) }
         return (.misplaced, nil)
     }
@@ -128,7 +128,7 @@ struct SegmentScanner {
         scan.records.append(EntryRecord(found, at: offset))
         // A header can only prove that earlier entries were durable, so a higher `flushedMark` is not trusted.
         scan.flushedMark = max(scan.flushedMark, min(found.flushedMark, max(found.index, 1) - 1))
-        scan.lastChain = found.chain
+        scan.lastChainChecksum = found.chain
         scan.lastTerm = found.term
         epoch = found.epoch
         offset += found.span
@@ -139,7 +139,7 @@ struct SegmentScanner {
         scan.damage.append(
             DamagedRange(
                 kind: .payload, first: expected, last: expected, segment: name, offset: offset,
-                byteCount: found.span, chainBefore: scan.lastChain, chainAfter: found.chain,
+                byteCount: found.span, chainBefore: scan.lastChainChecksum, chainAfter: found.chain,
                 identity: EntryRecord(found, at: offset).identity))
         accept(found)
     }
@@ -151,11 +151,11 @@ struct SegmentScanner {
         scan.damage.append(
             DamagedRange(
                 kind: .header, first: expected, last: last, segment: name, offset: offset,
-                byteCount: successor.offset - offset, chainBefore: scan.lastChain, chainAfter: nil,
+                byteCount: successor.offset - offset, chainBefore: scan.lastChainChecksum, chainAfter: nil,
                 identity: successor.previous))
         while expected < last { addLostEntry(term: scan.lastTerm) }
         addLostEntry(term: max(successor.previous.term, scan.lastTerm))
-        scan.lastChain = nil
+        scan.lastChainChecksum = nil
         offset = successor.offset
     }
 
@@ -164,9 +164,9 @@ struct SegmentScanner {
         scan.damage.append(
             DamagedRange(
                 kind: .missing, first: expected, last: last, segment: name, offset: offset, byteCount: nil,
-                chainBefore: scan.lastChain, chainAfter: nil, identity: nil))
+                chainBefore: scan.lastChainChecksum, chainAfter: nil, identity: nil))
         while expected <= last { addLostEntry(term: scan.lastTerm) }
-        scan.lastChain = nil
+        scan.lastChainChecksum = nil
         scan.missingThrough = last
         var scan = finish()
         // New entries go after the end of the file, to leave space for copies of the missing ones, of unknown size.

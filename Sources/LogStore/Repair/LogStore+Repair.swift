@@ -76,7 +76,9 @@ extension LogStore {
             return range.last
         }
         let isAtEnd = range.last == segment.last
-        if isAtEnd, let next = self.segment(of: range.last + 1), next.header.previousChain != 0 { return range.last }
+        if isAtEnd, let next = self.segment(of: range.last + 1), next.header.previousChainChecksum != 0 {
+            return range.last
+        }
         let known = (range.last + 1...last.index).first { chain(at: $0) != nil }
         return !isAtEnd && known == range.last + 1 ? range.last : known ?? range.last
     }
@@ -124,8 +126,8 @@ extension LogStore {
     ) -> Bool {
         if let known = range.chainAfter { return known == last.chain }
         if range.last < segment.last { return successor?.continues(last.chain) ?? false }
-        guard let next = self.segment(of: range.last + 1), next.header.previousChain != 0 else { return false }
-        return next.header.previousChain == last.chain
+        guard let next = self.segment(of: range.last + 1), next.header.previousChainChecksum != 0 else { return false }
+        return next.header.previousChainChecksum == last.chain
     }
 
     /// Truncation epoch for the headers of the copies. Recovery ignores a header whose epoch is lower than the epoch of

@@ -29,12 +29,13 @@ extension LogStore {
             guard let lastPosition = segment.positions.last, segment.hasSegmentIndex, !segment.isDamaged,
                 !followsDamage, segment.first > state.begin.index
             else { continue }
-            release(segment, count: segment.positions.count, lastChain: lastPosition.chain)
+            release(segment, count: segment.positions.count, lastChainChecksum: lastPosition.chain)
         }
     }
 
-    func release(_ segment: Segment, count: Int, lastChain: UInt64) {
-        let indexFile = SegmentIndex(directory: directory, header: segment.header, count: count, lastChain: lastChain)
+    func release(_ segment: Segment, count: Int, lastChainChecksum: UInt64) {
+        let indexFile = SegmentIndex(
+            directory: directory, header: segment.header, count: count, lastChainChecksum: lastChainChecksum)
         segment.released = ReleasedSegment(file: segment.file, segmentIndex: indexFile, state: state)
         segment.positions = []
     }
@@ -70,7 +71,8 @@ extension LogStore {
         guard let segment = segments.first(where: { $0.file == released.file }), segment.isReleased else {
             return .done
         }
-        guard positions.all.allSatisfy({ $0.isKnown }), positions.all.last?.chain == released.segmentIndex.lastChain
+        guard positions.all.allSatisfy({ $0.isKnown }),
+            positions.all.last?.chain == released.segmentIndex.lastChainChecksum
         else {
             return .needsRecovery([.remove(released.segmentIndex.path), .syncDirectory(directory)])
         }

@@ -29,15 +29,17 @@ extension LogStore {
 
     /// Chain checksum of entry `index`, which may be the one just before the log's first entry; nil if unknown.
     package func chain(at index: UInt64) -> UInt64? {
-        if index + 1 == firstIndex { return beginsInsideSegment ? state.begin.chain : segments[0].header.previousChain }
-        if index == last.index { return knownLastChain }
+        if index + 1 == firstIndex {
+            return beginsInsideSegment ? state.begin.chain : segments[0].header.previousChainChecksum
+        }
+        if index == last.index { return knownLastChainChecksum }
         guard let segment = segment(of: index) else { return nil }
-        if segment.isReleased, index == segment.last { return segment.released?.segmentIndex.lastChain }
+        if segment.isReleased, index == segment.last { return segment.released?.segmentIndex.lastChainChecksum }
         return position(of: index, in: segment).flatMap { $0.isKnown ? $0.chain : nil }
     }
 
     /// Chain checksum of the last entry; nil if the header of that entry is damaged or missing.
-    package var knownLastChain: UInt64? { last.chain == 0 && last.index > 0 ? nil : last.chain }
+    package var knownLastChainChecksum: UInt64? { last.chain == 0 && last.index > 0 ? nil : last.chain }
 
     /// Whether the log begins inside its first segment, after `state.begin`.
     var beginsInsideSegment: Bool { state.begin.index >= segments[0].first }

@@ -66,7 +66,7 @@ extension LogStore {
         guard first <= last, let chain = chain(at: last) else { return nil }
         let numbers = Int(first - segment.first)..<Int(last - segment.first + 1)
         let segmentIndex = SegmentIndex(
-            directory: directory, header: segment.header, count: numbers.endIndex, lastChain: chain)
+            directory: directory, header: segment.header, count: numbers.endIndex, lastChainChecksum: chain)
         return StoredSegment(
             first: first, last: last, chain: chain, isSealed: isSealed && last == segment.last,
             hasOffsetIndex: segment.hasOffsetIndex, hasSegmentIndex: segment.hasSegmentIndex,

@@ -18,7 +18,7 @@ struct SegmentHeader: Equatable {
     /// Random number, new for each use of a file. Entries repeat it, so that remains of an earlier use are recognized.
     var salt: UInt64
     /// Chain checksum of entry `first - 1`; 0 if unknown.
-    var previousChain: UInt64
+    var previousChainChecksum: UInt64
     var previous: EntryIdentity
     var epoch: UInt32
     /// First index of the segment before; 0 if there is none. Shows whether a whole segment is missing.
@@ -33,7 +33,7 @@ struct SegmentHeader: Equatable {
         copy.uint32(group)
         copy.uint64(first)
         copy.uint64(salt)
-        copy.uint64(previousChain)
+        copy.uint64(previousChainChecksum)
         previous.encode(into: &copy)
         copy.uint32(epoch)
         copy.uint32(previous.isKnown ? 1 : 0)
@@ -54,7 +54,7 @@ struct SegmentHeader: Equatable {
         guard slice.formatVersion(magic: magic, size: size) == version else { return nil }
         return SegmentHeader(
             group: slice.uint32(at: 12), first: slice.uint64(at: 16),
-            salt: slice.uint64(at: 24), previousChain: slice.uint64(at: 32),
+            salt: slice.uint64(at: 24), previousChainChecksum: slice.uint64(at: 32),
             previous: EntryIdentity.decode(
                 slice.slice(40, EntryIdentity.size), isKnown: slice.uint32(at: 60) & 1 == 1),
             epoch: slice.uint32(at: 56), previousFirst: slice.uint64(at: 64))

@@ -22,7 +22,7 @@ struct SegmentIndex: Sendable {
     /// Number of entries in the segment; at least 1.
     let count: Int
     /// Chain checksum of the segment's last entry.
-    let lastChain: UInt64
+    let lastChainChecksum: UInt64
 
     var path: String { directory + "/" + FileNames.segmentIndex(header.first) }
     var pages: Range<Int> { 0..<(count + Self.entriesPerPage - 1) / Self.entriesPerPage }
@@ -34,7 +34,8 @@ struct SegmentIndex: Sendable {
 
     /// Checksum of a page's records. Its seed depends on segment and page number, so a misplaced page fails the check.
     private func checksum(_ records: ByteSlice, page: Int) -> UInt32 {
-        CRC32C.checksum(records, continuing: UInt32(truncatingIfNeeded: (header.salt ^ lastChain) &+ UInt64(page)))
+        CRC32C.checksum(
+            records, continuing: UInt32(truncatingIfNeeded: (header.salt ^ lastChainChecksum) &+ UInt64(page)))
     }
 
     // MARK: Writing
@@ -59,7 +60,7 @@ struct SegmentIndex: Sendable {
         var head = ByteWriter(capacity: Self.headerSize)
         let highestKind = records.reduce(0) { max($0, UInt32($1.kind.rawValue)) }
         for field in [Self.magic, 0, Self.version, highestKind] { head.uint32(field) }
-        for field in [header.first, header.salt, lastChain, summary.end] { head.uint64(field) }
+        for field in [header.first, header.salt, lastChainChecksum, summary.end] { head.uint64(field) }
         for field in [UInt32(count), UInt32(summary.runs.count), CRC32C.checksum(trailer), 0] { head.uint32(field) }
         head.patch(head.withWrittenBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[8...])) }, at: 4)
         return [head.finish(), body.finish(), trailer]
@@ -69,7 +70,7 @@ struct SegmentIndex: Sendable {
     static func scan(
         _ disk: any Disk, _ file: DiskFile, header: SegmentHeader, last: UInt64, state: LogState
     ) throws(DiskError) -> SegmentScan {
-        let chainBefore = header.previousChain == 0 && header.first > 1 ? nil : header.previousChain
+        let chainBefore = header.previousChainChecksum == 0 && header.first > 1 ? nil : header.previousChainChecksum
         var scanner = try SegmentScanner(
             disk, file, header: header, chainBefore: chainBefore, state: state, limit: last, flushedMark: last,
             verifiesPayloads: false)
@@ -85,7 +86,7 @@ struct SegmentIndex: Sendable {
         let scan = try scan(disk, file, header: header, last: last, state: state)
         if let damage = scan.damage.first { return damage }
         let segmentIndex = SegmentIndex(
-            directory: directory, header: header, count: scan.count, lastChain: scan.lastChain ?? 0)
+            directory: directory, header: header, count: scan.count, lastChainChecksum: scan.lastChainChecksum ?? 0)
         try disk.replace(segmentIndex.path, with: segmentIndex.encode(scan.records), directory: directory)
         return nil
     }
@@ -97,7 +98,8 @@ struct SegmentIndex: Sendable {
     func readSummary(_ disk: any Disk) throws(DiskError) -> SegmentSummary? {
         guard let head = try read([0..<Self.headerSize], disk)?.first,
             head.formatVersion(magic: Self.magic, size: Self.headerSize) == Self.version,
-            head.uint64(at: 16) == header.first, head.uint64(at: 24) == header.salt, head.uint64(at: 32) == lastChain,
+            head.uint64(at: 16) == header.first, head.uint64(at: 24) == header.salt,
+            head.uint64(at: 32) == lastChainChecksum,
             head.uint32(at: 48) == count
         else { return nil }
         let start = offset(ofPage: pages.count)
@@ -108,7 +110,7 @@ struct SegmentIndex: Sendable {
             LogTermRun(term: bytes.uint64(at: $0), first: bytes.uint64(at: $0 + 8))
         }
         guard runs.first?.first == header.first else { return nil }
-        return SegmentSummary(count: count, lastChain: lastChain, end: head.uint64(at: 40), runs: runs)
+        return SegmentSummary(count: count, lastChainChecksum: lastChainChecksum, end: head.uint64(at: 40), runs: runs)
     }
 
     /// Records of each page in `wanted`, in the same order.

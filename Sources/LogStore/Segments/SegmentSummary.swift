@@ -1,7 +1,7 @@
 /// Summary of a segment's entries: enough to open the log without loading a record for each entry.
 struct SegmentSummary: Equatable {
     let count: Int
-    let lastChain: UInt64
+    let lastChainChecksum: UInt64
     /// Offset after the last entry, in bytes.
     let end: UInt64
     let runs: [LogTermRun]
@@ -15,6 +15,7 @@ extension SegmentSummary {
         }
         let end = records.last.map { $0.position.headerOffset + EntryHeader.span(payloadLength: Int($0.payloadLength)) }
         self.init(
-            count: records.count, lastChain: records.last?.chain ?? 0, end: end ?? SegmentHeader.regionSize, runs: runs)
+            count: records.count, lastChainChecksum: records.last?.chain ?? 0, end: end ?? SegmentHeader.regionSize,
+            runs: runs)
     }
 }

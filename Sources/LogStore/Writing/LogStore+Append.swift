@@ -88,7 +88,7 @@ extension LogStore {
 
     func nextSegmentHeader() -> SegmentHeader {
         SegmentHeader(
-            group: settings.group, first: last.index + 1, salt: entropy(), previousChain: last.chain,
+            group: settings.group, first: last.index + 1, salt: entropy(), previousChainChecksum: last.chain,
             previous: lastIdentity, epoch: state.epoch, previousFirst: segments.last?.first ?? 0)
     }
 

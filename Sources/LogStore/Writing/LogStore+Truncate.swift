@@ -17,7 +17,7 @@ extension LogStore {
         segments.removeSubrange((keep + 1)...)
         let active = segments[keep]
         guard !active.isReleased else { fatalError("LogStore: truncate after \(index), which is below the commit") }
-        let chain = storedChain(at: index, in: active)
+        let chain = storedChainChecksum(at: index, in: active)
         removeEntries(of: active, after: index)
         while let run = runs.last, run.first > index { runs.removeLast() }
         if damage.contains(where: { $0.last > index }) { state.recordLoss() }
@@ -41,8 +41,8 @@ extension LogStore {
     }
 
     /// Chain checksum of entry `index`, the new last entry; 0 if its header is damaged.
-    private func storedChain(at index: UInt64, in segment: Segment) -> UInt64 {
-        if index < segment.first { return segment.header.previousChain }
+    private func storedChainChecksum(at index: UInt64, in segment: Segment) -> UInt64 {
+        if index < segment.first { return segment.header.previousChainChecksum }
         return segment.positions[Int(index - segment.first)].chain
     }
 

@@ -37,14 +37,14 @@ package final class BackupServer {
     /// Begins session `id` with the current state, which must include entry `index`.
     package func begin(
         _ id: UInt64, of cluster: ClusterID, including index: UInt64,
-        _ answer: @escaping (Result<BackupManifest, BackupError>) -> Void
+        _ respond: @escaping (Result<BackupManifest, BackupError>) -> Void
     ) {
         guard !consensus.raft.lacksState, !consensus.raft.isReceivingSnapshot, storage.pendingRestart == nil,
             machine.appliedIndex >= max(index, 1), let term = storage.log.term(at: machine.appliedIndex),
             let chain = storage.log.chain(at: machine.appliedIndex)
-        else { return answer(.failure(BackupError("node \(context.node) has not caught up with entry \(index) yet"))) }
+        else { return respond(.failure(BackupError("node \(context.node) has not caught up with entry \(index) yet"))) }
         guard !sessions.isBeginning else {
-            return answer(.failure(BackupError("node \(context.node) begins another backup")))
+            return respond(.failure(BackupError("node \(context.node) begins another backup")))
         }
         let last = LogPoint(index: machine.appliedIndex, term: term, chain: chain)
         let first = storage.log.firstLiveIndex(of: machine.broker, through: last.index)
@@ -63,7 +63,7 @@ package final class BackupServer {
         }) { [unowned self] result in
             sessions.isBeginning = false
             sessions[id]?.state = result.value?.1 ?? .empty
-            answer(result.map(\.0).mapError { BackupError($0.description) })
+            respond(result.map(\.0).mapError { BackupError($0.description) })
         }
     }
 
@@ -81,18 +81,18 @@ package final class BackupServer {
     /// entries before `range` from being deleted.
     package func entries(
         _ id: UInt64, _ range: ClosedRange<UInt64>, maximumBytes: Int,
-        _ answer: @escaping (Result<ByteSlice, BackupError>) -> Void
+        _ respond: @escaping (Result<ByteSlice, BackupError>) -> Void
     ) {
         let first = range.lowerBound
         guard var session = renew(id), !session.isReading, first >= session.next, range.upperBound <= session.last
         else {
-            return answer(.failure(BackupError("node \(context.node) has no idle backup session with entry \(first)")))
+            return respond(.failure(BackupError("node \(context.node) has no idle backup session with entry \(first)")))
         }
         (session.next, session.state, session.isReading) = (first, .empty, true)
         sessions[id] = session
         let finish = { [unowned self] (result: Result<ByteSlice, BackupError>) in
             sessions[id]?.isReading = false
-            answer(result)
+            respond(result)
         }
         readApplied(range, maximumBytes: min(maximumBytes, Self.chunkBytes)) { [unowned self] entries in
             guard let entries else {

@@ -189,11 +189,12 @@ package final class Leader {
         waiters.add(.init(index: index, ticket: ticket, target: waiter))
     }
 
-    /// Confirms with a majority that this node still leads (ReadIndex, thesis §6.4). `answer` gets true when everything
-    /// committed before the call is applied. It gets false if leadership is lost or entries cannot be applied now.
-    package func readBarrier(_ answer: @escaping (Bool) -> Void) {
-        guard isActive else { return answer(false) }
-        let id = readBarriers.add(answer)
+    /// Confirms with a majority that this node still leads (ReadIndex, thesis §6.4). `respond` gets true when
+    /// everything committed before the call is applied. It gets false if leadership is lost or entries cannot be
+    /// applied now.
+    package func readBarrier(_ respond: @escaping (Bool) -> Void) {
+        guard isActive else { return respond(false) }
+        let id = readBarriers.add(respond)
         if case .notLeader = consensus.raft.requestRead(id: id) { readBarriers.take(id)?(false) }
         consensus.drain()
     }
@@ -244,13 +245,15 @@ package final class Leader {
         queueService?.onApplied(machine.changes)
     }
 
-    /// Ends the term. If `answers` is true, all waiters get the outcome `.unknown`, because the next leader may still
-    /// commit their entries.
-    func end(answers: Bool) {
+    /// Ends the term. If `notifiesWaiters` is true, all waiters get the outcome `.unknown`, because the next leader may
+    /// still commit their entries.
+    func end(notifiesWaiters: Bool) {
         isActive = false
         readBarriers = ReadBarriers()
         tasks.take()?.stop()
-        queueService.take()?.close(answers: answers)
-        for waiter in waiters.takeAll() where answers { waiter.target.onCommitOutcome(ticket: waiter.ticket, .unknown) }
+        queueService.take()?.close(notifiesWaiters: notifiesWaiters)
+        for waiter in waiters.takeAll() where notifiesWaiters {
+            waiter.target.onCommitOutcome(ticket: waiter.ticket, .unknown)
+        }
     }
 }

@@ -20,8 +20,8 @@ package protocol QueueService: AnyObject {
     /// Called before the leader appends a command, whoever has proposed it.
     func willPropose(_ command: Command)
     func onApplied(_ changes: BrokerChanges)
-    /// Stops the service at the end of the term. If `answers` is true, waiting clients get a response.
-    func close(answers: Bool)
+    /// Stops the service at the end of the term. If `notifiesWaiters` is true, waiting clients get a response.
+    func close(notifiesWaiters: Bool)
 }
 
 package protocol QueueServiceFactory: AnyObject {

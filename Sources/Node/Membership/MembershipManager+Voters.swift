@@ -66,7 +66,7 @@ extension MembershipManager {
         let voters = consensus.raft.membership.voters.filter { $0 != context.node.rawValue }.map { voter in
             VoterMonitor.Observation(
                 node: NodeID(voter), isConnected: consensus.raft.isConnected(voter),
-                answers: consensus.raft.isRecentlyActive(voter),
+                isResponsive: consensus.raft.isRecentlyActive(voter),
                 matched: consensus.raft.progress(of: voter)?.matched ?? 0)
         }
         let hasChanged = voterMonitor.update(

@@ -68,33 +68,34 @@ package final class MembershipManager {
     /// reason.
     func change(
         _ change: MembershipChange, record: MemberRecord?, level: ClusterLevel?, by leader: Leader?,
-        _ answer: @escaping (ChangeOutcome) -> Void
+        _ respond: @escaping (ChangeOutcome) -> Void
     ) {
-        guard let leader else { return answer(.refused(consensus.raft.refusal(of: change) ?? .notReady)) }
+        guard let leader else { return respond(.refused(consensus.raft.refusal(of: change) ?? .notReady)) }
         leader.flushOpenEntry()
         // A voter needs a recorded data directory. Otherwise another machine with the same id could vote in its place.
         if case .promote(let member) = change, consensus.raft.refusal(of: change) == nil,
             let progress = consensus.raft.progress(of: member), configuration.record(of: member).incarnation == 0
         {
-            return answer(.refused(.notCaughtUp(matched: progress.matched, last: leader.tailIndex)))
+            return respond(.refused(.notCaughtUp(matched: progress.matched, last: leader.tailIndex)))
         }
         let records = record.map(configuration.records(with:)) ?? configuration.records
         switch propose(change, records: records, level: level, by: leader) {
-        case .refused(.alreadyMember): confirm(.alreadyMember, by: leader, answer)
-        case .refused(.unknownMember): confirm(.unknownMember, by: leader, answer)
-        case .refused(let refusal): answer(.refused(refusal))
+        case .refused(.alreadyMember): confirm(.alreadyMember, by: leader, respond)
+        case .refused(.unknownMember): confirm(.unknownMember, by: leader, respond)
+        case .refused(let refusal): respond(.refused(refusal))
         case .accepted(let position, _):
-            leader.wait(for: position.index, waiter: ChangeWaiter(answer), ticket: position.index)
+            leader.wait(for: position.index, waiter: ChangeWaiter(respond), ticket: position.index)
             consensus.drain()
         }
     }
 
     /// Reports `refusal` only after a read barrier has confirmed leadership: a deposed leader's member list may be
     /// stale.
-    private func confirm(_ refusal: ChangeRefusalReason, by leader: Leader, _ answer: @escaping (ChangeOutcome) -> Void)
-    {
+    private func confirm(
+        _ refusal: ChangeRefusalReason, by leader: Leader, _ respond: @escaping (ChangeOutcome) -> Void
+    ) {
         leader.readBarrier { [unowned self] isCurrent in
-            answer(.refused(isCurrent ? refusal : .notLeader(leader: consensus.raft.leader)))
+            respond(.refused(isCurrent ? refusal : .notLeader(leader: consensus.raft.leader)))
         }
     }
 
@@ -136,14 +137,14 @@ package final class MembershipManager {
 }
 
 private final class ChangeWaiter: CommitWaiter {
-    private let answer: (ChangeOutcome) -> Void
+    private let respond: (ChangeOutcome) -> Void
 
-    init(_ answer: @escaping (ChangeOutcome) -> Void) { self.answer = answer }
+    init(_ respond: @escaping (ChangeOutcome) -> Void) { self.respond = respond }
 
     func onCommitOutcome(ticket: UInt64, _ outcome: CommitOutcome) {
         switch outcome {
-        case .applied: answer(.committed(index: ticket))
-        case .unknown: answer(.unknown)
+        case .applied: respond(.committed(index: ticket))
+        case .unknown: respond(.unknown)
         }
     }
 }

@@ -38,13 +38,13 @@ struct VoterMonitor {
     struct Observation {
         let node: NodeID
         let isConnected: Bool
-        let answers: Bool
+        let isResponsive: Bool
         /// Log index up to which the voter has the leader's entries on disk.
         let matched: UInt64
     }
 
     private struct Watch {
-        var answeredAt: Int64?
+        var repliedAt: Int64?
         /// Latest time at which the voter had all committed entries; nil after a disconnection, until it has caught up.
         var caughtUpAt: Int64?
         /// Commit index that the voter has to reach next, and the time at which this was the leader's commit index.
@@ -66,19 +66,19 @@ struct VoterMonitor {
         for voter in voters {
             // A new leader begins with the view of its predecessor.
             var watch = earlier[voter.node] ?? Watch(
-                answeredAt: status.offline.contains(voter.node) ? nil : now,
+                repliedAt: status.offline.contains(voter.node) ? nil : now,
                 caughtUpAt: status.outOfSync.contains(voter.node) ? nil : now, goal: (commit, now))
-            if voter.answers {
-                watch.answeredAt = now
+            if voter.isResponsive {
+                watch.repliedAt = now
                 if voter.matched >= watch.goal.index {
                     watch.caughtUpAt = voter.matched >= commit ? now : watch.goal.time
                     watch.goal = (commit, now)
                 }
             }
-            let isOffline = now - (watch.answeredAt ?? .min / 2) > Self.offlineTimeoutMilliseconds
+            let isOffline = now - (watch.repliedAt ?? .min / 2) > Self.offlineTimeoutMilliseconds
             if isOffline { next.offline.append(voter.node) }
             if isOffline || !voter.isConnected { (watch.caughtUpAt, watch.goal) = (nil, (commit, now)) }
-            if !voter.answers || now - (watch.caughtUpAt ?? .min / 2) > Self.lagMilliseconds {
+            if !voter.isResponsive || now - (watch.caughtUpAt ?? .min / 2) > Self.lagMilliseconds {
                 next.outOfSync.append(voter.node)
             }
             watches[voter.node] = watch

@@ -53,8 +53,8 @@ final class LogReader {
     /// Finds the bytes of `ranges` for a client: in memory if the entries are recent, otherwise as parts of files.
     /// Bytes from files are verified each time before they are sent. Damaged entries are not sent, and their repair
     /// begins.
-    func open(_ ranges: [StoredRange], _ answer: @escaping (StoredRead) -> Void) {
-        withPositions(of: uncached(ranges)) { [unowned self] _ in openLocated(ranges, answer) }
+    func open(_ ranges: [StoredRange], _ respond: @escaping (StoredRead) -> Void) {
+        withPositions(of: uncached(ranges)) { [unowned self] _ in openLocated(ranges, respond) }
     }
 
     /// Log indexes of the entries whose positions must be loaded to read `ranges`; empty if all entries are in memory.
@@ -63,11 +63,11 @@ final class LogReader {
         ranges.contains { !isInMemory($0.index) } ? ranges.map { $0.index } : []
     }
 
-    private func openLocated(_ ranges: [StoredRange], _ answer: @escaping (StoredRead) -> Void) {
+    private func openLocated(_ ranges: [StoredRange], _ respond: @escaping (StoredRead) -> Void) {
         let read = StoredRead(ranges)
         for range in ranges { locate(range, for: read) }
         read.entries.sort { $0.index < $1.index }
-        verify(read, from: 0, answer)
+        verify(read, from: 0, respond)
     }
 
     private func locate(_ range: StoredRange, for read: StoredRead) {
@@ -82,13 +82,13 @@ final class LogReader {
         }
     }
 
-    private func verify(_ read: StoredRead, from start: Int, _ answer: @escaping (StoredRead) -> Void) {
+    private func verify(_ read: StoredRead, from start: Int, _ respond: @escaping (StoredRead) -> Void) {
         guard start < read.entries.count else {
             // If an entry was deleted meanwhile, its file may hold other entries by now.
             for entry in read.entries where !storage.log.holds(entry) {
                 read.unreadable.insert(entry.index)
             }
-            return answer(read)
+            return respond(read)
         }
         var end = start
         var byteCount = 0
@@ -103,40 +103,40 @@ final class LogReader {
                 read.unreadable.insert(index)
                 suspect(index)
             }
-            verify(read, from: end, answer)
+            verify(read, from: end, respond)
         }
     }
 
-    /// Reads the bytes of `range`. `answer` gets nil if they cannot be read now. If they are in memory, `answer` is
+    /// Reads the bytes of `range`. `respond` gets nil if they cannot be read now. If they are in memory, `respond` is
     /// called before this function returns.
-    func read(_ range: StoredRange, _ answer: @escaping (ByteSlice?) -> Void) {
-        withPositions(of: uncached([range])) { [unowned self] _ in readLocated(range, answer) }
+    func read(_ range: StoredRange, _ respond: @escaping (ByteSlice?) -> Void) {
+        withPositions(of: uncached([range])) { [unowned self] _ in readLocated(range, respond) }
     }
 
-    /// Reads the timestamp of entry `index`, in milliseconds since 1970. `answer` gets nil if the entry is deleted or
+    /// Reads the timestamp of entry `index`, in milliseconds since 1970. `respond` gets nil if the entry is deleted or
     /// unreadable.
-    func readTime(ofEntry index: UInt64, _ answer: @escaping (Int64?) -> Void) {
-        if let entry = storage.cache.entry(index) { return answer(entry.timestamp) }
+    func readTime(ofEntry index: UInt64, _ respond: @escaping (Int64?) -> Void) {
+        if let entry = storage.cache.entry(index) { return respond(entry.timestamp) }
         withPositions(of: [index]) { [unowned self] _ in
-            guard let location = storage.log.location(of: index) else { return answer(nil) }
-            storage.readEntry(location) { answer($0?.timestamp) }
+            guard let location = storage.log.location(of: index) else { return respond(nil) }
+            storage.readEntry(location) { respond($0?.timestamp) }
         }
     }
 
     /// Like `read`, but reads only `range` from the disk instead of the whole entry, which may hold batches of many
     /// queues. Only the batch checksums are verified. They cover the records, but not the leader epoch in the batch
     /// header.
-    func readRecords(_ range: StoredRange, _ answer: @escaping (ByteSlice?) -> Void) {
+    func readRecords(_ range: StoredRange, _ respond: @escaping (ByteSlice?) -> Void) {
         withPositions(of: uncached([range])) { [unowned self] _ in
             guard storage.cache.entry(range.index) == nil, let location = storage.log.location(of: range.index),
                 range.position + range.length <= location.payloadLength
-            else { return readLocated(range, answer) }
+            else { return readLocated(range, respond) }
             let offset = location.payloadOffset + UInt64(range.position)
             storage.readBytes(location.file, offset: offset, count: range.length) { [unowned self] bytes in
                 guard let bytes, storage.log.holds(location), Self.isIntact(bytes, range) else {
-                    return read(range, answer)
+                    return read(range, respond)
                 }
-                answer(bytes)
+                respond(bytes)
             }
         }
     }
@@ -157,23 +157,23 @@ final class LogReader {
         return next == range.nextOffset
     }
 
-    private func readLocated(_ range: StoredRange, _ answer: @escaping (ByteSlice?) -> Void) {
+    private func readLocated(_ range: StoredRange, _ respond: @escaping (ByteSlice?) -> Void) {
         let read = StoredRead([range])
         locate(range, for: read)
         if let location = read.entries.first {
             return storage.readEntry(location) { [unowned self] entry in
-                guard storage.log.holds(location) else { return answer(nil) }
+                guard storage.log.holds(location) else { return respond(nil) }
                 guard let payload = entry?.payload.first else {
                     suspect(location.index)
-                    return answer(nil)
+                    return respond(nil)
                 }
-                answer(payload.slice(range.position, range.length))
+                respond(payload.slice(range.position, range.length))
             }
         }
-        guard let pieces = read.pieces(of: 0..<1) else { return answer(nil) }
+        guard let pieces = read.pieces(of: 0..<1) else { return respond(nil) }
         var writer = ByteWriter(capacity: range.length)
         for case .memory(let slice) in pieces { writer.bytes(slice) }
-        answer(writer.finish())
+        respond(writer.finish())
     }
 
     // MARK: Entry positions

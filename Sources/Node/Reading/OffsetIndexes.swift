@@ -72,8 +72,8 @@ struct OffsetIndexes {
     }
 }
 
-/// Request for a partition's index rows in one segment. `answer` gets nil if they cannot be read now.
+/// Request for a partition's index rows in one segment. `respond` gets nil if they cannot be read now.
 struct OffsetIndexWaiter {
     let partition: PartitionKey
-    let answer: (OffsetIndexSlices?) -> Void
+    let respond: (OffsetIndexSlices?) -> Void
 }

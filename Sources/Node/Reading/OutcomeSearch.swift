@@ -29,7 +29,7 @@ final class OutcomeSearch {
     private let name: RecordIdentity
     /// The record's offset, if it is already known. The search then only finds the log entry that has the record.
     private let known: Int64?
-    private let answer: (Result) -> Void
+    private let respond: (Result) -> Void
     /// Batches from this offset on have been searched.
     private var offset: Int64
     private var bytesLeft: Int
@@ -39,7 +39,7 @@ final class OutcomeSearch {
 
     init(
         _ reader: PartitionReader, _ name: RecordIdentity, below offset: Int64, bytes: Int, known: Int64? = nil,
-        _ answer: @escaping (Result) -> Void
+        _ respond: @escaping (Result) -> Void
     ) {
         self.reader = reader
         self.name = name
@@ -47,23 +47,23 @@ final class OutcomeSearch {
         cursor = PartitionCursor(reader, name.key, at: offset)
         bytesLeft = bytes
         self.known = known
-        self.answer = answer
+        self.respond = respond
     }
 
     func run() { StepLoop.run(step) }
 
     private func step(_ loop: StepLoop) {
         guard let partition = reader.machine.broker.partition(name.key) else {
-            return answer(.open(.deleted(logStart: offset)))
+            return respond(.open(.deleted(logStart: offset)))
         }
         // Compaction may have removed records before offset `begun`. Below it, a missing record would prove nothing.
         let begun = partition.cleaning.begun
-        if known == nil, begun > 0, offset <= begun { return answer(.open(.deleted(logStart: begun))) }
+        if known == nil, begun > 0, offset <= begun { return respond(.open(.deleted(logStart: begun))) }
         if offset <= partition.logStartOffset {
-            return answer(offset == 0 ? .absent(offset: 0) : .open(.deleted(logStart: partition.logStartOffset)))
+            return respond(offset == 0 ? .absent(offset: 0) : .open(.deleted(logStart: partition.logStartOffset)))
         }
         if known == nil, bytesLeft <= 0 || reads + cursor.indexLoads >= Self.maximumReads {
-            return answer(.open(.bound(offset: offset)))
+            return respond(.open(.bound(offset: offset)))
         }
         cursor.offset = offset - 1
         cursor.locate { [self] location in
@@ -87,7 +87,7 @@ final class OutcomeSearch {
     }
 
     private func onUnreadable(_ loop: StepLoop) {
-        if isDeleted { loop.next() } else { answer(.open(.unreadable(offset: offset))) }
+        if isDeleted { loop.next() } else { respond(.open(.unreadable(offset: offset))) }
     }
 
     private var isDeleted: Bool {
@@ -99,14 +99,14 @@ final class OutcomeSearch {
         do {
             headers = try Self.headers(bytes)
         } catch {
-            return answer(.open(.unreadable(offset: offset)))
+            return respond(.open(.unreadable(offset: offset)))
         }
         for header in headers.reversed() where header.baseOffset < offset {
             switch finding(header) {
             case .record(let offset):
                 return conclude(offset, range.index)
             case .older:
-                if isWhole(from: header.lastOffset + 1) { return answer(.absent(offset: header.baseOffset)) }
+                if isWhole(from: header.lastOffset + 1) { return respond(.absent(offset: header.baseOffset)) }
                 // Compaction may have removed the record, so its absence proves nothing. The next `step` reports
                 // `.deleted`.
                 offset = header.baseOffset
@@ -124,8 +124,8 @@ final class OutcomeSearch {
     }
 
     private func conclude(_ found: Int64, _ index: UInt64) {
-        guard let term = reader.term(at: index) else { return answer(.open(.unreadable(offset: found))) }
-        answer(.found(offset: found, entry: Position(index: index, term: term)))
+        guard let term = reader.term(at: index) else { return respond(.open(.unreadable(offset: found))) }
+        respond(.found(offset: found, entry: Position(index: index, term: term)))
     }
 
     private static func headers(_ bytes: ByteSlice) throws(RecordError) -> [RecordBatchHeader] {

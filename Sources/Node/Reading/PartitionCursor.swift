@@ -28,19 +28,19 @@ final class PartitionCursor {
     }
 
     /// Locates about `maximumBytes` of batches from `offset` on, but at least one range.
-    func locate(before end: Int64 = .max, maximumBytes: Int = 0, _ answer: @escaping (Location) -> Void) {
+    func locate(before end: Int64 = .max, maximumBytes: Int = 0, _ respond: @escaping (Location) -> Void) {
         var ranges: [StoredRange] = []
         switch reader.locate(
             key, from: offset, before: end, maximumBytes: maximumBytes, held: offsetIndex, into: &ranges)
         {
-        case .found: answer(.found(ranges))
-        case .atEnd, .outOfRange, .unknownPartition: answer(.absent)
+        case .found: respond(.found(ranges))
+        case .atEnd, .outOfRange, .unknownPartition: respond(.absent)
         case .missing(let place):
             indexLoads += 1
             reader.loadOffsetIndex(key, at: place) { [self] loaded in
-                guard let loaded, loaded.holds(offset) else { return answer(.unreadable) }
+                guard let loaded, loaded.holds(offset) else { return respond(.unreadable) }
                 offsetIndex = loaded
-                locate(before: end, maximumBytes: maximumBytes, answer)
+                locate(before: end, maximumBytes: maximumBytes, respond)
             }
         }
     }
@@ -48,16 +48,16 @@ final class PartitionCursor {
     /// Locates the range with the batch at `offset` without the disk; nil if the index in memory does not have it.
     func locateInMemory() -> StoredRange? { reader.locateInMemory(key, at: offset, held: offsetIndex) }
 
-    /// Reads `ranges` one after the other. `answer` gets nil if a range is deleted or unreadable now. For
+    /// Reads `ranges` one after the other. `respond` gets nil if a range is deleted or unreadable now. For
     /// `needsOnlyRecords`, see `LogReader.readRecords`.
-    func read(_ ranges: [StoredRange], needsOnlyRecords: Bool = false, _ answer: @escaping ([ByteSlice]?) -> Void) {
+    func read(_ ranges: [StoredRange], needsOnlyRecords: Bool = false, _ respond: @escaping ([ByteSlice]?) -> Void) {
         let entries = reader.entries
         var pieces: [ByteSlice] = []
         StepLoop.run { loop in
-            guard pieces.count < ranges.count else { return answer(pieces) }
+            guard pieces.count < ranges.count else { return respond(pieces) }
             let range = ranges[pieces.count]
             let keep = { (bytes: ByteSlice?) in
-                guard let bytes else { return answer(nil) }
+                guard let bytes else { return respond(nil) }
                 pieces.append(bytes)
                 loop.next()
             }

@@ -26,19 +26,19 @@ extension PartitionReader {
     private static let browsedRanges = 128
 
     /// Reads the batches for the first `count` offsets of the non-empty range `offsets`; with `fromEnd`, for the last
-    /// `count`. The size limit of one read may shorten the result. `answer` gets nil if the batches are deleted or
+    /// `count`. The size limit of one read may shorten the result. `respond` gets nil if the batches are deleted or
     /// cannot be read now.
     package func browse(
         _ key: PartitionKey, _ offsets: Range<Int64>, fromEnd: Bool, count: Int,
-        _ answer: @escaping (BrowsedBatches?) -> Void
+        _ respond: @escaping (BrowsedBatches?) -> Void
     ) {
         let cursor = PartitionCursor(self, key, at: fromEnd ? offsets.upperBound - 1 : offsets.lowerBound)
         cursor.locate { location in
-            guard case .found = location else { return answer(nil) }
+            guard case .found = location else { return respond(nil) }
             let (ranges, covered) = Self.collect(offsets, fromEnd: fromEnd, count: count, cursor)
-            guard !ranges.isEmpty else { return answer(nil) }
+            guard !ranges.isEmpty else { return respond(nil) }
             cursor.read(ranges, needsOnlyRecords: true) { pieces in
-                answer(pieces.map {
+                respond(pieces.map {
                     let stretch = RangeReader.Stretch(ranges: ranges, bytes: $0, nextOffset: covered.upperBound)
                     return BrowsedBatches(offsets: covered, stretch: stretch)
                 })

@@ -13,17 +13,17 @@ extension PartitionReader {
     /// Finds the first range from `offset` on with a record at or after `timestamp`, in milliseconds since 1970.
     package func search(
         _ key: PartitionKey, reaching timestamp: Int64, from offset: Int64,
-        _ answer: @escaping (SearchOutcome) -> Void
+        _ respond: @escaping (SearchOutcome) -> Void
     ) {
-        search(key, reaching: timestamp, from: offset, latest: nil) { outcome, _ in answer(outcome) }
+        search(key, reaching: timestamp, from: offset, latest: nil) { outcome, _ in respond(outcome) }
     }
 
     /// Finds the first range from `offset` on that has the largest timestamp.
     package func searchMaximumTimestamp(
-        _ key: PartitionKey, from offset: Int64, _ answer: @escaping (SearchOutcome) -> Void
+        _ key: PartitionKey, from offset: Int64, _ respond: @escaping (SearchOutcome) -> Void
     ) {
-        guard let timestamp = machine.broker.partition(key)?.maxTimestamp() else { return answer(.none) }
-        search(key, maximum: timestamp, from: offset, answer)
+        guard let timestamp = machine.broker.partition(key)?.maxTimestamp() else { return respond(.none) }
+        search(key, maximum: timestamp, from: offset, respond)
     }
 
     /// Finds the first range of batches from `offset` on that may have a record with `timestamp`. The first call passes
@@ -31,28 +31,28 @@ extension PartitionReader {
     /// calls itself with the next smaller timestamp.
     private func search(
         _ key: PartitionKey, maximum timestamp: Int64, from offset: Int64,
-        _ answer: @escaping (SearchOutcome) -> Void
+        _ respond: @escaping (SearchOutcome) -> Void
     ) {
         search(key, reaching: timestamp, from: offset, latest: nil) { [unowned self] outcome, latest in
-            guard case .none = outcome else { return answer(outcome) }
+            guard case .none = outcome else { return respond(outcome) }
             let candidates = [latest, machine.broker.partition(key)?.maxTimestamp(below: timestamp)]
-            guard let next = candidates.compactMap({ $0 }).max(), next < timestamp else { return answer(.none) }
-            search(key, maximum: next, from: offset, answer)
+            guard let next = candidates.compactMap({ $0 }).max(), next < timestamp else { return respond(.none) }
+            search(key, maximum: next, from: offset, respond)
         }
     }
 
     /// Searches for `timestamp` from offset `start` on. `held` is the part of the offset index that was just loaded.
-    /// `latest` is the largest timestamp in the index files searched so far; `answer` gets its final value.
+    /// `latest` is the largest timestamp in the index files searched so far; `respond` gets its final value.
     private func search(
         _ key: PartitionKey, reaching timestamp: Int64, from start: Int64, latest: Int64?, held: OffsetIndex? = nil,
-        _ answer: @escaping (SearchOutcome, Int64?) -> Void
+        _ respond: @escaping (SearchOutcome, Int64?) -> Void
     ) {
         var offset = start
         var latest = latest
         while let partition = machine.broker.partition(key) {
             switch partition.search(reaching: timestamp, from: offset) {
-            case .found(let range): return answer(.found(range), latest)
-            case .none: return answer(.none, latest)
+            case .found(let range): return respond(.found(range), latest)
+            case .none: return respond(.none, latest)
             case .sealed(let place):
                 let held = held.flatMap { $0.holds(place.offset) ? $0 : nil }
                 guard let offsetIndex = held ?? recentOffsetIndexes(of: key, at: place) else {
@@ -60,19 +60,19 @@ extension PartitionReader {
                         // Missing rows are no error if their records were deleted meanwhile.
                         let logStart = machine.broker.partition(key)?.logStartOffset
                         if offsetIndex == nil, let logStart, logStart <= place.offset {
-                            return answer(.unreadable, latest)
+                            return respond(.unreadable, latest)
                         }
-                        search(key, reaching: timestamp, from: place.offset, latest: latest, held: offsetIndex, answer)
+                        search(key, reaching: timestamp, from: place.offset, latest: latest, held: offsetIndex, respond)
                     }
                 }
                 if let range = offsetIndex.range(reaching: timestamp, from: place.offset) {
-                    return answer(.found(range), latest)
+                    return respond(.found(range), latest)
                 }
                 let newest = offsetIndex.maxTimestamp(from: place.offset)
                 latest = max(latest ?? newest, newest)
                 offset = offsetIndex.endOffset
             }
         }
-        answer(.none, latest)
+        respond(.none, latest)
     }
 }

@@ -45,18 +45,18 @@ package final class PartitionReader {
     // MARK: Reading batches
 
     /// Finds the bytes of `ranges` for a client, in memory or as parts of files; see `LogReader.open`.
-    package func open(_ ranges: [StoredRange], _ answer: @escaping (StoredRead) -> Void) {
-        entries.open(ranges, answer)
+    package func open(_ ranges: [StoredRange], _ respond: @escaping (StoredRead) -> Void) {
+        entries.open(ranges, respond)
     }
 
-    /// Reads the bytes of `range`. `answer` gets nil if they cannot be read now. If they are in memory, `answer` is
+    /// Reads the bytes of `range`. `respond` gets nil if they cannot be read now. If they are in memory, `respond` is
     /// called before this function returns.
-    package func read(_ range: StoredRange, _ answer: @escaping (ByteSlice?) -> Void) { entries.read(range, answer) }
+    package func read(_ range: StoredRange, _ respond: @escaping (ByteSlice?) -> Void) { entries.read(range, respond) }
 
-    /// Reads the timestamp of entry `index`, in milliseconds since 1970. `answer` gets nil if the entry is deleted or
+    /// Reads the timestamp of entry `index`, in milliseconds since 1970. `respond` gets nil if the entry is deleted or
     /// unreadable.
-    package func readTime(ofEntry index: UInt64, _ answer: @escaping (Int64?) -> Void) {
-        entries.readTime(ofEntry: index, answer)
+    package func readTime(ofEntry index: UInt64, _ respond: @escaping (Int64?) -> Void) {
+        entries.readTime(ofEntry: index, respond)
     }
 
     /// Whether `range` can be read without the disk.
@@ -171,24 +171,25 @@ package final class PartitionReader {
         return nil
     }
 
-    /// Reads the index rows that cover `place.offset`. `answer` gets nil if the rows are deleted or cannot be read now.
+    /// Reads the index rows that cover `place.offset`. `respond` gets nil if the rows are deleted or cannot be read
+    /// now.
     package func loadOffsetIndex(
-        _ key: PartitionKey, at place: SealedIndexLocation, _ answer: @escaping (OffsetIndex?) -> Void
+        _ key: PartitionKey, at place: SealedIndexLocation, _ respond: @escaping (OffsetIndex?) -> Void
     ) {
-        loadOffsetIndex(key, by: segments(of: key, at: place), answer)
+        loadOffsetIndex(key, by: segments(of: key, at: place), respond)
     }
 
     private func loadOffsetIndex(
-        _ key: PartitionKey, by begun: SegmentSearch, _ answer: @escaping (OffsetIndex?) -> Void
+        _ key: PartitionKey, by begun: SegmentSearch, _ respond: @escaping (OffsetIndex?) -> Void
     ) {
         var search = begun
-        if let offsetIndex = cachedOffsetIndex(of: key, &search) { return answer(offsetIndex) }
-        guard let segment = search.next.flatMap(storedSegment) else { return answer(nil) }
+        if let offsetIndex = cachedOffsetIndex(of: key, &search) { return respond(offsetIndex) }
+        guard let segment = search.next.flatMap(storedSegment) else { return respond(nil) }
         let waiter = OffsetIndexWaiter(partition: key) { [unowned self] found in
-            guard let found else { return answer(nil) }
-            if let offsetIndex = found.offsetIndex(holding: search.offset) { return answer(offsetIndex) }
+            guard let found else { return respond(nil) }
+            if let offsetIndex = found.offsetIndex(holding: search.offset) { return respond(offsetIndex) }
             search.missed(found, in: segment)
-            loadOffsetIndex(key, by: search, answer)
+            loadOffsetIndex(key, by: search, respond)
         }
         if segment.isSealed, segment.hasOffsetIndex {
             lookUp(segment, for: waiter)
@@ -210,11 +211,11 @@ package final class PartitionReader {
     ) {
         if let result {
             offsetIndex.cache.insert(result, .init(segment, waiter.partition))
-            return waiter.answer(result)
+            return waiter.respond(result)
         }
         guard let current = storedSegment(of: segment.first), current.isSealed, current.last == segment.last,
             current.chain == segment.chain
-        else { return waiter.answer(nil) }
+        else { return waiter.respond(nil) }
         if current.hasOffsetIndex {
             storage.log.onOffsetIndexDamaged(first: segment.first)
             entries.reportDamagedIndex(first: segment.first)
@@ -225,7 +226,7 @@ package final class PartitionReader {
     /// Makes index rows from the segment's entries, on the reader thread: consumers must not wait for background jobs.
     private func build(_ segment: StoredSegment, for waiter: OffsetIndexWaiter) {
         let range = OffsetIndexes.Range(segment)
-        if !offsetIndex.hasWaiters(for: range), offsetIndex.isUnreadable(segment) { return waiter.answer(nil) }
+        if !offsetIndex.hasWaiters(for: range), offsetIndex.isUnreadable(segment) { return waiter.respond(nil) }
         guard offsetIndex.add(waiter, for: range) else { return }
         let build = OffsetIndexBuilder(segment: segment)
         storage.lookUp(build.make) { [unowned self] result in
@@ -236,7 +237,7 @@ package final class PartitionReader {
             for waiter in offsetIndex.takeWaiters(for: range) {
                 let found = build.offsetIndex.value?.slices(of: waiter.partition)
                 if let found, segment.isSealed { offsetIndex.cache.insert(found, .init(segment, waiter.partition)) }
-                waiter.answer(found)
+                waiter.respond(found)
             }
         }
     }

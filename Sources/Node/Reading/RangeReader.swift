@@ -44,21 +44,21 @@ package final class RangeReader {
     /// Continues at a later offset. The next read may still return some batches before it.
     func skip(to offset: Int64) { cursor.offset = max(cursor.offset, offset) }
 
-    /// Reads about `maximumBytes`, but at least one range. `answer` gets nil if the batches are deleted or unreadable
+    /// Reads about `maximumBytes`, but at least one range. `respond` gets nil if the batches are deleted or unreadable
     /// now.
-    package func next(maximumBytes: Int, maximumRanges: Int = .max, _ answer: @escaping (Stretch?) -> Void) {
+    package func next(maximumBytes: Int, maximumRanges: Int = .max, _ respond: @escaping (Stretch?) -> Void) {
         cursor.locate(before: end, maximumBytes: maximumBytes) { [self] location in
-            guard case .found(let ranges) = location else { return answer(nil) }
+            guard case .found(let ranges) = location else { return respond(nil) }
             let last = ranges[0].baseOffset + Self.maximumSpan
-            read(Array(ranges.prefix(maximumRanges).prefix { $0.nextOffset <= last || $0 == ranges[0] }), answer)
+            read(Array(ranges.prefix(maximumRanges).prefix { $0.nextOffset <= last || $0 == ranges[0] }), respond)
         }
     }
 
-    private func read(_ ranges: [StoredRange], _ answer: @escaping (Stretch?) -> Void) {
+    private func read(_ ranges: [StoredRange], _ respond: @escaping (Stretch?) -> Void) {
         cursor.read(ranges, needsOnlyRecords: needsOnlyRecords) { [self] bytes in
-            guard let bytes else { return answer(nil) }
+            guard let bytes else { return respond(nil) }
             cursor.offset = min(ranges[ranges.count - 1].nextOffset, end)
-            answer(Stretch(ranges: ranges, bytes: bytes, nextOffset: cursor.offset))
+            respond(Stretch(ranges: ranges, bytes: bytes, nextOffset: cursor.offset))
         }
     }
 }

@@ -25,7 +25,7 @@ package enum SearchEnd: Hashable, Sendable {
     case unreadable(offset: Int64)
 }
 
-package enum OutcomeAnswer: Hashable, Sendable {
+package enum OutcomeResponse: Hashable, Sendable {
     /// The record's outcome, based on at least all entries through log index `commit`.
     case known(RecordOutcome, commit: UInt64)
     case unknownPartition

@@ -5,19 +5,19 @@ extension Replica {
     /// the broker's state does not tell, up to `searchBytes` of the partition are searched, from the newest batch on.
     package func outcome(
         topic: String, partition: UInt32, producer: ProducerIdentity, sequence: Int32, searchBytes: Int,
-        _ answer: @escaping (OutcomeAnswer) -> Void
+        _ respond: @escaping (OutcomeResponse) -> Void
     ) {
         context.metrics.outcomeQueries += 1
         readBarrier { [unowned self] isCurrent in
-            guard isCurrent, let leader else { return answer(.notLeading) }
-            guard let number = broker.topicNumber(named: topic) else { return answer(.unknownPartition) }
+            guard isCurrent, let leader else { return respond(.notLeading) }
+            guard let number = broker.topicNumber(named: topic) else { return respond(.unknownPartition) }
             let name = RecordIdentity(
                 key: PartitionKey(topic: number, partition: partition), producer: producer, sequence: sequence)
             guard let trace = broker.trace(name, admission: leader.admission) else {
-                return answer(.unknownPartition)
+                return respond(.unknownPartition)
             }
             let commit = appliedIndex
-            let done = { answer(.known($0, commit: commit)) }
+            let done = { respond(.known($0, commit: commit)) }
             switch trace {
             case .stored(let offset):
                 OutcomeSearch(reader, name, below: offset + 1, bytes: searchBytes, known: offset) {

@@ -19,7 +19,7 @@ package final class TimestampLookup {
     private let key: PartitionKey
     /// Earliest timestamp to find, in milliseconds since 1970; nil to find the record with the largest timestamp.
     private let timestamp: Int64?
-    private let answer: (Outcome) -> Void
+    private let respond: (Outcome) -> Void
     /// Record with the largest timestamp so far, if that is what the client asks for.
     private var latest: TimestampedOffset?
 
@@ -27,24 +27,24 @@ package final class TimestampLookup {
     /// much data.
     package init(
         _ replica: Replica, _ key: PartitionKey, reaching timestamp: Int64?, schedule: @escaping Scheduler = { $0 {} },
-        _ answer: @escaping (Outcome) -> Void
+        _ respond: @escaping (Outcome) -> Void
     ) {
         self.replica = replica
         self.schedule = schedule
         self.key = key
         self.timestamp = timestamp
-        self.answer = answer
+        self.respond = respond
     }
 
-    /// Starts the lookup. `answer` is not called if `schedule` drops a job.
+    /// Starts the lookup. `respond` is not called if `schedule` drops a job.
     package func run() { search(from: 0) }
 
     private func search(from offset: Int64) {
         let onFound = { [self] (outcome: SearchOutcome) in
             switch outcome {
             case .found(let range): schedule { self.read(range, $0) }
-            case .none: answer(latest.map { .found($0) } ?? .none)
-            case .unreadable: answer(.unreadable)
+            case .none: respond(latest.map { .found($0) } ?? .none)
+            case .unreadable: respond(.unreadable)
             }
         }
         if let timestamp {
@@ -58,7 +58,7 @@ package final class TimestampLookup {
         replica.reader.read(range) { [self] bytes in
             guard let bytes, let start = replica.broker.partition(key)?.logStartOffset else {
                 done()
-                return answer(.unreadable)
+                return respond(.unreadable)
             }
             let search: @Sendable () -> TimestampedOffset? = { [timestamp] in
                 guard let timestamp else { return RecordSearch.latest(from: start, in: bytes) }
@@ -72,10 +72,10 @@ package final class TimestampLookup {
     }
 
     private func take(_ found: TimestampedOffset?, in range: StoredRange) {
-        if let found, timestamp != nil { return answer(.found(found)) }
+        if let found, timestamp != nil { return respond(.found(found)) }
         if let found, found.timestamp > latest?.timestamp ?? .min { latest = found }
         // If the record with `range.maxTimestamp` was deleted, a later range may have a newer record than `latest`.
-        if let latest, latest.timestamp >= range.maxTimestamp { return answer(.found(latest)) }
+        if let latest, latest.timestamp >= range.maxTimestamp { return respond(.found(latest)) }
         search(from: range.nextOffset)
     }
 }

@@ -92,10 +92,10 @@ final class LogRepair {
         // gone yet.
         if consensus.raft.isReceivingSnapshot, storage.log.damagedRanges.isEmpty { return }
         repair.follow(storage.log)
-        let answer = consensus.leaderID.flatMap { repair.answer(of: $0) }
+        let reply = consensus.leaderID.flatMap { repair.reply(of: $0) }
         let indexesWithoutTerm = storage.log.damagedRanges.compactMap(\.indexesWithoutTerm)
         consensus.raft.onDamage(
-            from: storage.log.damagedRanges.first?.first, isReplaceable: answer?.lacksEntries ?? false,
+            from: storage.log.damagedRanges.first?.first, isReplaceable: reply?.lacksEntries ?? false,
             guessed: indexesWithoutTerm.first.map {
                 $0.lowerBound...indexesWithoutTerm[indexesWithoutTerm.count - 1].upperBound
             })
@@ -114,31 +114,33 @@ final class LogRepair {
         guard let range = storage.log.damagedRanges.first else { return }
         switch repair.tick(range, milliseconds: context.settings.tickMilliseconds) {
         case .wait: break
-        case .ask: ask(range)
+        case .sendRequests: sendRequests(range)
         case .evaluate:
             recovery.skipDeletedDamage(range, repair)
             checkLoss(of: range)
-            repair.beginAttempt(hasAllAnswers: consensus.otherMembers.allSatisfy { repair.answer(of: $0) != nil })
-            ask(range)
+            repair.beginAttempt(hasAllReplies: consensus.otherMembers.allSatisfy { repair.reply(of: $0) != nil })
+            sendRequests(range)
         }
     }
 
-    private func ask(_ range: DamagedRange) {
-        var asked = consensus.otherMembers
+    private func sendRequests(_ range: DamagedRange) {
+        var recipients = consensus.otherMembers
         // The configuration entry that makes the leader a member may itself be damaged. So the leader is always asked.
-        if let leader = consensus.leaderID, leader != context.node, !asked.contains(leader) { asked.append(leader) }
-        let question = PeerFrame.repairRead(
+        if let leader = consensus.leaderID, leader != context.node, !recipients.contains(leader) {
+            recipients.append(leader)
+        }
+        let frame = PeerFrame.repairRead(
             first: repair.request?.next ?? range.first, last: storage.log.lastIndexToVerify(of: range))
-        for member in asked { consensus.send(question, to: member) }
+        for member in recipients { consensus.send(frame, to: member) }
         if let place = storage.log.location(of: range) { recheck(place) }
     }
 
     /// Stops the node if the damaged entries may be committed and no member can have a copy. If the voters are not
     /// known, because their list was in a damaged snapshot, the node waits instead.
     private func checkLoss(of range: DamagedRange) {
-        let answers = consensus.otherMembers.map { repair.answer(of: $0) }
+        let replies = consensus.otherMembers.map { repair.reply(of: $0) }
         let status = RepairTable.evaluate(
-            range.first...range.last, answers, voters: consensus.raft.membership.voters.count)
+            range.first...range.last, replies, voters: consensus.raft.membership.voters.count)
         guard repair.isLossConfirmed(status), case .lost(let first, let last) = status else { return }
         context.stop(.noCopyLeft(group: context.group, first: first, last: last))
     }
@@ -150,11 +152,11 @@ final class LogRepair {
         if first <= last, last > storage.log.flushedIndex, last <= storage.log.lastIndex { return }
         guard first <= last, first >= storage.log.firstIndex, last <= storage.log.lastIndex else {
             if last < storage.log.firstIndex { snapshots.renewForDamagedPeer() }
-            return consensus.send(.repairAnswer(first: first, .absent(base: storage.log.sharedBase)), to: peer)
+            return consensus.send(.repairReply(first: first, .absent(base: storage.log.sharedBase)), to: peer)
         }
         if let range = storage.log.damagedRanges.first(where: { $0.first <= last && first <= $0.last }) {
-            let answer = PeerFrame.RepairAnswer.damaged(first: range.first, last: range.last)
-            return consensus.send(.repairAnswer(first: first, answer), to: peer)
+            let reply = PeerFrame.RepairReply.damaged(first: range.first, last: range.last)
+            return consensus.send(.repairReply(first: first, reply), to: peer)
         }
         readCopies(of: first...last, [], byteCount: 0, for: peer)
     }
@@ -179,9 +181,9 @@ final class LogRepair {
         let left = context.settings.maximumRepairBytes - byteCount
         guard left > 0, let run = storage.log.readableRun(from: next, through: wanted.upperBound, maximumBytes: left)
         else {
-            let answer: PeerFrame.RepairAnswer =
+            let reply: PeerFrame.RepairReply =
                 copies.isEmpty ? .absent(base: storage.log.sharedBase) : .entries(copies)
-            return consensus.send(.repairAnswer(first: wanted.lowerBound, answer), to: peer)
+            return consensus.send(.repairReply(first: wanted.lowerBound, reply), to: peer)
         }
         storage.readEntries(run) { [unowned self] entries in
             // Sends nothing if the entries cannot be read: the peer asks again.
@@ -192,13 +194,13 @@ final class LogRepair {
 
     // MARK: Repairing
 
-    func onAnswer(first: UInt64, _ answer: PeerFrame.RepairAnswer, from peer: NodeID) {
+    func onReply(first: UInt64, _ reply: PeerFrame.RepairReply, from peer: NodeID) {
         // Replies do not count if the peer's data directory is not the one that the configuration names for this peer.
         // But the leader's replies always count, because this node's configuration may be damaged or outdated.
         if consensus.members.isUnknownPeer(peer), peer != consensus.leaderID { return }
-        if recovery.isProof(answer, first: first, from: peer) { return }
+        if recovery.isProof(reply, first: first, from: peer) { return }
         guard let request = repair.request(from: first) else { return }
-        switch answer {
+        switch reply {
         case .absent(let base):
             repair.record(.absent(base: base), of: peer)
             onDamageChanged()

@@ -10,7 +10,7 @@ struct Repair {
     /// count.
     private static let lossLimit = 3
 
-    enum Answer: Equatable {
+    enum Reply: Equatable {
         /// The member has sent copies, but they are not the entries that this node has lost.
         case mismatch
         /// The member never had the entries, or has deleted them. Its log begins after `base` (zero if unknown).
@@ -25,7 +25,7 @@ struct Repair {
     struct Request {
         let range: DamagedRange
         fileprivate(set) var copies: [LogEntry] = []
-        fileprivate(set) var answers: [NodeID: Answer] = [:]
+        fileprivate(set) var replies: [NodeID: Reply] = [:]
         fileprivate var ticks = 0
         fileprivate var lostAttempts = 0
 
@@ -38,14 +38,14 @@ struct Repair {
     private enum State {
         /// Nothing is damaged, or nobody was asked yet.
         case idle
-        case asking(Request)
+        case requesting(Request)
         /// Copies of all damaged entries have arrived. They are compared with this log's checksums, and then written.
         case writing(Request)
     }
 
     enum Step: Equatable {
         case wait
-        case ask
+        case sendRequests
         /// The timeout has passed: evaluate the replies, then ask all members again.
         case evaluate
     }
@@ -55,14 +55,14 @@ struct Repair {
     var request: Request? {
         switch state {
         case .idle: nil
-        case .asking(let request), .writing(let request): request
+        case .requesting(let request), .writing(let request): request
         }
     }
 
     var isWriting: Bool { if case .writing = state { true } else { false } }
 
-    func answer(of member: NodeID) -> Answer? { request?.answers[member] }
-    func isAbsent(at member: NodeID) -> Bool { if case .absent = answer(of: member) { true } else { false } }
+    func reply(of member: NodeID) -> Reply? { request?.replies[member] }
+    func isAbsent(at member: NodeID) -> Bool { if case .absent = reply(of: member) { true } else { false } }
 
     /// Forgets the copies and replies if the damaged range has changed, because it was repaired, truncated or deleted.
     mutating func follow(_ log: LogStore) {
@@ -74,22 +74,22 @@ struct Repair {
     mutating func tick(_ range: DamagedRange, milliseconds: Int) -> Step {
         switch state {
         case .writing: return .wait
-        case .asking(var request) where request.range == range:
+        case .requesting(var request) where request.range == range:
             request.ticks += 1
-            state = .asking(request)
+            state = .requesting(request)
             return request.ticks * milliseconds >= Self.attemptMilliseconds ? .evaluate : .wait
-        case .idle, .asking:
-            state = .asking(Request(range))
-            return .ask
+        case .idle, .requesting:
+            state = .requesting(Request(range))
+            return .sendRequests
         }
     }
 
     /// Resets the replies and the timeout for a new attempt. Keeps the copies received so far, unless every member has
-    /// replied without sending the rest (`hasAllAnswers`).
-    mutating func beginAttempt(hasAllAnswers: Bool) {
+    /// replied without sending the rest (`hasAllReplies`).
+    mutating func beginAttempt(hasAllReplies: Bool) {
         update { request in
-            if hasAllAnswers { request.copies = [] }
-            request.answers = [:]
+            if hasAllReplies { request.copies = [] }
+            request.replies = [:]
             request.ticks = 0
         }
     }
@@ -109,11 +109,11 @@ struct Repair {
 
     /// The pending request whose next missing entry is `first`; nil if there is no such request.
     func request(from first: UInt64) -> Request? {
-        guard case .asking(let request) = state, request.next == first else { return nil }
+        guard case .requesting(let request) = state, request.next == first else { return nil }
         return request
     }
 
-    mutating func record(_ answer: Answer, of member: NodeID) { update { $0.answers[member] = answer } }
+    mutating func record(_ reply: Reply, of member: NodeID) { update { $0.replies[member] = reply } }
 
     /// Adds copies, which follow the earlier ones. Returns the first entry that is still missing.
     mutating func add(_ copies: [LogEntry]) -> UInt64? {
@@ -126,7 +126,7 @@ struct Repair {
 
     /// Returns all copies, which the caller compares with this log's checksums and writes.
     mutating func beginWriting() -> [LogEntry] {
-        guard case .asking(var request) = state else { return [] }
+        guard case .requesting(var request) = state else { return [] }
         let copies = request.copies
         request.copies = []
         state = .writing(request)
@@ -135,18 +135,18 @@ struct Repair {
 
     /// Called when the copies are written, or could not be used.
     mutating func endWriting() {
-        if case .writing(let request) = state { state = .asking(request) }
+        if case .writing(let request) = state { state = .requesting(request) }
     }
 
     private mutating func update(_ change: (inout Request) -> Void) {
-        guard case .asking(var request) = state else { return }
+        guard case .requesting(var request) = state else { return }
         change(&request)
-        state = .asking(request)
+        state = .requesting(request)
     }
 }
 
 extension PeerFrame {
-    enum RepairAnswer {
+    enum RepairReply {
         case entries([LogEntry])
         case absent(base: LogPoint)
         /// Some wanted entries are damaged on the replying member, too: its damaged range is `first ... last`.

@@ -117,12 +117,12 @@ enum RepairTable {
     }
 
     /// Decides whether entries of the damaged `range` are lost: a majority of the voters, this node included, must have
-    /// damage in the same entry. `answers` has one element for each other member: nil if that member has not replied.
-    static func evaluate(_ range: ClosedRange<UInt64>, _ answers: [Repair.Answer?], voters: Int) -> DataLossStatus {
-        if voters == 0 || answers.contains(nil) { return .open }
+    /// damage in the same entry. `replies` has one element for each other member: nil if that member has not replied.
+    static func evaluate(_ range: ClosedRange<UInt64>, _ replies: [Repair.Reply?], voters: Int) -> DataLossStatus {
+        if voters == 0 || replies.contains(nil) { return .open }
         var lost = 1
         var (first, last) = (range.lowerBound, range.upperBound)
-        for case .damaged(let start, let end)? in answers {
+        for case .damaged(let start, let end)? in replies {
             lost += 1
             (first, last) = (max(first, start), min(last, end))
         }

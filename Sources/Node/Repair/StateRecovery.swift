@@ -59,7 +59,7 @@ final class StateRecovery {
             isLeader: consensus.isLeader,
             copies: consensus.isLeader ? copiesForLeader(repair) : copiesForFollower(repair),
             obsoleteSegmentEnd: segmentEnd.flatMap { isAppliedAndObsolete(through: $0) ? $0 : nil },
-            sharedBase: consensus.isLeader ? nil : sharedBase(behind: range, repair),
+            sharedBase: consensus.isLeader ? nil : sharedBase(after: range, repair),
             obsoletePoint: point.flatMap { isAppliedAndObsolete(through: $0.index) ? $0 : nil },
             end: point?.index ?? segmentEnd)
         switch RepairTable.decide(facts) {
@@ -78,18 +78,18 @@ final class StateRecovery {
     /// For a leader: `.deleted` if all members that have answered lack the entries. A leader does not wait for members
     /// that are down: until it can apply its log, it serves nobody.
     private func copiesForLeader(_ repair: Repair) -> DamageState.Copies {
-        let answers = consensus.otherMembers.compactMap { member in repair.answer(of: member).map { (member, $0) } }
-        guard case .absent(let base)? = answers.first?.1, answers.allSatisfy({ repair.isAbsent(at: $0.0) }) else {
+        let replies = consensus.otherMembers.compactMap { member in repair.reply(of: member).map { (member, $0) } }
+        guard case .absent(let base)? = replies.first?.1, replies.allSatisfy({ repair.isAbsent(at: $0.0) }) else {
             return .possible
         }
-        return .deleted(peer: answers[0].0, base: base)
+        return .deleted(peer: replies[0].0, base: base)
     }
 
     /// For a follower: `.deleted` if its leader lacks the entries. If there is no leader, any member that lacks them is
     /// enough: this log may be the longest one left, and then no other node can be elected.
     private func copiesForFollower(_ repair: Repair) -> DamageState.Copies {
         guard let peer = consensus.leaderID ?? nextSource(of: consensus.otherMembers.filter(repair.isAbsent)),
-            case .absent(let base) = repair.answer(of: peer)
+            case .absent(let base) = repair.reply(of: peer)
         else { return .possible }
         return .deleted(peer: peer, base: base)
     }
@@ -104,9 +104,9 @@ final class StateRecovery {
 
     /// Finds `DamageState.sharedBase`. If a peer has deleted the damaged entries, no partition needs them, even if this
     /// node's own broker state does not show that yet.
-    private func sharedBase(behind range: DamagedRange, _ repair: Repair) -> LogPoint? {
+    private func sharedBase(after range: DamagedRange, _ repair: Repair) -> LogPoint? {
         for member in consensus.otherMembers {
-            guard case .absent(let base) = repair.answer(of: member), base.index >= range.last,
+            guard case .absent(let base) = repair.reply(of: member), base.index >= range.last,
                 base.index <= machine.appliedIndex, base.index < storage.log.lastIndex, isInLocalLog(base)
             else { continue }
             return base
@@ -179,15 +179,15 @@ final class StateRecovery {
             history: history(before: snapshot) ?? (range.last < storage.log.lastIndex ? .provable : .unprovable))
         switch RepairTable.decide(facts) {
         case .ignore: break
-        case .adopt: beginLog(makeCandidate(snapshot, state, from: peer, behind: range))
-        case .requestProof: requestProof(of: makeCandidate(snapshot, state, from: peer, behind: range))
+        case .adopt: beginLog(makeCandidate(snapshot, state, from: peer, after: range))
+        case .requestProof: requestProof(of: makeCandidate(snapshot, state, from: peer, after: range))
         case .awaitNext: awaited = range
         case .resetLog: if mayReplaceLog { replaceLog(after: base, with: snapshot) }
         }
     }
 
     private func makeCandidate(
-        _ snapshot: SnapshotMetadata, _ state: Broker, from peer: NodeID, behind range: DamagedRange
+        _ snapshot: SnapshotMetadata, _ state: Broker, from peer: NodeID, after range: DamagedRange
     ) -> Candidate {
         let end = storage.log.sealedEnd(of: range.first)
         let isSegmentObsolete = end.map { snapshot.index >= $0 && isObsolete(through: $0, in: state) } ?? false
@@ -212,13 +212,13 @@ final class StateRecovery {
     }
 
     /// Handles a peer's reply to `requestProof`: adopts the snapshot if the peer has the same last entry as this log.
-    /// Returns false if `answer` belongs to another request.
-    func isProof(_ answer: PeerFrame.RepairAnswer, first: UInt64, from peer: NodeID) -> Bool {
-        guard case .entries(let entries) = answer, let candidate, candidate.peer == peer,
+    /// Returns false if `reply` belongs to another request.
+    func isProof(_ reply: PeerFrame.RepairReply, first: UInt64, from peer: NodeID) -> Bool {
+        guard case .entries(let entries) = reply, let candidate, candidate.peer == peer,
             first == storage.log.lastIndex, let entry = entries.first
         else { return false }
         self.candidate = nil
-        if entry.chain == storage.log.lastChain { beginLog(candidate) }
+        if entry.chain == storage.log.lastChainChecksum { beginLog(candidate) }
         return true
     }
 

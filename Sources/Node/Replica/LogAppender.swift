@@ -32,7 +32,7 @@ final class LogAppender {
     func append(_ kind: EntryKind, payload: [ByteSlice], at position: Position) -> Int {
         lastTimestamp = nextTimestamp
         let entry = LogEntry.make(
-            after: storage.log.lastChain, index: position.index, term: position.term, kind: kind,
+            after: storage.log.lastChainChecksum, index: position.index, term: position.term, kind: kind,
             timestamp: lastTimestamp, payload: payload)
         storage.cache.append(entry)
         context.metrics.proposedEntries += 1
@@ -43,7 +43,7 @@ final class LogAppender {
 
     /// Follower: stores entries that Raft has accepted from the leader. Their bytes are not copied.
     func accept(_ entries: [LogEntry]) {
-        var known = storage.log.knownLastChain
+        var known = storage.log.knownLastChainChecksum
         for entry in entries {
             if let chain = known, !entry.continues(chain) {
                 return context.stop(.divergence(index: entry.index, chainBefore: chain, chainSent: entry.chain))

@@ -19,8 +19,8 @@ extension Replica {
             snapshotTransfers.onPart(part, from: peer)
             consensus.drain()
         case .repairRead(let first, let last): repair.serve(first: first, last: last, to: peer)
-        case .repairAnswer(let first, let answer):
-            repair.onAnswer(first: first, answer, from: peer)
+        case .repairReply(let first, let reply):
+            repair.onReply(first: first, reply, from: peer)
             consensus.drain()
         case .chain(let index, let chain): scrubber.compareChain(index: index, chain: chain, of: peer)
         case .clock(let milliseconds): clusterClock.onReport(milliseconds, from: peer)

@@ -72,26 +72,26 @@ extension Replica {
     /// Like `transferLeadership`; returns only whether the transfer has begun.
     package func beginTransfer(to target: NodeID) -> Bool { transfer.begin(to: target) == .started }
 
-    /// Like `Leader.readBarrier`. `answer` gets false at once if this node has no `leader`.
-    package func readBarrier(_ answer: @escaping (Bool) -> Void) {
-        guard let leader else { return answer(false) }
-        leader.readBarrier(answer)
+    /// Like `Leader.readBarrier`. `respond` gets false at once if this node has no `leader`.
+    package func readBarrier(_ respond: @escaping (Bool) -> Void) {
+        guard let leader else { return respond(false) }
+        leader.readBarrier(respond)
     }
 
     /// Proposes a membership change. `record` has new details of a member, and `level` is a new cluster level; nil
-    /// leaves either unchanged. `answer` is called once, with the outcome.
+    /// leaves either unchanged. `respond` is called once, with the outcome.
     package func change(
         _ change: MembershipChange, record: MemberRecord? = nil, level: ClusterLevel? = nil,
-        _ answer: @escaping (ChangeOutcome) -> Void
+        _ respond: @escaping (ChangeOutcome) -> Void
     ) {
-        membership.change(change, record: record, level: level, by: leader, answer)
+        membership.change(change, record: record, level: level, by: leader, respond)
     }
 
     /// Runs `work` on another thread. It may compute for long, but not use the disk.
     package func compute<Value: Sendable>(
-        _ work: @escaping @Sendable () -> Value, _ answer: @escaping (Value) -> Void
+        _ work: @escaping @Sendable () -> Value, _ respond: @escaping (Value) -> Void
     ) {
-        storage.compute(work, answer)
+        storage.compute(work, respond)
     }
 
     package var view: ReplicaView {

@@ -78,7 +78,7 @@ package final class Replica {
     }
 
     private func connect() {
-        context.onStop = { [unowned self] in endLeadership(answers: true) }
+        context.onStop = { [unowned self] in endLeadership(notifiesWaiters: true) }
         consensus.onOutput = { [unowned self] in perform($0) }
         consensus.onDrained = { [unowned self] in refreshLeadership() }
         applier.onEntry = { [unowned self] in onApplied($0, $1) }
@@ -183,7 +183,7 @@ package final class Replica {
 
     /// Drops all waiters without notifying them. Called when a simulated process has ended.
     func abandon() {
-        endLeadership(answers: false)
+        endLeadership(notifiesWaiters: false)
         storage.abandon()
         reader.abandon()
     }
@@ -218,12 +218,12 @@ package final class Replica {
     }
 
     private func onReadReady(id: UInt64, index: UInt64) {
-        guard let answer = leader?.takeReadBarrier(id) else { return }
+        guard let respond = leader?.takeReadBarrier(id) else { return }
         guard index <= consensus.raft.commitIndex else {
             fatalError("read barrier \(id) at \(index) above commit \(consensus.raft.commitIndex)")
         }
         applier.applyCommitted()
-        answer(machine.appliedIndex >= index)
+        respond(machine.appliedIndex >= index)
     }
 
     private func onApplied(_ entry: LogEntry, _ result: ApplyResult?) {
@@ -246,14 +246,14 @@ package final class Replica {
         context.metrics.roleChanges += 1
         slowDisk.onRoleChange()
         transfer.onRoleChange()
-        endLeadership(answers: true)
+        endLeadership(notifiesWaiters: true)
         // Report this node's clock at once: a new leader starts its queues only when it knows the clocks of a majority.
         if level >= .queues { clusterClock.report() }
         context.callbacks.onRoleChange?(change)
     }
 
     private func refreshLeadership() {
-        guard consensus.raft.isReady, context.fault == nil else { return endLeadership(answers: true) }
+        guard consensus.raft.isReady, context.fault == nil else { return endLeadership(notifiesWaiters: true) }
         if leader == nil {
             let new = Leader(context, consensus, machine, appender, diskSpace, clusterClock)
             new.start(LeaderTasks(new, self, schedule))
@@ -267,9 +267,9 @@ package final class Replica {
         leader.start(queueFactory.makeService(self, leader, time: time.upperBound))
     }
 
-    private func endLeadership(answers: Bool) {
+    private func endLeadership(notifiesWaiters: Bool) {
         applier.isLeading = false
-        leader.take()?.end(answers: answers)
+        leader.take()?.end(notifiesWaiters: notifiesWaiters)
     }
 }
 

@@ -49,7 +49,7 @@ struct SnapshotTransfer {
 /// Fetches a state snapshot chunk by chunk. A broken transfer resumes where it stopped.
 struct SnapshotDownload {
     enum Action {
-        case ask(PeerFrame, of: NodeID)
+        case request(PeerFrame, of: NodeID)
         case store(SnapshotPart, transfer: UInt64)
         /// The file is complete. Verify and install it.
         case install(SnapshotTransfer, Position)
@@ -65,7 +65,7 @@ struct SnapshotDownload {
     /// Number of transfers begun since the process started.
     private(set) var count: UInt64 = 0
     /// Chain checksum of the log entry that the leader's newest snapshot offer names.
-    var offeredChain: UInt64 = 0
+    var offeredChainChecksum: UInt64 = 0
 
     init(chunkBytes: Int) { self.chunkBytes = UInt32(chunkBytes) }
 
@@ -79,15 +79,15 @@ struct SnapshotDownload {
             next.received = earlier.received
             next.total = earlier.total
         }
-        return ask(next)
+        return request(next)
     }
 
-    private mutating func ask(_ current: SnapshotTransfer) -> Action {
+    private mutating func request(_ current: SnapshotTransfer) -> Action {
         transfer = current
         transfer?.waiting = 0
         let frame = PeerFrame.snapshotRead(
             snapshot: current.source?.index ?? current.minimumIndex, offset: current.received, length: chunkBytes)
-        return .ask(frame, of: current.peer)
+        return .request(frame, of: current.peer)
     }
 
     mutating func onPart(_ part: SnapshotPart, from peer: NodeID) -> Action? {
@@ -113,7 +113,7 @@ struct SnapshotDownload {
         current.received = size
         transfer = current
         guard current.isActive else { return nil }
-        guard size >= current.total else { return ask(current) }
+        guard size >= current.total else { return request(current) }
         transfer = nil
         return .install(current, source)
     }

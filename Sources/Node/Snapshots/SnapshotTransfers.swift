@@ -102,7 +102,7 @@ final class SnapshotTransfers {
     // MARK: Fetching
 
     func onOffer(_ offer: SnapshotOffer, chain: UInt64, from peer: NodeID) {
-        download.offeredChain = chain
+        download.offeredChainChecksum = chain
         consensus.raft.step(.snapshot(offer), from: peer.rawValue)
         consensus.drain()
     }
@@ -113,7 +113,7 @@ final class SnapshotTransfers {
         guard storage.pendingRestart == nil else {
             fatalError("offered \(offer.position) while the log is being begun anew")
         }
-        let chain = download.offeredChain
+        let chain = download.offeredChainChecksum
         if let own = storage.log.newestSnapshot, own.index >= offer.position.index, own.index <= machine.appliedIndex {
             return restartLog(after: offer, chain: chain, with: own)
         }
@@ -127,7 +127,7 @@ final class SnapshotTransfers {
 
     private func perform(_ action: SnapshotDownload.Action?) {
         switch action {
-        case .ask(let frame, let peer): consensus.send(frame, to: peer)
+        case .request(let frame, let peer): consensus.send(frame, to: peer)
         case .store(let part, let transfer):
             consensus.raft.onCommitted(inTerm: part.term)
             let job = storage.log.snapshotReceiveJob(index: part.source.index, offset: part.offset, bytes: part.bytes)

@@ -302,7 +302,7 @@ final class ClusterObserver {
                     + "\(first.node) at \(first.lastIndex), applied \(first.appliedIndex)"
             }
             let pair = "nodes \(first.node) and \(other.node)"
-            if other.lastChain != first.lastChain { return "\(pair): different logs" }
+            if other.lastChainChecksum != first.lastChainChecksum { return "\(pair): different logs" }
             if other.digest() != first.digest() { return "\(pair): different states" }
         }
         return nil

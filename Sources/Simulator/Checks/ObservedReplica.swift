@@ -15,7 +15,7 @@ protocol ObservedReplica {
     var isLossUnknown: Bool { get }
     var appliedIndex: UInt64 { get }
     var lastIndex: UInt64 { get }
-    var lastChain: UInt64 { get }
+    var lastChainChecksum: UInt64 { get }
     /// Last entry of the log; nil if there is none, or if it is damaged.
     var lastEntry: (term: UInt64, chain: UInt64)? { get }
 
@@ -33,7 +33,7 @@ extension Replica: ObservedReplica {
     var isRejoining: Bool { raft.isRejoining }
     var isLossUnknown: Bool { raft.isRejoining && raft.rejoinGoal == nil }
     var lastIndex: UInt64 { log.lastIndex }
-    var lastChain: UInt64 { log.lastChain }
+    var lastChainChecksum: UInt64 { log.lastChainChecksum }
     var lastEntry: (term: UInt64, chain: UInt64)? { log.location(of: log.lastIndex).map { ($0.term, $0.chain) } }
     func isReleased(_ index: UInt64) -> Bool { log.releasedSegment(of: index) != nil }
     func digest() -> UInt64 { broker.digest() }

@@ -275,7 +275,7 @@ struct CompactionTests {
         cluster.run(milliseconds: 5_000)
         #expect(texts(try read(client, "t")) == ["0 first 0", "39 k 39"])
         for sequence in [Int32(1), 20, 30] {
-            var answer: OutcomeAnswer?
+            var answer: OutcomeResponse?
             cluster.gateways[0].node.replica.outcome(
                 topic: "t", partition: 0, producer: producer, sequence: sequence, searchBytes: 1 << 30
             ) { answer = $0 }

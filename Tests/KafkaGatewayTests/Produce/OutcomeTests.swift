@@ -30,9 +30,9 @@ struct OutcomeTests {
     private func ask(
         _ cluster: TestCluster, _ sequence: Int32, _ producer: ProducerIdentity = producer, topic: String = "t",
         searchBytes: Int = 1 << 30, at position: Int? = nil
-    ) throws -> OutcomeAnswer? {
+    ) throws -> OutcomeResponse? {
         guard let position = position ?? cluster.leader else { throw TestError("no leader") }
-        var answer: OutcomeAnswer?
+        var answer: OutcomeResponse?
         cluster.gateways[position].node.replica.outcome(
             topic: topic, partition: 0, producer: producer, sequence: sequence, searchBytes: searchBytes
         ) { answer = $0 }
@@ -60,7 +60,7 @@ struct OutcomeTests {
         #expect(try outcome(cluster, 0) == .pending(entry: nil))
         try client.send(.one(bytes(0), to: "t"))
         let replica = cluster.gateways[0].node.replica
-        var early: OutcomeAnswer?
+        var early: OutcomeResponse?
         replica.outcome(topic: "t", partition: 0, producer: Self.producer, sequence: 0, searchBytes: 0) { early = $0 }
         let entry = try #require(replica.leader).openEntryIndex
         #expect(early == .known(.pending(entry: entry), commit: replica.appliedIndex))
@@ -136,7 +136,7 @@ struct OutcomeTests {
         let first = try outcome(cluster, 0)
         #expect(try ask(cluster, 0, at: (leader + 1) % 3) == .notLeading)
         cluster.isolate(leader)
-        var late: OutcomeAnswer?
+        var late: OutcomeResponse?
         cluster.gateways[leader].node.replica.outcome(
             topic: "t", partition: 0, producer: Self.producer, sequence: 1, searchBytes: 0
         ) { late = $0 }

@@ -23,7 +23,7 @@ import Testing
             guard let replica = member.node?.replica, let leader = cluster.leader?.node?.replica else { return false }
             return member.fault == nil && replica.log.damagedRanges.isEmpty && replica.log.firstIndex > 1
                 && replica.appliedIndex == leader.log.lastIndex && replica.log.flushedIndex == leader.log.lastIndex
-                && replica.log.lastChain == leader.log.lastChain
+                && replica.log.lastChainChecksum == leader.log.lastChainChecksum
         }
 
         mutating func produce(_ count: Int) throws {

@@ -78,7 +78,7 @@ import Testing
 
     /// Entries 5 to 8 are damaged here. All answers of the others are tried, in clusters of one to five.
     @Test func entriesAreLostOnlyIfAMajorityHasLostThem() {
-        let answers: [Repair.Answer?] = [
+        let answers: [Repair.Reply?] = [
             nil, .mismatch, .absent(base: .zero), .damaged(first: 7, last: 9), .damaged(first: 1, last: 5),
         ]
         for voters in 0...5 {
@@ -105,7 +105,7 @@ import Testing
 
     /// Raft may replace damaged entries only after its leader has said that it has others there.
     @Test func onlyOtherEntriesReplaceDamagedOnes() {
-        #expect(Repair.Answer.absent(base: .zero).lacksEntries && Repair.Answer.mismatch.lacksEntries)
-        #expect(!Repair.Answer.damaged(first: 1, last: 2).lacksEntries)
+        #expect(Repair.Reply.absent(base: .zero).lacksEntries && Repair.Reply.mismatch.lacksEntries)
+        #expect(!Repair.Reply.damaged(first: 1, last: 2).lacksEntries)
     }
 }

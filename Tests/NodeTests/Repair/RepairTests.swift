@@ -35,7 +35,8 @@ import Testing
     private func isWhole(_ member: SimulatedCluster.Member, _ leader: SimulatedCluster.Member?) -> Bool {
         guard let replica = member.node?.replica, let leader = leader?.node?.replica else { return false }
         return replica.log.damagedRanges.isEmpty && replica.appliedIndex == leader.appliedIndex
-            && replica.log.lastChain == leader.log.lastChain && replica.log.flushedIndex == leader.log.lastIndex
+            && replica.log.lastChainChecksum == leader.log.lastChainChecksum
+            && replica.log.flushedIndex == leader.log.lastIndex
     }
 
     private func converge(
@@ -438,10 +439,11 @@ import Testing
         var operations = log.truncate(after: last.index - 1)
         operations += log.append([
             LogEntry.make(
-                after: log.lastChain, index: last.index, term: last.term, kind: .noop, timestamp: 9, payload: []),
+                after: log.lastChainChecksum, index: last.index, term: last.term, kind: .noop, timestamp: 9, payload: []
+            )
         ])
         for operation in operations { try operation.run(on: member.disk) }
-        try #require(log.last.index == last.index && log.last.term == last.term && log.lastChain != last.chain)
+        try #require(log.last.index == last.index && log.last.term == last.term && log.lastChainChecksum != last.chain)
         try cluster.start(member)
         try writer.produce(value(80))
         #expect(cluster.run(until: { member.fault != nil }))
