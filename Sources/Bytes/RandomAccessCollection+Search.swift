@@ -1,6 +1,6 @@
 extension RandomAccessCollection where Index == Int {
-    /// Position of the first element for which `isBefore` is false; `endIndex` if there is none. Elements for which it
-    /// is true must come first.
+    /// Binary search: the position of the first element for which `isBefore` is false; `endIndex` if there is none.
+    /// Elements for which `isBefore` is true must come first.
     @inlinable @inline(__always) package func lowerBound(_ isBefore: (Element) -> Bool) -> Int {
         var low = startIndex
         var high = endIndex

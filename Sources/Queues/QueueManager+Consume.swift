@@ -10,13 +10,13 @@ extension QueueManager {
     /// Subscribes a consumer. `reply` is called before the consumer gets its first message.
     package func consume(
         _ name: QueueName, _ consumer: any QueueConsumer, _ options: ConsumerOptions, by client: QueueClient,
-        _ answer: @escaping QueueAnswer<QueueID>
+        _ reply: @escaping QueueReply<QueueID>
     ) {
-        log.perform(on: [name], answer) { [self] () throws(QueueError) in
+        log.perform(on: [name], reply) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: client)
-            try dispatcher.afterServing(queue, answer) { [self] () throws(QueueError) in
+            try dispatcher.afterServing(queue, reply) { [self] () throws(QueueError) in
                 try subscribe(consumer, options, to: queue)
-                answer(.success(queue.id))
+                reply(.success(queue.id))
             }
         }
     }
@@ -47,14 +47,14 @@ extension QueueManager {
     }
 
     /// Replies once the queue's consumers have got the messages published so far, or once the queue is deleted.
-    package func whenServed(_ id: QueueID, _ answer: @escaping QueueAnswer<Void>) {
-        let served: QueueAnswer<Void> = { result in
-            answer(result.flatMapError { $0.kind == .notFound ? .success(()) : .failure($0) })
+    package func whenServed(_ id: QueueID, _ reply: @escaping QueueReply<Void>) {
+        let served: QueueReply<Void> = { result in
+            reply(result.flatMapError { $0.kind == .notFound ? .success(()) : .failure($0) })
         }
         log.perform(on: [], served) { [self] () throws(QueueError) in
-            guard let queue = registry.loaded[id] else { return answer(.success(())) }
+            guard let queue = registry.loaded[id] else { return reply(.success(())) }
             registry.refresh(queue)
-            try dispatcher.afterServing(queue, served) { answer(.success(())) }
+            try dispatcher.afterServing(queue, served) { reply(.success(())) }
         }
     }
 
@@ -86,11 +86,11 @@ extension QueueManager {
     /// the queue is empty.
     package func get(
         _ name: QueueName, _ options: ConsumerOptions, by client: QueueClient,
-        _ answer: @escaping QueueAnswer<(delivery: Delivery, ready: Int)?>
+        _ reply: @escaping QueueReply<(delivery: Delivery, ready: Int)?>
     ) {
-        log.perform(on: [name], answer) { [self] () throws(QueueError) in
+        log.perform(on: [name], reply) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: client)
-            dispatcher.enqueue(.get(options, dispatcher.timeout(for: queue), answer), for: queue)
+            dispatcher.enqueue(.get(options, dispatcher.timeout(for: queue), reply), for: queue)
         }
     }
 
@@ -114,11 +114,11 @@ extension QueueManager {
 
     /// Moves at most `limit` ready dead letters back to their source queues. A message stays if its source queue is
     /// unknown, deleted or full. `reply` is called when the moves are committed.
-    package func redrive(_ name: QueueName, limit: Int, _ answer: @escaping QueueAnswer<(moved: Int, left: Int)>) {
-        log.perform(on: [name], answer) { [self] () throws(QueueError) in
+    package func redrive(_ name: QueueName, limit: Int, _ reply: @escaping QueueReply<(moved: Int, left: Int)>) {
+        log.perform(on: [name], reply) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: 0)
             if context.areWritesBlocked { throw .lowDisk }
-            dispatcher.enqueue(.redrive(Redrive(limit: limit, end: queue.messages.end, answer)), for: queue)
+            dispatcher.enqueue(.redrive(Redrive(limit: limit, end: queue.messages.end, reply)), for: queue)
         }
     }
 }

@@ -6,9 +6,9 @@ import HoldfastRecords
 /// Requests that declare and delete exchanges and bindings.
 extension QueueManager {
     /// Creates the exchange, or checks that the existing exchange has an equivalent declaration.
-    package func declare(_ new: ExchangeDeclaration, _ answer: @escaping QueueAnswer<Void>) {
+    package func declare(_ new: ExchangeDeclaration, _ reply: @escaping QueueReply<Void>) {
         let name = new.name
-        log.perform(on: [name], answer) { [self] () throws(QueueError) in
+        log.perform(on: [name], reply) { [self] () throws(QueueError) in
             if name.name.isEmpty { throw .defaultExchange }
             var new = new
             new.arguments = try validated(new.arguments, of: .exchange(name))
@@ -18,7 +18,7 @@ extension QueueManager {
             guard let old = existing else {
                 if name.name.hasPrefix(ExchangeDeclaration.reservedPrefix) { throw .reservedName(name) }
                 try requireMemory(new.memoryBytes, in: context.broker.routing.usage, for: new.owner)
-                return log.propose(.routing(.declare(new)), changing: name, answer)
+                return log.propose(.routing(.declare(new)), changing: name, reply)
             }
             let check = EquivalenceCheck(resource: .exchange(name))
             try check.require("type", new.type.name, old.type.name)
@@ -26,27 +26,27 @@ extension QueueManager {
             try check.require("auto_delete", new.isAutoDelete, old.isAutoDelete)
             try check.require("internal", new.isInternal, old.isInternal)
             try check.require([ExchangeDeclaration.alternateArgument], new.arguments, old.arguments)
-            answer(.success(()))
+            reply(.success(()))
         }
     }
 
     /// Checks that an exchange exists (a passive declaration).
-    package func inspect(exchange name: QueueName, _ answer: @escaping QueueAnswer<Void>) {
-        log.perform(on: [name], answer) { [self] () throws(QueueError) in
+    package func inspect(exchange name: QueueName, _ reply: @escaping QueueReply<Void>) {
+        log.perform(on: [name], reply) { [self] () throws(QueueError) in
             _ = try registry.existing(exchange: name)
-            answer(.success(()))
+            reply(.success(()))
         }
     }
 
     /// Deletes an exchange with all bindings from and to it. A missing exchange is no error.
-    package func delete(exchange name: QueueName, ifUnused: Bool, _ last: @escaping QueueAnswer<Void>) {
-        let (cascades, answer) = cascade(before: last)
-        log.perform(on: [name], answer) { [self] () throws(QueueError) in
+    package func delete(exchange name: QueueName, ifUnused: Bool, _ last: @escaping QueueReply<Void>) {
+        let (cascades, reply) = cascade(before: last)
+        log.perform(on: [name], reply) { [self] () throws(QueueError) in
             if name.name.isEmpty { throw .defaultExchange }
             if name.name.hasPrefix(ExchangeDeclaration.reservedPrefix) { throw .standardExchange(name) }
-            guard context.broker.routing[name] != nil else { return answer(.success(())) }
+            guard context.broker.routing[name] != nil else { return reply(.success(())) }
             if ifUnused, lifecycle.hasBindings(name) { throw .inUse(.exchange(name)) }
-            lifecycle.delete(exchange: name, ifUnused: ifUnused, for: cascades, answer)
+            lifecycle.delete(exchange: name, ifUnused: ifUnused, for: cascades, reply)
         }
     }
 
@@ -58,9 +58,9 @@ extension QueueManager {
 
     // MARK: Bindings
 
-    package func bind(_ request: BindingRequest, by client: QueueClient, _ answer: @escaping QueueAnswer<Void>) {
+    package func bind(_ request: BindingRequest, by client: QueueClient, _ reply: @escaping QueueReply<Void>) {
         let source = request.source
-        log.perform(on: [source, source.sibling(request.destination)], answer) { [self] () throws(QueueError) in
+        log.perform(on: [source, source.sibling(request.destination)], reply) { [self] () throws(QueueError) in
             let exchange = try registry.existing(exchange: source)
             let (binding, exclusive) = try makeBinding(for: request, by: client)
             if exchange.type == .headers, let error = binding.invalidMatchArgument {
@@ -69,26 +69,26 @@ extension QueueManager {
             if context.broker.routing.bindings.contains(binding, from: source)
                 || registry.router.transient.contains(binding, from: source)
             {
-                return answer(.success(()))
+                return reply(.success(()))
             }
             if let user = exclusive?.declaration.owner {
                 try requireMemory(binding.memoryBytes, in: registry.router.transient.usage, for: user)
                 registry.router.bind(exchange, binding, payer: user)
-                return answer(.success(()))
+                return reply(.success(()))
             }
             let payer = context.broker.payer(for: binding, from: source) ?? ""
             try requireMemory(binding.memoryBytes, in: context.broker.routing.usage, for: payer)
-            log.propose(.routing(.bind(source: source, binding)), answer)
+            log.propose(.routing(.bind(source: source, binding)), reply)
         }
     }
 
     /// Removes a binding. It is no error if the binding, its exchange or its destination is missing.
-    package func unbind(_ request: BindingRequest, by client: QueueClient, _ last: @escaping QueueAnswer<Void>) {
-        let (cascades, answer) = cascade(before: last)
+    package func unbind(_ request: BindingRequest, by client: QueueClient, _ last: @escaping QueueReply<Void>) {
+        let (cascades, reply) = cascade(before: last)
         let source = request.source
-        let unbound: QueueAnswer<Void> = { result in
-            if case .failure(let error) = result, error.kind != .notFound { return answer(result) }
-            answer(.success(()))
+        let unbound: QueueReply<Void> = { result in
+            if case .failure(let error) = result, error.kind != .notFound { return reply(result) }
+            reply(.success(()))
         }
         log.perform(on: [source, source.sibling(request.destination)], unbound) { [self] () throws(QueueError) in
             let sources = try registry.existing(exchange: source).isAutoDelete ? [source] : []
@@ -97,11 +97,11 @@ extension QueueManager {
                 if exclusive != nil, registry.router.unbind(source, binding) {
                     lifecycle.onUnbound(sources, for: cascades)
                 }
-                return answer(.success(()))
+                return reply(.success(()))
             }
             log.propose(.routing(.unbind(source: source, binding))) { [self] result in
                 if isOpen { lifecycle.onUnbound(sources, for: cascades) }
-                answer(result)
+                reply(result)
             }
         }
     }

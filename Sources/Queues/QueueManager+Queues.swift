@@ -12,10 +12,10 @@ extension QueueManager {
     /// only in this node's memory.
     package func declare(
         _ declaration: QueueDeclaration, isExclusive: Bool, by client: QueueClient,
-        _ answer: @escaping QueueAnswer<QueueCounts>
+        _ reply: @escaping QueueReply<QueueCounts>
     ) {
         let name = declaration.name
-        log.perform(on: [name], answer) { [self] () throws(QueueError) in
+        log.perform(on: [name], reply) { [self] () throws(QueueError) in
             var declaration = declaration
             var arguments = try validated(declaration.arguments, of: .queue(name))
             // RabbitMQ checks the types of arguments only for a new queue, so a redeclaration may give bytes for a
@@ -27,22 +27,22 @@ extension QueueManager {
                 let queue = try registry.existing(queue: name, for: client)
                 try Self.require(declaration, isExclusive: isExclusive, isEquivalentTo: queue)
                 if !declaration.owner.isEmpty { queue.user = declaration.owner }
-                return try count(queue, answer)
+                return try count(queue, reply)
             }
             if lifecycle.isTakenByTopic(name) { throw .nameTakenByTopic(name) }
             let empty = QueueCounts(ready: 0, consumers: 0)
             if isExclusive {
                 try lifecycle.createExclusive(declaration, for: client)
-                return answer(.success(empty))
+                return reply(.success(empty))
             }
             guard lifecycle.hasCapacity(for: declaration) else { throw .outOfMemory(.queues, user: declaration.owner) }
             lifecycle.create(declaration) { [self, declaration] result in
                 // A topic with this name was created just before. Try again: the queue may replace an empty,
                 // auto-created topic.
                 guard case .failure(.broker(.topicExists(name: name.topicName))) = result else {
-                    return answer(result.map { empty })
+                    return reply(result.map { empty })
                 }
-                declare(declaration, isExclusive: false, by: client, answer)
+                declare(declaration, isExclusive: false, by: client, reply)
             }
         }
     }
@@ -71,27 +71,27 @@ extension QueueManager {
     }
 
     /// Replies with the counts of an existing queue (a passive declaration).
-    package func inspect(queue name: QueueName, by client: QueueClient, _ answer: @escaping QueueAnswer<QueueCounts>) {
-        log.perform(on: [name], answer) { [self] () throws(QueueError) in
-            try count(try registry.existing(queue: name, for: client), answer)
+    package func inspect(queue name: QueueName, by client: QueueClient, _ reply: @escaping QueueReply<QueueCounts>) {
+        log.perform(on: [name], reply) { [self] () throws(QueueError) in
+            try count(try registry.existing(queue: name, for: client), reply)
         }
     }
 
-    private func count(_ queue: LeaderQueue, _ answer: @escaping QueueAnswer<QueueCounts>) throws(QueueError) {
+    private func count(_ queue: LeaderQueue, _ reply: @escaping QueueReply<QueueCounts>) throws(QueueError) {
         queue.usage.lastAt = context.now
-        try dispatcher.afterServing(queue, answer) { answer(.success(queue.counts)) }
+        try dispatcher.afterServing(queue, reply) { reply(.success(queue.counts)) }
     }
 
     /// Removes the ready messages, and the dead letters that have waited long enough for an alarm. Replies with the
     /// number of removed messages. Unacked messages stay.
-    package func purge(queue name: QueueName, by client: QueueClient, _ answer: @escaping QueueAnswer<Int>) {
-        log.perform(on: [name], answer) { [self] () throws(QueueError) in
+    package func purge(queue name: QueueName, by client: QueueClient, _ reply: @escaping QueueReply<Int>) {
+        log.perform(on: [name], reply) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: client)
-            try dispatcher.afterServing(queue, answer) { [self] in purge(queue, answer) }
+            try dispatcher.afterServing(queue, reply) { [self] in purge(queue, reply) }
         }
     }
 
-    private func purge(_ queue: LeaderQueue, _ answer: @escaping QueueAnswer<Int>) {
+    private func purge(_ queue: LeaderQueue, _ reply: @escaping QueueReply<Int>) {
         var count = queue.messages.ready.count
         var purged = queue.messages.takeAll(isPadded: queue.owner == nil)
         // Dead letters without an alarm are kept: they left the queue before the purge, and will soon be moved.
@@ -108,17 +108,17 @@ extension QueueManager {
         }
         monitor.countDrop(.purged, in: queue, count: count)
         scheduler.markDue(queue)
-        log.whenStored { [count] in answer($0 ? .success(Int(count)) : .failure(.notLeading)) }
+        log.whenStored { [count] in reply($0 ? .success(Int(count)) : .failure(.notLeading)) }
     }
 
     /// Deletes a queue with its bindings. Replies with the number of its ready messages; 0 if the queue does not exist.
     package func delete(
         queue name: QueueName, ifUnused: Bool, ifEmpty: Bool, by client: QueueClient,
-        _ last: @escaping QueueAnswer<Int>
+        _ last: @escaping QueueReply<Int>
     ) {
-        let (cascades, answer) = cascade(before: last)
-        let deleted: QueueAnswer<Int> = { result in
-            answer(result.flatMapError { $0.kind == .notFound ? .success(0) : .failure($0) })
+        let (cascades, reply) = cascade(before: last)
+        let deleted: QueueReply<Int> = { result in
+            reply(result.flatMapError { $0.kind == .notFound ? .success(0) : .failure($0) })
         }
         log.perform(on: [name], deleted) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: client)
@@ -126,7 +126,7 @@ extension QueueManager {
                 let counts = queue.counts
                 if ifUnused, counts.consumers > 0 { throw .inUse(.queue(name)) }
                 if ifEmpty, hasMessages(queue) { throw .notEmpty(name) }
-                lifecycle.delete(queue, for: cascades) { answer($0.map { counts.ready }) }
+                lifecycle.delete(queue, for: cascades) { reply($0.map { counts.ready }) }
             }
         }
     }

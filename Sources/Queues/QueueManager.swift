@@ -95,9 +95,9 @@ package final class QueueManager: QueueService {
         isInEndTurn = true
         defer { (isInEndTurn, context.budget.account) = (false, .requests) }
         repeat {
-            context.budget.account = .answers
+            context.budget.account = .replies
             registry.processChanges()
-            log.answerClients()
+            log.replyToClients()
             context.budget.account = .queues
             serveQueues()
             log.proposeEntries()
@@ -107,7 +107,7 @@ package final class QueueManager: QueueService {
     /// Whether work is left for which this turn has budget.
     private var canContinue: Bool {
         let hasWork = scheduler.hasWork || registry.hasUnexaminedTopics || lifecycle.hasWork
-        return hasWork && !context.budget.isSpent(.queues) || log.hasResults && !context.budget.isSpent(.answers)
+        return hasWork && !context.budget.isSpent(.queues) || log.hasResults && !context.budget.isSpent(.replies)
     }
 
     /// Serves each due queue once, as far as the work budget allows.

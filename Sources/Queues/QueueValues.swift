@@ -5,7 +5,7 @@ import HoldfastRecords
 /// Identifies one client connection (`QueueManager.newClient`). 0 is the operator, who may use all exclusive queues.
 package typealias QueueClient = UInt64
 
-package typealias QueueAnswer<Value> = (Result<Value, QueueError>) -> Void
+package typealias QueueReply<Value> = (Result<Value, QueueError>) -> Void
 
 package struct QueueCounts: Equatable, Sendable {
     package let ready: Int

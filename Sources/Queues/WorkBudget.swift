@@ -31,7 +31,7 @@ struct WorkBudget {
         /// Publishes, acknowledgements and other frames of clients.
         case requests
         /// Replies to requests that have waited for a commit.
-        case answers
+        case replies
         /// Deliveries, expiry, dead letters and deletions.
         case queues
     }

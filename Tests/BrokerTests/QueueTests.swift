@@ -138,7 +138,7 @@ struct QueueTests {
 
     @Test func deletedQueuesLeaveNothingBehind() throws {
         var leader = Leader()
-        leader.admission.tailLimit = 4
+        leader.admission.pendingLimit = 4
         let lasting = try leader.declare("lasting")
         for _ in 0..<20 {
             let queue = try leader.declare("q")
@@ -147,7 +147,7 @@ struct QueueTests {
             #expect(try leader.apply().allSatisfy { $0 == .produced(rejected: []) })
             try leader.run(.topics(.delete(queue)))
         }
-        #expect(leader.admission.tails.count == 4 && leader.broker.directory.deletedTopics.isEmpty)
+        #expect(leader.admission.pending.count == 4 && leader.broker.directory.deletedTopics.isEmpty)
     }
 
     @Test func noSettingRemovesMessages() throws {

@@ -126,7 +126,7 @@ final class Channel {
     /// Calls the queue manager, and pauses the connection until the result arrives. Passes a successful result to
     /// `use`, or to `undo` if the channel has ended meanwhile. An error closes the channel or the connection.
     func ask<Value>(
-        _ call: (@escaping QueueAnswer<Value>) -> Void, undo: @escaping (Value) -> Void = { _ in },
+        _ call: (@escaping QueueReply<Value>) -> Void, undo: @escaping (Value) -> Void = { _ in },
         _ use: @escaping (Value) -> Void
     ) {
         let method = session.currentMethod

@@ -13,21 +13,21 @@ extension Admission {
     /// Adds checked batches to the log entry that is being filled. `producer` has sent the first batch.
     mutating func append(
         _ field: ByteSlice, _ first: RecordBatchHeader, _ following: [RecordBatchHeader], _ producer: Sender,
-        to tail: Int, brokerEnd: Int64, logStart: Int64, _ settings: TopicSettings
+        to pendingIndex: Int, brokerEnd: Int64, logStart: Int64, _ settings: TopicSettings
     ) -> AdmissionOutcome {
-        let base = tails[tail].isCurrent ? tails[tail].endOffset : brokerEnd
+        let base = pending[pendingIndex].isCurrent ? pending[pendingIndex].endOffset : brokerEnd
         // Offsets must not overflow. A batch has at least 61 bytes and at most 2^31 records: fewer than 2^26 per byte.
         if base > Int64.max - (Int64(field.count) << 26) { return .rejected(.offsetsExhausted) }
-        recentTail = tail
-        tails[tail].isCurrent = true
-        tails[tail].endOffset = base
-        if openTails.isEmpty { openBytes = ProduceTable.headerSize }
-        if tails[tail].open.isEmpty { openTails.append(tail) }
+        recentIndex = pendingIndex
+        pending[pendingIndex].isCurrent = true
+        pending[pendingIndex].endOffset = base
+        if openPartitions.isEmpty { openBytes = ProduceTable.headerSize }
+        if pending[pendingIndex].open.isEmpty { openPartitions.append(pendingIndex) }
         if !settings.usesAsyncFlush { isOpenRelaxed = false }
-        append(field.slice(0, first.totalLength), first, producer, to: tail, settings)
+        append(field.slice(0, first.totalLength), first, producer, to: pendingIndex, settings)
         var position = first.totalLength
         for header in following {
-            append(field.slice(position, header.totalLength), header, Sender(), to: tail, settings)
+            append(field.slice(position, header.totalLength), header, Sender(), to: pendingIndex, settings)
             position += header.totalLength
         }
         return .accepted(
@@ -35,10 +35,10 @@ extension Admission {
     }
 
     private mutating func append(
-        _ batch: ByteSlice, _ header: RecordBatchHeader, _ producer: Sender, to tail: Int,
+        _ batch: ByteSlice, _ header: RecordBatchHeader, _ producer: Sender, to pendingIndex: Int,
         _ settings: TopicSettings
     ) {
-        let base = tails[tail].endOffset
+        let base = pending[pendingIndex].endOffset
         if settings.usesLogAppendTime {
             RecordBatch.stampAppendTime(clock, in: batch, isFromClient: settings.isQueue)
         } else if header.usesLogAppendTime {
@@ -46,18 +46,18 @@ extension Admission {
         }
         RecordBatch.assign(baseOffset: base, leaderEpoch: leaderEpoch, in: batch)
         var item = ProduceItem(
-            key: tails[tail].key, baseOffset: base, recordCount: UInt32(header.recordCount), position: 0,
+            key: pending[pendingIndex].key, baseOffset: base, recordCount: UInt32(header.recordCount), position: 0,
             length: UInt32(batch.count), maxTimestamp: settings.usesLogAppendTime ? clock : header.maxTimestamp,
             flags: settings.usesLogAppendTime ? ProduceItem.logAppendTimeFlag : 0)
-        if header.hasProducer { recordProducer(header, producer, &item, tail: tail) }
-        let isRow = tails[tail].open.append(item, batch)
+        if header.hasProducer { recordProducer(header, producer, &item, pendingIndex: pendingIndex) }
+        let isRow = pending[pendingIndex].open.append(item, batch)
         openBytes += batch.count + (isRow ? ProduceItem.encodedSize : 0)
         openBatches += 1
-        tails[tail].endOffset = base + Int64(header.recordCount)
+        pending[pendingIndex].endOffset = base + Int64(header.recordCount)
     }
 
     private mutating func recordProducer(
-        _ header: RecordBatchHeader, _ producer: Sender, _ item: inout ProduceItem, tail: Int
+        _ header: RecordBatchHeader, _ producer: Sender, _ item: inout ProduceItem, pendingIndex: Int
     ) {
         item.producerId = header.producerId
         item.producerEpoch = header.producerEpoch
@@ -70,10 +70,10 @@ extension Admission {
         }
         if var state = producer.state {
             state.append(batch, epoch: header.producerEpoch, index: lastSealed, at: clock)
-            tails[tail].put(state)
+            pending[pendingIndex].put(state)
         } else {
             item.flags |= ProduceItem.startsProducerFlag
-            tails[tail].put(
+            pending[pendingIndex].put(
                 ProducerState(
                     id: header.producerId, epoch: header.producerEpoch, batch: batch, index: lastSealed, at: clock))
         }
@@ -82,23 +82,23 @@ extension Admission {
     /// Closes the open entry, and gives it the log index `index`. Returns the entry's payload in pieces; nil if the
     /// entry has no batches. The first piece is the `ProduceTable`, which is all that `Broker.apply` needs.
     package mutating func seal(index: UInt64) -> [ByteSlice]? {
-        if openTails.isEmpty { return nil }
+        if openPartitions.isEmpty { return nil }
         guard index > lastSealed else { fatalError("Admission: sealing entry \(index) after \(lastSealed)") }
         var rowCount = 0
-        for tail in openTails { rowCount += tails[tail].open.items.count }
+        for pendingIndex in openPartitions { rowCount += pending[pendingIndex].open.items.count }
         var rows: [ProduceItem] = []
         rows.reserveCapacity(rowCount)
         var payload: [ByteSlice] = [.empty]
         var position = ProduceTable.headerSize + rowCount * ProduceItem.encodedSize
-        for tail in openTails {
-            tails[tail].open.drain(into: &rows, position: &position, &payload)
-            tails[tail].onSealed(index)
+        for pendingIndex in openPartitions {
+            pending[pendingIndex].open.drain(into: &rows, position: &position, &payload)
+            pending[pendingIndex].onSealed(index)
         }
         payload[0] = ProduceTable(items: rows).encode()
-        sealed.append(Sealed(index: index, tails: openTails))
+        sealed.append(Sealed(index: index, pendingIndexes: openPartitions))
         transactions.onSealed(index)
         lastSealed = index
-        openTails = []
+        openPartitions = []
         openBytes = 0
         openBatches = 0
         isOpenRelaxed = true
@@ -110,7 +110,7 @@ extension Admission {
     package mutating func onApplied(through index: UInt64) {
         let done = sealed.lowerBound { $0.index <= index }
         for entry in sealed[..<done] {
-            for tail in entry.tails { tails[tail].onApplied(through: index) }
+            for pendingIndex in entry.pendingIndexes { pending[pendingIndex].onApplied(through: index) }
         }
         sealed.removeFirst(done)
         transactions.onApplied(through: index)

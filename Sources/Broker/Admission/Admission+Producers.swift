@@ -6,38 +6,42 @@ extension Admission {
         /// The batch can be appended. The value is the producer's state so far; nil if the producer is new in the
         /// partition.
         case next(ProducerState?)
-        case answer(AdmissionOutcome)
+        case decided(AdmissionOutcome)
     }
 
     func checkSequence(
-        _ header: RecordBatchHeader, _ key: PartitionKey, tail: Int?, broker: Broker, slot: Int,
+        _ header: RecordBatchHeader, _ key: PartitionKey, pendingIndex: Int?, broker: Broker, slot: Int,
         _ earlier: EarlierBatches
     ) -> SequenceCheck {
         let partition = Int(key.partition)
         let stored = stored(header.producerId, in: broker.directory.topics[slot].partitions[partition].producers)
-        let atTail = tail.flatMap { tails[$0].producer(header.producerId) }
-        if let known = atTail ?? stored {
+        let pendingState = pendingIndex.flatMap { pending[$0].producer(header.producerId) }
+        if let known = pendingState ?? stored {
             switch known.checkSequence(of: header) {
             case .next: break
             case .duplicate(let batch):
-                return .answer(answer(to: batch, tail: tail, broker.directory.topics[slot].partitions[partition]))
-            case .refused(.duplicateSequence) where atTail != nil:
-                return .answer(
+                return .decided(
+                    outcome(
+                        ofDuplicate: batch, pendingIndex: pendingIndex,
+                        broker.directory.topics[slot].partitions[partition]))
+            case .refused(.duplicateSequence) where pendingState != nil:
+                return .decided(
                     outcomeOfOldDuplicate(
-                        header, stored: stored, tail: tail, broker.directory.topics[slot].partitions[partition]))
-            case .refused(let error): return .answer(.rejected(error))
+                        header, stored: stored, pendingIndex: pendingIndex,
+                        broker.directory.topics[slot].partitions[partition]))
+            case .refused(let error): return .decided(.rejected(error))
             }
         }
         let registered = broker.state.producers.entry(of: header.producerId)
         if let registered, header.producerEpoch < registered.epoch {
-            return .answer(.rejected(.invalidProducerEpoch(current: registered.epoch)))
+            return .decided(.rejected(.invalidProducerEpoch(current: registered.epoch)))
         }
-        if atTail == nil, stored == nil, header.baseSequence != 0,
+        if pendingState == nil, stored == nil, header.baseSequence != 0,
             !allowsAnySequence(behind: earlier, registered, broker.directory.topics[slot])
         {
-            return .answer(.rejected(.outOfOrderSequence(expected: nil)))
+            return .decided(.rejected(.outOfOrderSequence(expected: nil)))
         }
-        return .next(atTail ?? stored)
+        return .next(pendingState ?? stored)
     }
 
     /// True if a producer that the partition does not know may begin with another sequence than 0.
@@ -66,7 +70,9 @@ extension Admission {
         return table.state(of: id)
     }
 
-    private func answer(to batch: ProducerState.Batch, tail: Int?, _ partition: PartitionState) -> AdmissionOutcome {
+    private func outcome(
+        ofDuplicate batch: ProducerState.Batch, pendingIndex: Int?, _ partition: PartitionState
+    ) -> AdmissionOutcome {
         if batch.baseOffset < partition.endOffset {
             return .duplicate(
                 baseOffset: batch.baseOffset, logAppendTime: batch.appendTime,
@@ -74,22 +80,22 @@ extension Admission {
         }
         return .pendingDuplicate(
             baseOffset: batch.baseOffset, logAppendTime: batch.appendTime, logStartOffset: partition.logStartOffset,
-            index: tail.flatMap { tails[$0].entry(holding: batch.baseOffset) })
+            index: pendingIndex.flatMap { pending[$0].entry(holding: batch.baseOffset) })
     }
 
     /// Decides the outcome of a repeated batch that is older than its producer's last five. Clients treat the error
     /// `duplicateSequence` as success, so the original batch must be applied first. Its log entry is unknown, so the
     /// response waits until all accepted batches of the partition are applied.
     private func outcomeOfOldDuplicate(
-        _ header: RecordBatchHeader, stored: ProducerState?, tail: Int?, _ partition: PartitionState
+        _ header: RecordBatchHeader, stored: ProducerState?, pendingIndex: Int?, _ partition: PartitionState
     ) -> AdmissionOutcome {
         switch stored?.checkSequence(of: header) {
-        case .duplicate(let batch): answer(to: batch, tail: tail, partition)
+        case .duplicate(let batch): outcome(ofDuplicate: batch, pendingIndex: pendingIndex, partition)
         case .refused(.duplicateSequence): .rejected(.duplicateSequence)
         case .next, .refused, nil:
             .pendingDuplicate(
                 baseOffset: -1, logAppendTime: -1, logStartOffset: partition.logStartOffset,
-                index: tail.flatMap { tails[$0].lastEntry })
+                index: pendingIndex.flatMap { pending[$0].lastEntry })
         }
     }
 }

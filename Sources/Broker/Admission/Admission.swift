@@ -9,7 +9,7 @@ import HoldfastRecords
 package struct Admission: Sendable {
     struct Sealed: Sendable {
         var index: UInt64
-        var tails: [Int]
+        var pendingIndexes: [Int]
     }
 
     /// Maximum size of a log entry's payload, in bytes. A `ProduceTable` has only 32 bits for a position in it.
@@ -19,16 +19,16 @@ package struct Admission: Sendable {
     let leaderEpoch: Int32
     /// Clock for the timestamps of batches, in milliseconds since 1970. It never goes back.
     private(set) var clock: Int64
-    var tails: [PendingPartition] = []
-    private var tailOfKey: [PartitionKey: Int] = [:]
-    /// Unused positions in `tails`, which new partitions reuse.
-    private var freeTails: [Int] = []
-    /// Length of `tails` at which the positions of partitions without pending batches are freed.
-    var tailLimit = 16_384
-    /// Position in `tails` of the partition that got the last batch. Often, the next batch is for this partition, too.
-    var recentTail = 0
-    /// Positions in `tails` of all partitions that have batches in the log entry being filled.
-    var openTails: [Int] = []
+    var pending: [PendingPartition] = []
+    private var pendingIndexOfKey: [PartitionKey: Int] = [:]
+    /// Unused positions in `pending`, which new partitions reuse.
+    private var freeIndexes: [Int] = []
+    /// Length of `pending` at which the positions of partitions without pending batches are freed.
+    var pendingLimit = 16_384
+    /// Position in `pending` of the partition that got the last batch. The next batch is often for the same one.
+    var recentIndex = 0
+    /// Positions in `pending` of all partitions that have batches in the log entry being filled.
+    var openPartitions: [Int] = []
     var sealed: [Sealed] = []
     var lastSealed: UInt64
     var transactions = PendingTransactions()
@@ -73,55 +73,55 @@ package struct Admission: Sendable {
         } catch {
             return .rejected(error)
         }
-        let tail = tailSlot(of: key)
+        let pendingIndex = pendingIndex(of: key)
         var producer: ProducerState?
         var joins = false
         if first.hasProducer {
             do { joins = try checkTransaction(of: first, key, broker, mayJoin: mayJoin) } catch {
                 return .rejected(error)
             }
-            switch checkSequence(first, key, tail: tail, broker: broker, slot: slot, earlier) {
+            switch checkSequence(first, key, pendingIndex: pendingIndex, broker: broker, slot: slot, earlier) {
             case .next(let state): producer = state
-            case .answer(let outcome): return outcome
+            case .decided(let outcome): return outcome
             }
         }
         let partition = Int(key.partition)
         let end = broker.directory.topics[slot].partitions[partition].endOffset
         let logStart = broker.directory.topics[slot].partitions[partition].logStartOffset
         return append(
-            batches, first, following, Sender(state: producer, joinsTransaction: joins), to: tail ?? openTail(key),
-            brokerEnd: end, logStart: logStart, settings)
+            batches, first, following, Sender(state: producer, joinsTransaction: joins),
+            to: pendingIndex ?? makePending(key), brokerEnd: end, logStart: logStart, settings)
     }
 
     /// Changes of the partition that are not applied yet; nil if this leader has accepted no batches for it.
-    func tail(of key: PartitionKey) -> PendingPartition? { tailSlot(of: key).map { tails[$0] } }
+    func pendingPartition(of key: PartitionKey) -> PendingPartition? { pendingIndex(of: key).map { pending[$0] } }
 
     mutating func advanceClock(_ now: Int64, _ broker: Broker) { clock = max(clock, now, broker.clock) }
 
-    /// Position of the partition in `tails`. The partition is added if it is missing.
-    mutating func openTail(_ key: PartitionKey) -> Int {
-        if let position = tailSlot(of: key) { return position }
-        if freeTails.isEmpty, tails.count >= tailLimit { freeIdleTails() }
-        let position = freeTails.popLast() ?? tails.count
-        let tail = PendingPartition(key: key)
-        if position == tails.count { tails.append(tail) } else { tails[position] = tail }
-        tailOfKey[key] = position
+    /// Position of the partition in `pending`. The partition is added if it is missing.
+    mutating func makePending(_ key: PartitionKey) -> Int {
+        if let position = pendingIndex(of: key) { return position }
+        if freeIndexes.isEmpty, pending.count >= pendingLimit { freeIdlePartitions() }
+        let position = freeIndexes.popLast() ?? pending.count
+        let partition = PendingPartition(key: key)
+        if position == pending.count { pending.append(partition) } else { pending[position] = partition }
+        pendingIndexOfKey[key] = position
         return position
     }
 
     /// Frees the positions of partitions whose batches are all applied. Otherwise, short-lived queues would fill the
     /// memory.
-    private mutating func freeIdleTails() {
-        freeTails = tails.indices.filter { !tails[$0].isCurrent }
-        for position in freeTails {
-            tailOfKey[tails[position].key] = nil
-            tails[position] = PendingPartition(key: PartitionKey(topic: .max, partition: .max))
+    private mutating func freeIdlePartitions() {
+        freeIndexes = pending.indices.filter { !pending[$0].isCurrent }
+        for position in freeIndexes {
+            pendingIndexOfKey[pending[position].key] = nil
+            pending[position] = PendingPartition(key: PartitionKey(topic: .max, partition: .max))
         }
-        tailLimit = max(tailLimit, 2 * (tails.count - freeTails.count))
+        pendingLimit = max(pendingLimit, 2 * (pending.count - freeIndexes.count))
     }
 
-    func tailSlot(of key: PartitionKey) -> Int? {
-        if recentTail < tails.count, tails[recentTail].key == key { return recentTail }
-        return tailOfKey[key]
+    func pendingIndex(of key: PartitionKey) -> Int? {
+        if recentIndex < pending.count, pending[recentIndex].key == key { return recentIndex }
+        return pendingIndexOfKey[key]
     }
 }

@@ -25,9 +25,9 @@ package struct OffsetIndex: Sendable {
     package init() {}
 
     /// Adds a row to the index. A row that does not begin at `endOffset` is ignored: `apply` has refused its batches.
-    mutating func append(_ row: PartitionIndex.Item, recordCount: UInt32, joins: Bool = true) {
+    mutating func append(_ row: PartitionIndex.Item, recordCount: UInt32, merges: Bool = true) {
         if !index.isEmpty && row.baseOffset != endOffset { return }
-        index.append(row, joins: joins)
+        index.append(row, merges: merges)
         endOffset = row.baseOffset + Int64(recordCount)
     }
 

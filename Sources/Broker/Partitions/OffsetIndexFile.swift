@@ -36,17 +36,17 @@ package enum OffsetIndexFile {
         var body = SnapshotWriter(hasIndex: true)
         var firstRow: UInt32 = 0
         for slice in slices {
-            let rows = encode(slice.rows.index)
+            let rows = encode(slice.offsetIndex.index)
             head.uint32(slice.key.topic)
             head.uint32(slice.key.partition)
             head.uint32(firstRow)
-            head.uint32(UInt32(slice.rows.index.itemCount))
-            head.int64(slice.rows.endOffset)
+            head.uint32(UInt32(slice.offsetIndex.index.itemCount))
+            head.int64(slice.offsetIndex.endOffset)
             head.uint32(CRC32C.checksum(rows))
             head.uint32(0)
             body.writer.bytes(rows)
             body.endChunkIfFull()
-            firstRow += UInt32(slice.rows.index.itemCount)
+            firstRow += UInt32(slice.offsetIndex.index.itemCount)
         }
         head.patch(head.withWrittenBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[8...])) }, at: 4)
         return [head.finish()] + body.finish()
@@ -125,7 +125,7 @@ package enum OffsetIndexFile {
     /// Decodes the slice of the offset index that was read at `extent`; nil if the bytes are damaged.
     package static func decode(_ bytes: ByteSlice, at extent: Extent) -> OffsetIndex? {
         guard bytes.count == extent.byteCount, CRC32C.checksum(bytes) == extent.checksum else { return nil }
-        var rows = OffsetIndex()
+        var offsetIndex = OffsetIndex()
         var last: PartitionIndex.Item?
         for start in stride(from: 0, to: bytes.count, by: rowSize) {
             let row = PartitionIndex.Item(
@@ -133,11 +133,11 @@ package enum OffsetIndexFile {
                 maxTimestamp: bytes.int64(at: start + 16), position: bytes.uint32(at: start + 24),
                 length: bytes.uint32(at: start + 28))
             if let last, last.baseOffset >= row.baseOffset || last.index > row.index { return nil }
-            rows.index.restore(row)
+            offsetIndex.index.restore(row)
             last = row
         }
         if let last, last.baseOffset >= extent.endOffset { return nil }
-        rows.endOffset = extent.endOffset
-        return rows
+        offsetIndex.endOffset = extent.endOffset
+        return offsetIndex
     }
 }

@@ -36,9 +36,9 @@ package struct PartitionIndex: Sendable {
     var isEmpty: Bool { chunks.isEmpty && checkpoints.isEmpty }
     var last: Item? { chunks.last?.items.last }
 
-    /// Adds a row. If `joins` is true, the new row may be merged into the last row. Batches of one row are always read
-    /// together. So `joins` is false for transactional batches, which read-committed consumers may not read yet.
-    mutating func append(_ item: Item, joins: Bool = true) {
+    /// Adds a row. If `merges` is true, the new row may be merged into the last row. Batches of one row are always read
+    /// together. So `merges` is false for transactional batches, which read-committed consumers may not read yet.
+    mutating func append(_ item: Item, merges: Bool = true) {
         byteCount += Int64(item.length)
         guard let lastChunk = chunks.indices.last, let last = chunks[lastChunk].items.last else { return add(item) }
         let lastItem = chunks[lastChunk].items.count - 1
@@ -46,7 +46,7 @@ package struct PartitionIndex: Sendable {
             fatalError("PartitionIndex: \(last), \(item)")
         }
         let length = Int(last.length) + Int(item.length)
-        if joins, last.index == item.index, Int(last.position) + Int(last.length) == Int(item.position),
+        if merges, last.index == item.index, Int(last.position) + Int(last.length) == Int(item.position),
             length <= Self.mergedBytes
         {
             chunks[lastChunk].items[lastItem].length = UInt32(length)

@@ -86,9 +86,9 @@ package struct PartitionState: Sendable {
         if offset >= min(limit, endOffset) { return .atEnd }
         let number = run(holding: offset)
         let end = runEnd(number)
-        let rows = run(number)
-        if let location = rows.sealedLocation(of: offset) { return .sealed(location) }
-        rows.locate(from: offset, before: limit, end: end, maximumBytes: maximumBytes, into: &ranges)
+        let offsetIndex = run(number)
+        if let location = offsetIndex.sealedLocation(of: offset) { return .sealed(location) }
+        offsetIndex.locate(from: offset, before: limit, end: end, maximumBytes: maximumBytes, into: &ranges)
         return number < moved.count && end < limit && ranges.last?.nextOffset == end ? .foundPart : .found
     }
 
@@ -134,7 +134,7 @@ package struct PartitionState: Sendable {
         leaderEpochs.record(epoch, from: endOffset)
         let row = PartitionIndex.Item(item, index: entryIndex)
         offsetIndexDigest.add(row)
-        index.append(row, joins: !item.isTransactional)
+        index.append(row, merges: !item.isTransactional)
         endOffset += Int64(item.recordCount)
     }
 

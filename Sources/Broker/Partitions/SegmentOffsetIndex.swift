@@ -7,7 +7,7 @@ package struct SegmentOffsetIndex: Sendable {
     /// Checksum of all log entries up to `last`. Segments with equal `first`, `last` and `chain` have equal indexes.
     package let chain: UInt64
     /// Offset indexes of all partitions, in slices (`OffsetIndexSlices`). Sorted by the first log entry of each slice.
-    private var slices: [(key: PartitionKey, rows: OffsetIndex)] = []
+    private var slices: [(key: PartitionKey, offsetIndex: OffsetIndex)] = []
     private var slotOfKey: [PartitionKey: Int] = [:]
     /// The last `Replacement` of each partition in this segment. `slot` is the position of its slice in `slices`, and
     /// `generation` is its `Replacement.Part.generation`.
@@ -33,8 +33,8 @@ package struct SegmentOffsetIndex: Sendable {
                 slotOfKey[item.key] = slot
                 slices.append((item.key, OffsetIndex()))
             }
-            slices[slot].rows.append(
-                PartitionIndex.Item(item, index: index), recordCount: item.recordCount, joins: !item.isTransactional)
+            slices[slot].offsetIndex.append(
+                PartitionIndex.Item(item, index: index), recordCount: item.recordCount, merges: !item.isTransactional)
         }
     }
 
@@ -48,20 +48,20 @@ package struct SegmentOffsetIndex: Sendable {
         if let last = replacements[part.key] {
             if part.generation <= last.generation { return }
             let isNewest = slotOfKey[part.key].map { $0 < last.slot } ?? true
-            if isNewest, slices[last.slot].rows.endOffset == part.baseOffset { slot = last.slot }
+            if isNewest, slices[last.slot].offsetIndex.endOffset == part.baseOffset { slot = last.slot }
         }
         if slot == slices.count { slices.append((part.key, OffsetIndex())) }
         replacements[part.key] = (slot, part.generation)
         for row in rows {
-            slices[slot].rows.append(PartitionIndex.Item(row, index: index), recordCount: row.recordCount)
+            slices[slot].offsetIndex.append(PartitionIndex.Item(row, index: index), recordCount: row.recordCount)
         }
     }
 
     package func slices(of key: PartitionKey) -> OffsetIndexSlices {
-        OffsetIndexSlices(slices.filter { $0.key == key }.map(\.rows))
+        OffsetIndexSlices(slices.filter { $0.key == key }.map(\.offsetIndex))
     }
 
-    var sorted: [(key: PartitionKey, rows: OffsetIndex)] {
+    var sorted: [(key: PartitionKey, offsetIndex: OffsetIndex)] {
         slices.enumerated().sorted { ($0.element.key, $0.offset) < ($1.element.key, $1.offset) }.map(\.element)
     }
 }

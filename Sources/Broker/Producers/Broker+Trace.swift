@@ -41,12 +41,14 @@ extension Admission {
     /// the newest epoch of a producer. For a record of an older epoch, the result names the partition's last unapplied
     /// entry. The caller must repeat the search once that entry is applied.
     func inFlight(_ name: RecordIdentity) -> RecordStatus? {
-        guard let tail = tail(of: name.key), let state = tail.producer(name.producer.id) else { return nil }
-        if state.epoch > name.producer.epoch { return .inFlight(index: tail.lastEntry) }
+        guard let partition = pendingPartition(of: name.key), let state = partition.producer(name.producer.id) else {
+            return nil
+        }
+        if state.epoch > name.producer.epoch { return .inFlight(index: partition.lastEntry) }
         guard state.epoch == name.producer.epoch else { return nil }
         switch state.lookUp(sequence: name.sequence) {
-        case .at(let offset): return .inFlight(index: tail.entry(holding: offset))
-        case .before: return .inFlight(index: tail.lastEntry)
+        case .at(let offset): return .inFlight(index: partition.entry(holding: offset))
+        case .before: return .inFlight(index: partition.lastEntry)
         case .ahead, .unseen: return nil
         }
     }

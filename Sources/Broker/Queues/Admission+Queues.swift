@@ -19,7 +19,7 @@ extension Admission {
     package mutating func updateQueues(
         _ batches: [QueueBatch], _ steps: [QueueUpdate.Step], index: UInt64, broker: Broker
     ) -> [ByteSlice] {
-        guard openTails.isEmpty && index > lastSealed else {
+        guard openPartitions.isEmpty && index > lastSealed else {
             fatalError("Admission: entry \(index) after \(lastSealed)")
         }
         var update = QueueUpdate(steps: steps)
@@ -28,7 +28,7 @@ extension Admission {
         for batch in batches {
             let key = batch.key
             guard let base = endOffset(of: key, broker) else { continue }
-            let tail = openTail(key)
+            let pendingIndex = makePending(key)
             let count = UInt32(bitPattern: RecordBatchFields(batch.bytes).recordCount)
             RecordBatch.assign(baseOffset: base, leaderEpoch: leaderEpoch, in: batch.bytes)
             update.table.items.append(
@@ -36,15 +36,15 @@ extension Admission {
                     key: key, baseOffset: base, recordCount: count, position: 0, length: UInt32(batch.bytes.count),
                     maxTimestamp: RecordBatchFields(batch.bytes).maxTimestamp, flags: ProduceItem.logAppendTimeFlag))
             payload.append(batch.bytes)
-            tails[tail].isCurrent = true
-            tails[tail].endOffset = base + Int64(count)
-            if touched.last != tail { touched.append(tail) }
+            pending[pendingIndex].isCurrent = true
+            pending[pendingIndex].endOffset = base + Int64(count)
+            if touched.last != pendingIndex { touched.append(pendingIndex) }
         }
         let fields = update.tail
         update.table.assignPositions(after: fields.count)
         payload[0] = update.table.encode(.queueUpdate, tail: fields)
-        for tail in touched { tails[tail].onSealed(index) }
-        sealed.append(Sealed(index: index, tails: touched))
+        for pendingIndex in touched { pending[pendingIndex].onSealed(index) }
+        sealed.append(Sealed(index: index, pendingIndexes: touched))
         lastSealed = index
         return payload
     }
@@ -52,7 +52,7 @@ extension Admission {
     /// Offset for the partition's next record, after all accepted ones; nil if there is no such partition.
     package func endOffset(of key: PartitionKey, _ broker: Broker) -> Int64? {
         guard let applied = broker.partition(key)?.endOffset else { return nil }
-        guard let tail = tailSlot(of: key), tails[tail].isCurrent else { return applied }
-        return tails[tail].endOffset
+        guard let pendingIndex = pendingIndex(of: key), pending[pendingIndex].isCurrent else { return applied }
+        return pending[pendingIndex].endOffset
     }
 }

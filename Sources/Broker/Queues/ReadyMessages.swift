@@ -23,7 +23,7 @@ package struct ReadyMessages: Sendable {
 
     /// Number of times that clients have requeued a message since this node became leader.
     package struct Attempts: Equatable, Sendable {
-        package var returns: Int32 = 0
+        package var requeues: Int32 = 0
         /// Requeues that count towards the delivery limit.
         package var failures: Int32 = 0
 
@@ -42,7 +42,7 @@ package struct ReadyMessages: Sendable {
     /// Earlier leaders may have delivered the messages below this offset.
     private var redeliveredBelow: Int64 = 0
     /// Ready messages that clients have requeued, by offset.
-    private var returned: [Int64: Attempts] = [:]
+    private var requeued: [Int64: Attempts] = [:]
 
     /// Committed value of `QueueState.deliveredLimit`.
     private var deliveredLimit = Int64.max
@@ -95,7 +95,7 @@ package struct ReadyMessages: Sendable {
         guard let first = ready.first, first < start else { return 0 }
         let before = ready.count
         ready.remove(first..<start)
-        for offset in returned.keys.sorted() where offset < start { returned[offset] = nil }
+        for offset in requeued.keys.sorted() where offset < start { requeued[offset] = nil }
         (measuredBelow, measured) = (0, (0, 0))
         return before - ready.count
     }
@@ -178,7 +178,7 @@ package struct ReadyMessages: Sendable {
         ready.remove(message.offset)
         if priorities != nil { taken.insert(message.offset..<message.offset + 1) }
         if message.offset < measuredBelow { measured = (measured.count - 1, measured.bytes - Int64(message.size)) }
-        return returned.isEmpty ? nil : returned.removeValue(forKey: message.offset)
+        return requeued.isEmpty ? nil : requeued.removeValue(forKey: message.offset)
     }
 
     /// Removes offsets that have no message, such as those of transaction markers, from the ready offsets.
@@ -187,7 +187,7 @@ package struct ReadyMessages: Sendable {
     /// Removes all ready messages, and returns their offsets. With `isPadded`, the result may also include settled
     /// offsets, so that it has fewer ranges.
     package mutating func takeAll(isPadded: Bool) -> OffsetRanges {
-        defer { (ready, returned, measured) = (OffsetRanges(), [:], (0, 0)) }
+        defer { (ready, requeued, measured) = (OffsetRanges(), [:], (0, 0)) }
         guard isPadded, priorities != nil, let first = ready.first else { return ready }
         return taken.complement(in: first..<end)
     }
@@ -201,7 +201,7 @@ package struct ReadyMessages: Sendable {
         guard message.offset >= start else { return }
         priorities?.insert(message.offset..<message.offset + 1, priority: message.priority)
         ready.insert(message.offset..<message.offset + 1)
-        returned[message.offset] = attempts
+        requeued[message.offset] = attempts
         if message.offset < measuredBelow { count(message) }
     }
 

@@ -53,7 +53,7 @@ extension Admission {
     package mutating func endTransaction(
         _ end: TransactionEnd, index: UInt64, broker: Broker, now: Int64
     ) -> [ByteSlice] {
-        guard openTails.isEmpty && index > lastSealed else {
+        guard openPartitions.isEmpty && index > lastSealed else {
             fatalError("Admission: entry \(index) after \(lastSealed)")
         }
         advanceClock(now, broker)
@@ -64,26 +64,26 @@ extension Admission {
         transaction?.join(transactions.partitions(joinedBy: end.producer.id), index: index, now: clock)
         for key in transaction?.partitions ?? [] {
             guard let partition = broker.partition(key) else { continue }
-            let tail = openTail(key)
-            if !tails[tail].isCurrent { tails[tail].endOffset = partition.endOffset }
-            tails[tail].isCurrent = true
+            let pendingIndex = makePending(key)
+            if !pending[pendingIndex].isCurrent { pending[pendingIndex].endOffset = partition.endOffset }
+            pending[pendingIndex].isCurrent = true
             let marker = RecordBatch.marker(
                 commits: end.commits, producerId: end.producer.id, producerEpoch: end.producer.epoch,
-                baseOffset: tails[tail].endOffset, leaderEpoch: leaderEpoch, timestamp: clock)
+                baseOffset: pending[pendingIndex].endOffset, leaderEpoch: leaderEpoch, timestamp: clock)
             end.table.items.append(
                 ProduceItem(
-                    key: key, baseOffset: tails[tail].endOffset, recordCount: 1, position: 0,
+                    key: key, baseOffset: pending[pendingIndex].endOffset, recordCount: 1, position: 0,
                     length: UInt32(marker.count), maxTimestamp: clock, producerId: end.producer.id,
                     producerEpoch: end.producer.epoch,
                     flags: ProduceItem.markerFlag | ProduceItem.transactionalFlag))
             payload.append(marker)
-            tails[tail].endOffset += 1
-            tails[tail].onSealed(index)
-            marked.append(tail)
+            pending[pendingIndex].endOffset += 1
+            pending[pendingIndex].onSealed(index)
+            marked.append(pendingIndex)
         }
         end.table.assignPositions(after: end.encode().count - end.table.prefixLength)
         payload[0] = end.encode()
-        sealed.append(Sealed(index: index, tails: marked))
+        sealed.append(Sealed(index: index, pendingIndexes: marked))
         transactions.end(end.producer.id, index: index)
         lastSealed = index
         return payload

@@ -12,10 +12,10 @@ final class Redrive {
     /// Offset at which the redrive ends. So messages that are dead-lettered again meanwhile are not moved twice.
     fileprivate let end: Int64
     fileprivate var moved = 0
-    let answer: QueueAnswer<(moved: Int, left: Int)>
+    let reply: QueueReply<(moved: Int, left: Int)>
 
-    init(limit: Int, end: Int64, _ answer: @escaping QueueAnswer<(moved: Int, left: Int)>) {
-        (remaining, self.end, self.answer) = (limit, end, answer)
+    init(limit: Int, end: Int64, _ reply: @escaping QueueReply<(moved: Int, left: Int)>) {
+        (remaining, self.end, self.reply) = (limit, end, reply)
     }
 }
 
@@ -246,7 +246,7 @@ final class DeadLetterMover {
         else {
             queue.waiters.requests.removeFirst()
             log.whenStored {
-                redrive.answer($0 ? .success((redrive.moved, queue.counts.ready)) : .failure(.notLeading))
+                redrive.reply($0 ? .success((redrive.moved, queue.counts.ready)) : .failure(.notLeading))
             }
             return true
         }

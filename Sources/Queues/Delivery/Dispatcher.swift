@@ -145,19 +145,19 @@ final class Dispatcher {
     /// Runs `body` after waiting consumers have got their messages, and after expiry and length limits are applied. It
     /// is called from within a request of `QueueLog.perform`.
     func afterServing<Value>(
-        _ queue: LeaderQueue, _ answer: @escaping QueueAnswer<Value>, _ body: @escaping () throws(QueueError) -> Void
+        _ queue: LeaderQueue, _ reply: @escaping QueueReply<Value>, _ body: @escaping () throws(QueueError) -> Void
     ) throws(QueueError) {
         let mayShrink = queue.consumers.count > 0 || queue.mayExpire || queue.settings.hasLengthLimit
         guard mayShrink && !queue.messages.ready.isEmpty || !queue.unacked.pendingRequeues.isEmpty else {
             return try body()
         }
         let operation = QueueWaiters.Operation(timeout: timeout(for: queue)) { [log, name = queue.name] error in
-            if let error { return answer(.failure(error)) }
+            if let error { return reply(.failure(error)) }
             // Another client has begun to delete the queue meanwhile.
             guard !log.changing.contains(name) else {
-                return log.perform(on: [name], answer) { () throws(QueueError) in throw .notFound(.queue(name)) }
+                return log.perform(on: [name], reply) { () throws(QueueError) in throw .notFound(.queue(name)) }
             }
-            log.run(body, answer)
+            log.run(body, reply)
         }
         queue.waiters.operations.append(operation)
         scheduler.markDue(queue)
@@ -187,16 +187,16 @@ final class Dispatcher {
             operation.run(nil)
             return true
         }
-        guard case .get(let options, _, let answer) = queue.waiters.requests.first else { return false }
+        guard case .get(let options, _, let reply) = queue.waiters.requests.first else { return false }
         guard !queue.messages.ready.isEmpty else {
             queue.waiters.requests.removeFirst()
-            answer(.success(nil))
+            reply(.success(nil))
             return true
         }
         return offer(to: options, &visit) { stored, _ in
             queue.waiters.requests.removeFirst()
             let delivery = makeDelivery(of: stored, from: queue, acknowledges: options.acknowledges)
-            answer(.success((delivery, queue.counts.ready)))
+            reply(.success((delivery, queue.counts.ready)))
             return true
         }
     }
@@ -349,8 +349,8 @@ final class Dispatcher {
             }
             if attempts.failures < .max { attempts.failures += 1 }
         }
-        if attempts.returns < .max { attempts.returns += 1 }
-        if attempts.returns > QueueSettings.defaultDeliveryLimit { queue.alarm.onFailing(receipt.offset) }
+        if attempts.requeues < .max { attempts.requeues += 1 }
+        if attempts.requeues > QueueSettings.defaultDeliveryLimit { queue.alarm.onFailing(receipt.offset) }
         queue.messages.requeue(receipt.message, attempts)
         // In RabbitMQ, only a quorum queue delivers a requeued message before it applies its length limit.
         if queue.settings.isQuorum, queue.consumers.count > 0 { queue.assigned.deliveriesBeforeLimit += 1 }

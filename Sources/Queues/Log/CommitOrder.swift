@@ -118,7 +118,7 @@ struct CommitOrder {
     }
 
     /// Removes and returns the next client callback that is due; nil if none is. Callbacks keep their order.
-    mutating func takeAnswer() -> (() -> Void)? {
+    mutating func takeReply() -> (() -> Void)? {
         if !results.isEmpty {
             let (done, result) = results.removeFirst()
             return { done(result) }
@@ -130,7 +130,7 @@ struct CommitOrder {
 
     /// Calls all remaining client callbacks, because leadership has ended. Unfinished requests fail.
     mutating func end() {
-        while let answer = takeAnswer() { answer() }
+        while let reply = takeReply() { reply() }
         for case .command(_, let done) in proposed.takeAll().map(\.proposal) + unproposed.takeAll() { done(nil) }
         for wait in waits.takeAll() { wait.done(false) }
     }

@@ -42,35 +42,35 @@ final class QueueLog: CommitWaiter {
     /// deleting one of `names`. So the request sees the effects of all earlier requests. `body` must call `reply` or
     /// throw.
     func perform<Value>(
-        on names: [QueueName], _ answer: @escaping QueueAnswer<Value>, _ body: @escaping () throws(QueueError) -> Void
+        on names: [QueueName], _ reply: @escaping QueueReply<Value>, _ body: @escaping () throws(QueueError) -> Void
     ) {
         whenStored { [self] _ in
-            guard context.isOpen else { return answer(.failure(.notLeading)) }
-            if names.contains(where: changing.contains) { return perform(on: names, answer, body) }
-            run(body, answer)
+            guard context.isOpen else { return reply(.failure(.notLeading)) }
+            if names.contains(where: changing.contains) { return perform(on: names, reply, body) }
+            run(body, reply)
         }
     }
 
     /// Runs a client's request now. `reply` gets the error if `body` throws.
-    func run<Value>(_ body: () throws(QueueError) -> Void, _ answer: QueueAnswer<Value>) {
+    func run<Value>(_ body: () throws(QueueError) -> Void, _ reply: QueueReply<Value>) {
         context.charge(Steps.request)
         do throws(QueueError) {
             try body()
         } catch {
-            answer(.failure(error))
+            reply(.failure(error))
         }
     }
 
     /// Proposes a command after the pending entry. Other requests for `name` wait until it is applied.
-    func propose(_ command: Command, changing name: QueueName? = nil, _ answer: @escaping QueueAnswer<Void>) {
-        guard context.isOpen else { return answer(.failure(.notLeading)) }
+    func propose(_ command: Command, changing name: QueueName? = nil, _ reply: @escaping QueueReply<Void>) {
+        guard context.isOpen else { return reply(.failure(.notLeading)) }
         sealEntry()
         context.charge(Steps.command)
         if let name { changing.insert(name) }
         let done = { [self] (result: ApplyResult?) in
             if let name { changing.remove(name) }
-            guard context.isOpen else { return answer(.failure(.notLeading)) }
-            if case .refused(let error) = result { answer(.failure(.broker(error))) } else { answer(.success(())) }
+            guard context.isOpen else { return reply(.failure(.notLeading)) }
+            if case .refused(let error) = result { reply(.failure(.broker(error))) } else { reply(.success(())) }
         }
         commits.add(.command(command, done))
     }
@@ -210,10 +210,10 @@ final class QueueLog: CommitWaiter {
     }
 
     /// Replies to the clients whose entries are committed, as far as the work budget allows.
-    func answerClients() {
-        while context.isOpen, !context.isBudgetSpent, let answer = commits.takeAnswer() {
+    func replyToClients() {
+        while context.isOpen, !context.isBudgetSpent, let reply = commits.takeReply() {
             context.charge(Steps.message)
-            answer()
+            reply()
         }
     }
 

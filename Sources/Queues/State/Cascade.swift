@@ -26,11 +26,11 @@ extension [Cascade] {
 
 extension QueueManager {
     /// Makes a cascade, and wraps `reply` so that a success is reported only when the cascade is done.
-    func cascade<Value>(before answer: @escaping QueueAnswer<Value>) -> ([Cascade], QueueAnswer<Value>) {
+    func cascade<Value>(before reply: @escaping QueueReply<Value>) -> ([Cascade], QueueReply<Value>) {
         let cascade = Cascade()
-        let later: QueueAnswer<Value> = { [self] result in
-            guard case .success = result, !cascade.isDone else { return answer(result) }
-            cascade.whenDone { [self] in answer(isOpen ? result : .failure(.notLeading)) }
+        let later: QueueReply<Value> = { [self] result in
+            guard case .success = result, !cascade.isDone else { return reply(result) }
+            cascade.whenDone { [self] in reply(isOpen ? result : .failure(.notLeading)) }
         }
         return ([cascade], later)
     }

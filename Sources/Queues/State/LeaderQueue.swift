@@ -194,13 +194,13 @@ struct QueueWaiters {
 
     /// A request that waits for the first ready message.
     enum Request {
-        case get(ConsumerOptions, Timeout, QueueAnswer<(delivery: Delivery, ready: Int)?>)
+        case get(ConsumerOptions, Timeout, QueueReply<(delivery: Delivery, ready: Int)?>)
         case redrive(Redrive)
 
         func fail(_ error: QueueError) {
             switch self {
-            case .get(_, _, let answer): answer(.failure(error))
-            case .redrive(let redrive): redrive.answer(.failure(error))
+            case .get(_, _, let reply): reply(.failure(error))
+            case .redrive(let redrive): redrive.reply(.failure(error))
             }
         }
     }

@@ -65,17 +65,17 @@ final class QueueLifecycle {
     }
 
     /// Creates a queue in the log. The caller has just checked `isTakenByTopic`.
-    func create(_ declaration: QueueDeclaration, _ answer: @escaping QueueAnswer<Void>) {
+    func create(_ declaration: QueueDeclaration, _ reply: @escaping QueueReply<Void>) {
         // An empty, auto-created topic has the name. Propose its deletion at once, before it can get a record.
         if let number = context.broker.topicNumber(named: declaration.name.topicName) {
-            guard log.proposeAtOnce(.topics(.delete(number))) else { return answer(.failure(.notLeading)) }
+            guard log.proposeAtOnce(.topics(.delete(number))) else { return reply(.failure(.notLeading)) }
         }
         let entropy = context.environment.entropy
         let id = TopicID(high: entropy.next() | 1, low: entropy.next())
         log.propose(.queues(.declare(declaration, id: id)), changing: declaration.name) { [self] result in
             // Load the new queue, because only a loaded queue does background work.
             if case .success = result { _ = registry.queue(named: declaration.name) }
-            answer(result)
+            reply(result)
         }
     }
 
@@ -93,10 +93,10 @@ final class QueueLifecycle {
 
     // MARK: Deleting queues
 
-    func delete(_ queue: LeaderQueue, for cascades: [Cascade], _ answer: @escaping QueueAnswer<Void>) {
+    func delete(_ queue: LeaderQueue, for cascades: [Cascade], _ reply: @escaping QueueReply<Void>) {
         guard queue.owner == nil else {
             delete(exclusive: queue, for: cascades)
-            return answer(.success(()))
+            return reply(.success(()))
         }
         cascades.begin()
         // Stop routing to the queue now. Otherwise a later publish would be confirmed, and then vanish with the queue.
@@ -106,7 +106,7 @@ final class QueueLifecycle {
             if context.isOpen { onUnbound(sources, for: cascades) }
             cascades.end()
             // Ignore a refusal: a Kafka client may have deleted the topic first.
-            answer(context.isOpen ? .success(()) : result)
+            reply(context.isOpen ? .success(()) : result)
         }
     }
 
@@ -204,7 +204,7 @@ final class QueueLifecycle {
     }
 
     func delete(
-        exchange name: QueueName, ifUnused: Bool, for cascades: [Cascade], _ answer: @escaping QueueAnswer<Void>
+        exchange name: QueueName, ifUnused: Bool, for cascades: [Cascade], _ reply: @escaping QueueReply<Void>
     ) {
         cascades.begin()
         let sources = context.broker.routing.bindings.autoDeleteSources(of: .exchange(name.name), near: name)
@@ -214,7 +214,7 @@ final class QueueLifecycle {
                 onUnbound(sources, for: cascades)
             }
             cascades.end()
-            answer(result)
+            reply(result)
         }
     }
 

@@ -55,7 +55,7 @@ final class QueueRig {
 
     func name(_ name: ByteString) -> QueueName { QueueName(host: "/", name: name) }
 
-    func ask<Value>(_ request: (QueueManager, @escaping QueueAnswer<Value>) -> Void) throws -> Value {
+    func ask<Value>(_ request: (QueueManager, @escaping QueueReply<Value>) -> Void) throws -> Value {
         var result: Result<Value, QueueError>?
         request(try manager) { result = $0 }
         cluster.settle()

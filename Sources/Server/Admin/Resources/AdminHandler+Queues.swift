@@ -41,7 +41,7 @@ extension AdminHandler {
     /// Makes the completion handler of a queue operation. `document` builds the response from its result.
     func completion<Value>(
         _ respond: @escaping Responder, _ document: @escaping (Value) -> Document = { _ in [:] }
-    ) -> QueueAnswer<Value> {
+    ) -> QueueReply<Value> {
         { result in
             switch result {
             case .success(let value): respond(document(value).response)
