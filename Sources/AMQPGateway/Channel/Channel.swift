@@ -154,11 +154,10 @@ final class Channel {
         }
     }
 
-    /// Like the queue manager's `whenStored`, but a spool may also wait until the cluster has the messages.
+    /// Calls `done` with true when all changes of the queues so far may be acknowledged, or with false if leadership
+    /// ends first.
     func whenAcknowledged(_ done: @escaping (Bool) -> Void) {
-        let hub = gateway.hub
-        guard hub.hold != nil else { return manager.whenStored(done) }
-        manager.whenStored { isStored in hub.acknowledgements.whenReleased { done(isStored) } }
+        gateway.hub.acknowledgements.whenAcknowledged(manager, done)
     }
 
     // MARK: Closing

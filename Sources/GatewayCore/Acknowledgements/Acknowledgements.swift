@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
+import HoldfastQueues
 
 /// Tracks everything on a node that waits to be acknowledged, so that all protocols follow the same rules.
 ///
@@ -8,7 +9,8 @@ import HoldfastNode
 /// |---|---|---|
 /// | records | `WriteTracker` | their `AcknowledgementCondition` is met |
 /// | commands | `CommandBatch` | they are committed and applied |
-/// | confirms of queues, ends of transactions | `whenReleased` | they are applied, and no spool holds them back |
+/// | changes of queues | `whenAcknowledged` | they are committed and applied, and no spool holds them back |
+/// | ends of transactions | `whenReleased` | they are applied, and no spool holds them back |
 package final class Acknowledgements {
     private unowned let hub: GatewayHub
     /// Trackers with waiting writes.
@@ -21,6 +23,13 @@ package final class Acknowledgements {
     private var applyWaiters: [(index: UInt64, deadline: Instant, completion: (Bool) -> Void)] = []
 
     init(_ hub: GatewayHub) { self.hub = hub }
+
+    /// Calls `done` with true when all changes that `queues` has accepted so far may be acknowledged, or with false if
+    /// leadership ends first. The queues report the commit themselves, in order with their other replies.
+    package func whenAcknowledged(_ queues: QueueManager, _ done: @escaping (Bool) -> Void) {
+        guard hub.hold != nil else { return queues.whenStored(done) }
+        queues.whenStored { [hub] isStored in hub.acknowledgements.whenReleased { done(isStored) } }
+    }
 
     /// Calls `send` once everything that is applied now may be acknowledged. Unless this node is a spool that holds
     /// acknowledgements (`AcknowledgementHold`), the call is immediate.
